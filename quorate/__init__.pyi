@@ -184,6 +184,8 @@ from transport_zmq.errors import InsecureBind as InsecureBind
 from transport_zmq.errors import InvalidAddress as InvalidAddress
 from transport_zmq.errors import InvalidAllowList as InvalidAllowList
 from transport_zmq.errors import InvalidBoardKeys as InvalidBoardKeys
+from transport_zmq.errors import InvalidSecret as InvalidSecret
+from transport_zmq.errors import InvalidToken as InvalidToken
 from transport_zmq.errors import KeyFileError as KeyFileError
 from transport_zmq.errors import KeyFileExposed as KeyFileExposed
 from transport_zmq.errors import NoBoardKey as NoBoardKey

@@ -44,8 +44,9 @@ _EXPORTS = {
     "transport_sim.workloads.requests": "NotARequest NotYielded",
     "transport_zmq.errors": (
         "AllowListExposed AnotherCluster BackupCutOff CannotListen ClientClosed InsecureBind InvalidAddress "
-        "InvalidAllowList InvalidBoardKeys KeyFileError KeyFileExposed NoBoardKey NotAdmitted NotAnswerable "
-        "NotConnected NotUnderstood PortOverloaded TransportError Unauthorized WrongLoop WrongMachine"
+        "InvalidAllowList InvalidBoardKeys InvalidSecret InvalidToken KeyFileError KeyFileExposed NoBoardKey "
+        "NotAdmitted NotAnswerable NotConnected NotUnderstood PortOverloaded TransportError Unauthorized WrongLoop "
+        "WrongMachine"
     ),
     "transport_zmq.refusal": "Refusal",
     "transport_zmq.security.allow_list_file": "KeyOfAnother NotOnList",

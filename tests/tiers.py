@@ -79,6 +79,7 @@ PATHS = {
     "transport_zmq/test_codec.py": FAST,
     "transport_zmq/test_golden_frames.py": FAST,
     "transport_zmq/test_member_list.py": FAST,
+    "transport_zmq/test_secret.py": FAST,
 }
 
 

@@ -63,7 +63,8 @@ class InsecureBind(TransportError):
     def __init__(self, address: str) -> None:
         super().__init__(
             f"{address} can be reached from other machines and there are no keys, so anyone could pose as a member; "
-            "give every member keys, listen on 127.0.0.1, or pass insecure_bind=True"
+            "give every member keys or one secret (`quorate secret generate`), listen on 127.0.0.1, or pass "
+            "insecure_bind=True"
         )
         self.address = address
 
@@ -129,6 +130,20 @@ class NoBoardKey(KeyFileError):
         )
 
 
+class InvalidSecret(TransportError):
+    """A shared secret is missing, damaged, or could be guessed. The message never quotes it."""
+
+    def __init__(self, source: object, why: str) -> None:
+        super().__init__(f"{source}: {why}")
+
+
+class InvalidToken(TransportError):
+    """A client's token is missing or damaged. The message never quotes it."""
+
+    def __init__(self, source: object, why: str) -> None:
+        super().__init__(f"{source}: {why}")
+
+
 # Client errors. They derive from the classes in `raft.errors`, so that the same handlers catch them.
 
 
@@ -172,6 +187,21 @@ class NotAdmitted(Unauthorized):
     def no_keys(cls, node: str) -> NotAdmitted:
         """Return the error for a client without keys whose node requires them."""
         why = "it accepts only clients with keys; give --key-file and --server-key (in Python: keys, server_keys)"
+        return cls(node, "", f"{why}, or a token with --token-file or QUORATE_TOKEN (in Python: token)")
+
+    @classmethod
+    def token(cls, node: str, key: str) -> NotAdmitted:
+        """Return the error for a node that does not accept the client's token."""
+        why = "its token was revoked, or comes from a retired secret; get a new one from quorate token create"
+        return cls(node, key, why)
+
+    @classmethod
+    def secret(cls, node: str) -> NotAdmitted:
+        """Return the error for a node that does not have the key that the client's token expects."""
+        why = (
+            "it does not use the secret that this client's token comes from; check the endpoints, and get a new token "
+            "from quorate token create if the secret was rotated"
+        )
         return cls(node, "", why)
 
     @classmethod

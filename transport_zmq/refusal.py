@@ -71,7 +71,10 @@ REASONS = (
 )
 
 
-_KEY = "if it is yours, add its key to the allow-list with the required role: see `quorate keys --help`"
+_KEY = (
+    "if it is yours, add its key to the allow-list with the required role: see `quorate keys --help`; "
+    "with a shared secret, give it a valid token"
+)
 _OTHER_MEMBER_REMEDY = "if it is yours, compare its peers and its data directory with those of this member"
 _OTHER_RELEASE_REMEDY = "if it is yours, upgrade the side that runs the older release"
 _OVERLOAD_REMEDY = "if it is yours, make it reuse one connection and send fewer requests at a time"

@@ -27,6 +27,7 @@ from raft.driver.deferred_responses import can_defer
 from raft.driver.server import server_actor
 from raft.machines.kv import KeyValue
 from raft.machines.protocols import StateMachine
+from raft.machines.revocations import Revocations
 from raft.machines.session_table import SessionLimits
 from raft.machines.side_store import new_store
 from raft.members.witness import WitnessMachine
@@ -242,6 +243,22 @@ class NodeActor(GeventActor):
     def sessions(self) -> int | None:
         """The number of client sessions as of the last applied entry; None for a witness."""
         return None if self._sessions is None else self._sessions.sessions
+
+    @property
+    def revocations(self) -> Revocations | None:
+        """The revoked client tokens as of the last applied entry; None for a witness."""
+        return None if self._sessions is None else self._sessions.revocations
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the state reflects all earlier terms and, on a follower, has recently been up to date."""
+        node = self._node
+        if self._sessions is None or node.log.term_at(node.log.readable_index) != node.term:
+            return False
+        if node.leading is not None:
+            return True
+        staleness_ms = self.staleness_ms()
+        return staleness_ms is not None and staleness_ms <= 2 * node.config.election_timeout_ms
 
     @property
     def snapshot_failure(self) -> Exception | None:

@@ -8,6 +8,9 @@ from typing import TYPE_CHECKING, BinaryIO
 from actors.client.deadline import Deadline
 from actors.runtime.loop import run
 from raft.changes import LEARNER, REMOVED, VOTER, Change
+from raft.errors import ProposalRefused
+from raft.machines import revocations
+from raft.machines.session_table import APPLIED
 
 from . import kv_operations
 from .kv_calls import AsyncKeyValueCalls
@@ -129,6 +132,24 @@ class ClusterAdmin:
         """
         run(self._async.set_quota(quota, timeout))
 
+    def revoke_token(self, name: str, timeout: float = 5.0) -> None:
+        """Revoke all tokens with this name, including any created later, and close their connections.
+
+        Raises:
+            InvalidConfig: no token can have this name.
+            ProposalRefused: the cluster did not reach feature level 5 in time, or 4,096 names are already revoked.
+            Unavailable, OutcomeUnknown: the cluster did not respond in time. The call is safe to repeat.
+        """
+        run(self._async.revoke_token(name, timeout))
+
+    def reinstate_token(self, name: str, timeout: float = 5.0) -> None:
+        """Undo `revoke_token`, so that the tokens with this name work again. Raises the same errors."""
+        run(self._async.reinstate_token(name, timeout))
+
+    def revoked_tokens(self, timeout: float = 5.0) -> list[str]:
+        """Return the revoked names, sorted. Raises the same errors as `revoke_token`."""
+        return run(self._async.revoked_tokens(timeout))
+
     def backup(self, file: str | Path | BinaryIO, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
         """Write a point-in-time backup, from which `quorate restore` creates a new cluster.
 
@@ -217,6 +238,20 @@ class AsyncClusterAdmin:
         calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
         await kv_operations.set_quota(calls, quota, timeout)
 
+    async def revoke_token(self, name: str, timeout: float = 5.0) -> None:
+        """Revoke all tokens with this name, including any created later, and close their connections."""
+        revocations.check_name(name)
+        await self._manage_tokens(revocations.token_command(revocations.REVOKE, name), timeout)
+
+    async def reinstate_token(self, name: str, timeout: float = 5.0) -> None:
+        """Undo `revoke_token`, so that the tokens with this name work again."""
+        revocations.check_name(name)
+        await self._manage_tokens(revocations.token_command(revocations.REINSTATE, name), timeout)
+
+    async def revoked_tokens(self, timeout: float = 5.0) -> list[str]:
+        """Return the revoked names, sorted."""
+        return revocations.names_in(await self._manage_tokens(revocations.token_command(revocations.LIST), timeout))
+
     async def backup(self, file: str | Path | BinaryIO, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
         """Write a point-in-time backup, from which `quorate restore` creates a new cluster."""
         from actors.storage.backup_file import path_or_stream  # imported lazily: few clients need it
@@ -238,6 +273,23 @@ class AsyncClusterAdmin:
 
     def _id(self, member: str) -> str:
         return self._dispatcher.here().core.member_id(member)
+
+    async def _manage_tokens(self, command: bytes, timeout: float) -> bytes:
+        """Commit a token command. A cluster that has just started may need a moment to raise its feature level."""
+        deadline, pause_s = Deadline(timeout), kv_operations.LEVEL_PAUSE_S
+        while True:
+            reply = await self._dispatcher.call(lambda core, left: core.administer(command, left), deadline.left_s)
+            if reply.outcome == APPLIED:
+                assert type(reply.value) is bytes, reply
+                return reply.value
+            if reply.value != revocations.LEVEL_TOO_LOW:
+                raise ProposalRefused(str(reply.value))
+            await self._dispatcher.caller_loop.sleep(min(pause_s, deadline.left_s))
+            if deadline.left_s < 3 * pause_s:  # leave the last attempt time to finish
+                raise ProposalRefused(
+                    f"revoking tokens needs feature level {revocations.REVOCATION_LEVEL}; start all members, with "
+                    "version 0.2 or later and without --feature-level"
+                )
 
     async def _ask_each(
         self, kind: DaemonRequest, argument: str | None, timeout: float, all_members: bool

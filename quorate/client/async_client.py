@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Sequence
 from functools import cached_property, partial
 from typing import Any, NoReturn, Self, cast
@@ -47,9 +48,10 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         server_keys: str | Sequence[str] = (),
         tracing: ClientTracing | None = None,
         discover: bool = True,
+        token: str | os.PathLike[str] | None = None,
     ) -> None:
         loop = AsyncioLoop()
-        settings = settings_from(endpoints, machine, keys, server_keys, tracing)
+        settings = settings_from(endpoints, machine, keys, server_keys, tracing, token)
         discovery = Discovery.of(discover)
         self._core = ClientCore(settings, loop, look_up, discovery)
         super().__init__(_LoopDispatcher(self._core, loop), loop)
@@ -61,6 +63,7 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
             keys=settings.keys,
             server_keys=settings.server_keys,
             discover=cast(bool, discovery),
+            token=cast(str, settings.token),
         )
         self._blocking: Client | None = None  # created and closed only in the background thread, so it needs no lock
         self._uses_background = False
@@ -100,7 +103,10 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         """Return the status of the daemon at any "host:port", such as one that is waiting to be added."""
         self._dispatcher.here().core.check_open()
         keys = () if server_key is None else server_key
-        async with AsyncClient(endpoint, machine=None, keys=self._core.keys, server_keys=keys, discover=False) as other:
+        own, token = self._core.keys, cast(str, self._core.token)
+        async with AsyncClient(
+            endpoint, machine=None, keys=own, server_keys=keys, discover=False, token=token
+        ) as other:
             return (await other.status(timeout))[0]
 
     def in_background(self) -> Callable[[], Client]:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Self, cast
 
 from actors.runtime.loop import Loop, run
 from actors.tracing.client import ClientTracing
@@ -43,10 +44,13 @@ class Client(KeyValueCalls, DeprecatedAdmin):
         endpoints: the members' client addresses, each "host:port", as a list or separated by commas. One is enough,
             since the client discovers the others; with all of them, the client can start while some are down.
             If omitted, the client is configured like the command line: by `QUORATE_ENDPOINTS` (127.0.0.1:7201 if
-            unset) and, unless you pass keys, by `QUORATE_CLIENT_KEY_FILE` and `QUORATE_SERVER_KEY`.
+            unset) and, unless you pass a token or keys, by `QUORATE_CLIENT_KEY_FILE` and `QUORATE_SERVER_KEY`, or else
+            by `QUORATE_TOKEN`, or else by the members' own `QUORATE_SECRET` or `QUORATE_SECRET_FILE`.
         machine: the cluster's state machine class, whose `decode_result` decodes results. None accepts any machine
             whose results `raft.machines.result_codec` can encode.
-        keys: the client's key pair or the path of its key file, for a cluster with keys.
+        token: the output of `quorate token create`, or the `pathlib.Path` of a file that holds it, for a cluster with a
+            shared secret. A pickled client contains its token.
+        keys: the client's key pair or the path of its key file, for a cluster with an allow-list.
         server_keys: the members' public keys: one for each endpoint, in order, or one for all.
         tracing: traces commands with OpenTelemetry.
         discover: keep track of the members, and connect to them when the endpoints cannot serve a call. If False, the
@@ -54,6 +58,7 @@ class Client(KeyValueCalls, DeprecatedAdmin):
 
     Raises:
         InvalidAddress: an endpoint is malformed.
+        InvalidToken: the token is empty, truncated or mistyped.
         KeyFileError: the key file cannot be read, or other users can read it.
         InvalidConfig: another argument is invalid.
     """
@@ -67,8 +72,9 @@ class Client(KeyValueCalls, DeprecatedAdmin):
         server_keys: str | Sequence[str] = (),
         tracing: ClientTracing | None = None,
         discover: bool = True,
+        token: str | os.PathLike[str] | None = None,
     ) -> None:
-        self._settings = settings_from(endpoints, machine, keys, server_keys, tracing)
+        self._settings = settings_from(endpoints, machine, keys, server_keys, tracing, token)
         self._discovery = Discovery.of(discover)
         self._attach(self._connect(self._new_core()))
 
@@ -129,11 +135,12 @@ class Client(KeyValueCalls, DeprecatedAdmin):
     def status_of(self, endpoint: str, timeout: float = 5.0, *, server_key: str | None = None) -> EndpointStatus:
         """Return the status of the daemon at any "host:port", such as one that is waiting to be added.
 
-        In a cluster with keys, pass that daemon's public key as `server_key`.
+        A client with a key file must pass that daemon's public key as `server_key`.
         """
         self._core.check_open()
         keys = () if server_key is None else server_key
-        with Client(endpoint, machine=None, keys=self._core.keys, server_keys=keys, discover=False) as other:
+        own, token = self._core.keys, cast(str, self._core.token)
+        with Client(endpoint, machine=None, keys=own, server_keys=keys, discover=False, token=token) as other:
             return other.status(timeout)[0]
 
     def check_thread(self) -> None:

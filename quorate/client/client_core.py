@@ -302,6 +302,12 @@ class LinkedCore(Generic[L]):
         with in_doubt_when_closed():
             await self._client.ask(partial(ChangeMembership, list(changes)), deadline, once=True)
 
+    async def administer(self, entry: bytes, deadline: Deadline) -> Reply:
+        """Commit an idempotent log entry that is not for the state machine."""
+        with in_doubt_when_closed():
+            reply: Reply = await self._client.ask(partial(Propose, entry), deadline, once=True)
+        return reply
+
     async def transfer(self, target: str | None, deadline: Deadline) -> str:
         """Transfer leadership and return the new leader's id."""
         soon = Deadline(min(TARGET_S, deadline.left_s))
@@ -402,11 +408,12 @@ class ClientCore(LinkedCore[ClusterConnections]):
     """The core of a client, which connects to the members' client ports."""
 
     def __init__(self, settings: Settings, loop: Loop, resolve: Resolve, discovery: Discovery) -> None:
-        endpoints, machine, keys, server_keys, tracing = settings
+        endpoints, machine, keys, server_keys, tracing, token = settings
         ways = [(Address.parse(each), server_keys[index : index + 1]) for index, each in enumerate(endpoints)]
         self.keys = keys
+        self.token = token
         instance = None if machine is None else machine()  # first, because it may raise
-        security = None if keys is None else Security(keys, AllowList(None))
+        security = None if keys is None and token is None else Security(keys, AllowList(None), token=token)
         self._network = Network(security, resolve=resolve, loop=loop)
         super().__init__(instance, loop, ClusterConnections(self._network, ways, discovery), tracing)
 

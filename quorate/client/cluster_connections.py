@@ -53,6 +53,7 @@ class ClusterConnections(Links):
         discovery: the member list, shared with the client's other cores.
 
     Attributes:
+        refreshes: whether the nodes are asked for the members and their keys periodically.
         refreshed_s: when the refresh timer last ran. It falls behind while the event loop is not running.
     """
 
@@ -78,7 +79,9 @@ class ClusterConnections(Links):
         self.refreshed_s = time.monotonic()
         self._refreshes = self._missed_refreshes = 0
         self._refresh_alarm = Alarm(REFRESH_S, self._refresh, network.loop)
-        if discovery.is_enabled:
+        self._token = None if network.security is None else network.security.token
+        self.refreshes = discovery.is_enabled or self._token is not None  # a token's holder must learn of a new secret
+        if self.refreshes:
             self._refresh_alarm.set()
 
     def members(self) -> tuple[str, ...]:
@@ -412,6 +415,8 @@ class ClusterConnections(Links):
 
     def _share_keys(self, about: About) -> None:
         """Pass the public keys that a node reports to all connections: keys may be rotated while this client runs."""
+        if self._token is not None and about.shared_keys:
+            self._token.server_keys = list(about.shared_keys)
         for node in self._nodes:
             if node.member is not None and node.member != about.member:
                 node.take_keys(about.keys.get(node.member, []))

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from actors.client.stale_read import StaleRead
     from actors.storage.backup_file import BackupFile
     from raft.changes import Change
+    from raft.machines.session_table import Reply
 
     from .client_core import EndpointAnswer
 
@@ -69,6 +70,9 @@ class Core(Protocol):
 
     async def change(self, changes: Sequence[Change], deadline: Deadline) -> None:
         """Commit a membership change."""
+
+    async def administer(self, entry: bytes, deadline: Deadline) -> Reply:
+        """Commit an idempotent log entry that is not for the state machine."""
 
     async def transfer(self, target: str | None, deadline: Deadline) -> str:
         """Transfer leadership and return the new leader's id."""

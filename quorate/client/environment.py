@@ -1,13 +1,25 @@
-"""The environment variables that configure both the command line and `Client()`. An empty variable counts as unset."""
+"""The environment variables that configure both the command line and `Client()`.
+
+An empty variable counts as unset, except for a token or secret: there it is an error, and never turns encryption off.
+"""
 
 from __future__ import annotations
 
 import os
+from pathlib import Path
+
+from actors.paths import with_home
+from transport_zmq.errors import InvalidSecret
+from transport_zmq.security.secret import Secrets
+from transport_zmq.security.tokens import Token
 
 ENDPOINTS = "QUORATE_ENDPOINTS"
 KEY_FILE = "QUORATE_CLIENT_KEY_FILE"
 SERVER_KEY = "QUORATE_SERVER_KEY"
-VARIABLES = (ENDPOINTS, KEY_FILE, SERVER_KEY)
+TOKEN = "QUORATE_TOKEN"
+SECRET = "QUORATE_SECRET"
+SECRET_FILE = "QUORATE_SECRET_FILE"
+VARIABLES = (ENDPOINTS, KEY_FILE, SERVER_KEY, TOKEN, SECRET, SECRET_FILE)
 
 DEFAULT_ENDPOINTS = "127.0.0.1:7201"
 
@@ -30,3 +42,22 @@ def key_file() -> str | None:
 def server_keys() -> list[str]:
     """Return the members' public keys."""
     return os.environ.get(SERVER_KEY, "").split()
+
+
+def token() -> Token | None:
+    """Return the client's token, or else an admin token derived from the members' secret; None if neither is set."""
+    if TOKEN in os.environ:
+        return Token.parse(os.environ[TOKEN], TOKEN)
+    shared = secrets()
+    return None if shared is None else Token.of_secret_holder(shared)
+
+
+def secrets() -> Secrets | None:
+    """Return the members' secrets; None if no variable has them."""
+    if SECRET in os.environ and SECRET_FILE in os.environ:
+        raise InvalidSecret(SECRET, f"{SECRET_FILE} is set too; unset one of them")
+    if SECRET in os.environ:
+        return Secrets(os.environ[SECRET], SECRET)
+    if os.environ.get(SECRET_FILE) == "":
+        raise InvalidSecret(SECRET_FILE, "the path is empty; set it, or unset the variable")
+    return Secrets.load(Path(with_home(os.environ[SECRET_FILE]))) if SECRET_FILE in os.environ else None

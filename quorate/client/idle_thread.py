@@ -29,7 +29,7 @@ def when_idle(core: ClientCore, method: Callable[[], object]) -> None:
 
     Neither the core nor the method's object is kept alive.
     """
-    if not core.links.discovery.is_enabled:
+    if not core.links.refreshes:
         return
     core_ref, method_ref = weakref.ref(core), weakref.WeakMethod(method)
 

@@ -91,6 +91,7 @@ class About:
         members: the ids in its configuration; empty if it has none, or runs 0.1.
         commit_index: its commit index, which shows how recent `members` is.
         is_store: whether its state machine is the key-value store; None if it runs 0.1.
+        shared_keys: the members' public key under each secret that the node accepts; empty without a shared secret.
     """
 
     member: str
@@ -107,6 +108,7 @@ class About:
     members: Sequence[str] = ()
     commit_index: int = 0
     is_store: bool | None = None
+    shared_keys: Sequence[str] = ()
 
     @classmethod
     def of(cls, told: dict[str, Any]) -> About:
@@ -160,7 +162,7 @@ class NodeConnection:
     Args:
         network: the client's network.
         address: the node's client address.
-        server_keys: the public keys that the node may have; empty without CURVE.
+        server_keys: the public keys that the node may have; empty without CURVE. A token supplies its own.
         cluster: called with the cluster id that the node reports (0 for none), and whether this node has served the
             client or follows a leader. Returns the client's cluster id; raises `AnotherCluster` if they differ.
         on_change: called when the node becomes ready, or disconnects.
@@ -217,6 +219,7 @@ class NodeConnection:
         self._alarm = Alarm(CHECK_INTERVAL_S, self._check_pending, network.loop)
         self._late_alarm = Alarm(WAIT_S, self._check_pending, network.loop)
         self._keys: list[str | None] = [*server_keys] if server_keys else [None]
+        self._token = None if network.security is None else network.security.token
         self._channel = self._open_channel()
 
     @property
@@ -412,7 +415,10 @@ class NodeConnection:
 
     def _open_channel(self) -> Carrier:
         network = self._network
-        return Channel(self.address, network.resolve, lambda: self._keys, self._connect, network.loop)
+        return Channel(self.address, network.resolve, self._server_keys, self._connect, network.loop)
+
+    def _server_keys(self) -> list[str | None]:
+        return self._keys if self._token is None else [*self._token.server_keys]
 
     def _connect(self, route: Route, on_change: Callable[[], None]) -> Connection:
         def changed() -> None:

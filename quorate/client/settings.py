@@ -14,6 +14,7 @@ from actors.tracing.client import ClientTracing
 from raft.errors import InvalidConfig, QuorateError
 from transport_zmq.errors import KeyFileError
 from transport_zmq.security.keys import KeyPair, is_key
+from transport_zmq.security.tokens import Token
 from transport_zmq.sockets.address import Address
 
 from . import environment
@@ -29,11 +30,12 @@ class Settings(NamedTuple):
     keys: KeyPair | None
     server_keys: list[str]
     tracing: ClientTracing | None
+    token: Token | None = None
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the key file's path instead of the secret, and omit the tracer, which belongs to this process."""
         key_file = None if self.keys is None else _file_of(self.keys)
-        return settings_from, (self.endpoints, self.machine, key_file, self.server_keys, None)
+        return settings_from, (self.endpoints, self.machine, key_file, self.server_keys, None, self.token)
 
 
 def settings_from(
@@ -42,16 +44,21 @@ def settings_from(
     keys: Keys | None,
     server_keys: str | Sequence[str],
     tracing: ClientTracing | None,
+    token: str | os.PathLike[str] | Token | None = None,
 ) -> Settings:
     """Validate the arguments of `Client`, which documents them."""
     # The variables describe one cluster. A program that names its endpoints may mean another, with other keys or none.
     variables: dict[str, str] = {}
     if endpoints is None:
         endpoints, variables["endpoints"] = environment.endpoints(), environment.ENDPOINTS
-        if keys is None:
+        if keys is None and token is None:
             keys, variables["keys"] = environment.key_file(), environment.KEY_FILE
-        if not server_keys:
+        if not server_keys and token is None:
             server_keys, variables["server_keys"] = environment.server_keys(), environment.SERVER_KEY
+        if keys is None and not server_keys and token is None:
+            token = environment.token()
+    if token is not None and (keys is not None or server_keys):
+        raise InvalidConfig("token", "***", "given without `keys` and `server_keys`, which it replaces")
     if machine is not None and not callable(machine):
         raise InvalidConfig("machine", type(machine), "the state machine's class, not an instance of it")
     if tracing is not None and not hasattr(tracing, "follow"):
@@ -62,7 +69,7 @@ def settings_from(
         pair = _key_pair(keys)
     with _naming(variables.get("server_keys")):
         public_keys = _server_keys(server_keys, len(addresses), pair, variables.get("keys"))
-    return Settings(addresses, machine, pair, public_keys, tracing)
+    return Settings(addresses, machine, pair, public_keys, tracing, _token(token))
 
 
 @contextmanager
@@ -82,6 +89,16 @@ def _endpoints(endpoints: object) -> list[str]:
     if not texts or not all(isinstance(text, str) for text in texts):
         raise InvalidConfig("endpoints", endpoints, "at least one host:port")
     return [str(Address.parse(text.strip())) for text in texts]
+
+
+def _token(token: object) -> Token | None:
+    if token is None or isinstance(token, Token):
+        return token
+    if isinstance(token, os.PathLike):
+        return Token.load(token)
+    if not isinstance(token, str):
+        raise InvalidConfig("token", type(token), "a str, or the pathlib.Path of a token file")
+    return Token.parse(token)
 
 
 def _key_pair(keys: object) -> KeyPair | None:

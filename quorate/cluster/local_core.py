@@ -200,6 +200,12 @@ class LocalCore:
             if change.part == REMOVED:
                 self.nodes.drop(change.member)
 
+    async def administer(self, entry: bytes, deadline: Deadline) -> Reply:
+        """Commit an idempotent log entry that is not for the state machine."""
+        _check_may_wait()
+        reply: Reply = await self.requester.ask(partial(Propose, entry), deadline, once=True)
+        return reply
+
     async def transfer(self, target: str | int | None, deadline: Deadline) -> str:
         """Transfer leadership and return the new leader's id."""
         id = None if target is None else self.nodes.named(target)

@@ -35,6 +35,12 @@ class InvalidSetting(SettingsError):
         self.source = source
 
 
+class InvalidSecretSetting(SettingsError):
+    """The shared secret cannot be used. Unlike `InvalidSetting`, this never holds the value."""
+
+    option = "secret"
+
+
 class MissingSetting(SettingsError):
     """A required option is not set."""
 

@@ -39,16 +39,13 @@ from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
 from raft.storage.identity import Identity
-from transport_zmq.errors import KeyFileError, NotAnswerable
+from transport_zmq.errors import NotAnswerable
 from transport_zmq.peers.boards import Boards
 from transport_zmq.peers.transport import PeerTransport, RoutingObserver
-from transport_zmq.security.allow_list import PEER, AllowList
 from transport_zmq.security.board_keys import BoardKeys
-from transport_zmq.security.keys import KeyPair
 from transport_zmq.server.client_port import ClientPort
 from transport_zmq.sockets.address import Address, is_board
 from transport_zmq.sockets.network import Network
-from transport_zmq.sockets.security import Security
 from transport_zmq.wire.limits import ClientLimits, Limits
 
 from . import crash_file
@@ -58,6 +55,7 @@ from .errors import MAX_SHOWN, ConflictingSettings, MissingLibrary, MissingSetti
 from .event_history import ENDING, STARTED, EventHistory
 from .forwarding import Forwarding
 from .host_names import HostNames
+from .keys import MemberKeys
 from .logs import EventLog
 from .machines import MachineFactory
 from .member_addresses import CHECKS_PER_TIMEOUT, MemberAddresses
@@ -127,13 +125,11 @@ class MemberRuntime:
         self._configuration = _beginning(settings, stored)
         self._is_witness = _is_witness(settings, stored)
         self._spans = _spans(settings)
-        self._security = _security(settings)
-        self._network = Network(self._security, insecure_bind=settings.insecure_bind)
+        self._keys = MemberKeys(settings)
+        self._network = Network(self._keys.security, insecure_bind=settings.insecure_bind)
         limits = Limits.of(settings.config)
         self._addresses = MemberAddresses(settings, self._configuration, reachable(settings.listen))
-        self._board_keys = _board_keys(settings)
-        self._reloads = 0
-        self._boards = _boards(settings, self._network, self._board_keys)
+        self._boards = _boards(settings, self._network, self._keys.boards)
         self._transport = PeerTransport(
             self._network,
             settings.name,
@@ -170,6 +166,7 @@ class MemberRuntime:
         self.supervisor = Supervisor(settings.name, self._spawn, lambda id: None)
         missing = self._addresses.missing
         self.state = State(settings, self._network.statistics, self._transport, missing, self._is_witness)
+        self.state.security = self._keys.security
         self.clients.facts = self.state.facts
         self.clients.set_log_level = self.set_log_level
         self.clients.dump = self.dump
@@ -225,6 +222,7 @@ class MemberRuntime:
             RaftError: the stored data is inconsistent.
         """
         self.supervisor.start()
+        self._keys.watch(self._on_keys_changed)
         if self.metrics is not None:
             self.metrics.begin()
         http = "off" if self._http is None else str(self._http.address)
@@ -288,21 +286,12 @@ class MemberRuntime:
         return all_answered
 
     def reload_keys(self) -> None:
-        """Reload the allow-list and the board keys. If a file cannot be read, its previous contents stay in effect."""
-        if self._security is None and self._board_keys is None:
-            logger.warning("there is no allow-list to reload: this member has no keys")
-            return
-        self._reloads += 1
-        which = f"(reload {self._reloads})"  # makes the line unique, since the log suppresses repeats
-        boards, security = self._board_keys, self._security
-        if boards is not None and _reloaded(boards, f"keeping the previous board keys {which}"):
-            self._transport.keys_changed()
-            logger.info("reloaded the board keys {}", which)
-        if security is not None and _reloaded(security.allow_list, f"keeping the previous list {which}"):
-            _report_exposure(security.allow_list)
-            self._transport.keys_changed()
-            self.clients.keys_changed()
-            logger.info("reloaded the allow-list {}", which)
+        """Reload the key files now. If a file cannot be read, its previous contents stay in effect."""
+        self._keys.reload()
+
+    def _on_keys_changed(self) -> None:
+        self._transport.keys_changed()
+        self.clients.keys_changed()
 
     def set_log_level(self, level: str | None) -> str:
         """Set the log level until the next restart, and return the current level. Pass None to only read the level.
@@ -344,6 +333,7 @@ class MemberRuntime:
 
     def release(self) -> None:
         """Sync all data to disk, close all ports and release the data directory."""
+        self._keys.close()
         if self.metrics is not None:
             self.metrics.end()
         if self._http is not None:
@@ -524,56 +514,11 @@ def _spans(settings: Settings) -> Spans | None:
     return Spans(settings.name, Sender(settings.otlp))
 
 
-def _security(settings: Settings) -> Security | None:
-    if settings.key_file is None or settings.allow_list is None:
-        return None
-    keys, allow_list = KeyPair.load(settings.key_file), AllowList(settings.allow_list)
-    if keys.public not in allow_list.keys_of(settings.name, PEER):
-        logger.warning(
-            "{} does not allow {} as a peer with the key of {}, so the other members will refuse this one",
-            settings.allow_list,
-            settings.name,
-            settings.key_file,
-        )
-    _report_exposure(allow_list)
-    return Security(keys, allow_list)
-
-
-def _board_keys(settings: Settings) -> BoardKeys | None:
-    """Return the board keys, or None if there are none.
-
-    Raises:
-        KeyFileError: the file cannot be used, or a board in the settings has no key.
-    """
-    if settings.board_keys is None:
-        return None
-    keys = BoardKeys(settings.board_keys)
-    for id, address in settings.peers.items():
-        if is_board(address):
-            keys.key_of(id)
-    return keys
-
-
 def _boards(settings: Settings, network: Network, keys: BoardKeys | None) -> Boards | None:
     if settings.listen_udp is None or keys is None:
         return None
     grace_ms = ANSWER_TIMEOUTS * settings.election_timeout_ms
     return Boards(network, settings.name, settings.listen_udp, keys, grace_ms)
-
-
-def _reloaded(file: AllowList | BoardKeys, otherwise: str) -> bool:
-    """Reload a file; return whether that succeeded."""
-    try:
-        file.reload()
-    except KeyFileError as error:
-        logger.error("{}; {}", error, otherwise)
-        return False
-    return True
-
-
-def _report_exposure(allow_list: AllowList) -> None:
-    if allow_list.is_shared:
-        logger.warning("{} is group-writable, so the group can grant access; chmod 644 it", allow_list.path)
 
 
 def _beginning(settings: Settings, stored: Identity | None) -> Configuration | None:

@@ -22,6 +22,7 @@ from raft.membership import MAX_ADDRESS_LENGTH, MAX_ID_LENGTH, MAX_MEMBERS
 from transport_zmq.errors import InvalidAddress
 from transport_zmq.security.board_keys import KEY as BOARD_KEY
 from transport_zmq.security.keys import is_key
+from transport_zmq.security.secret import is_misplaced
 from transport_zmq.sockets.address import BOARD, Address, is_board
 
 from .host_names import ANY
@@ -123,6 +124,13 @@ def optional_board_keys(text: str) -> Path | None:
         raise Unreadable(
             "the path of the key file, not the key itself (that key is now exposed, so create a new one)", "***"
         )
+    return optional_path(text)
+
+
+def optional_secret_file(text: str) -> Path | None:
+    """Parse the path of the secret file; None for an empty string. A secret passed by mistake is never shown."""
+    if is_misplaced(text):
+        raise Unreadable("the path of a file, not the secret itself, which belongs in QUORATE_SECRET", "***")
     return optional_path(text)
 
 
@@ -353,18 +361,26 @@ OPTIONS = (
         "IP addresses, private names and the names in the other lists are always allowed.",
     ),
     Option(
+        "secret-file",
+        optional_secret_file,
+        "",
+        "FILE",
+        "File with the secret that all members share, from quorate secret generate; reloaded when it changes. "
+        "Or put the secret itself in QUORATE_SECRET. Without a secret or --key-file nothing is encrypted.",
+    ),
+    Option(
         "key-file",
         optional_path,
         "",
         "FILE",
-        "File with the secret key of this member; needs --allow-list. Without it nothing is encrypted.",
+        "File with the secret key of this member; needs --allow-list.",
     ),
     Option(
         "allow-list",
         optional_path,
         "",
         "FILE",
-        "File with the allowed public keys and their roles; SIGHUP reloads it.",
+        "File with the allowed public keys and their roles; reloaded when it changes.",
     ),
     Option(
         "insecure-bind",
@@ -387,7 +403,7 @@ OPTIONS = (
         "",
         "FILE",
         "File with the keys that this member shares with boards, as written by quorate boards create; "
-        "SIGHUP reloads it.",
+        "reloaded when it changes.",
     ),
     Option("sync", sync_policy, "always", "POLICY", "When to sync log entries to disk: always, interval(MS) or never."),
     Option(

@@ -30,7 +30,8 @@ DISK_S = 5.0  # timeout for the final flush
 
 _INSECURE = (
     "{} can be reached from other machines and there are no keys, so anyone could pose as a member; give every member "
-    "keys (quorate keys --help), listen on 127.0.0.1, or use --insecure-bind if you trust every machine in the network"
+    "keys (quorate keys --help) or one secret (quorate secret --help), listen on 127.0.0.1, or use --insecure-bind if "
+    "you trust every machine in the network"
 )
 
 

@@ -13,16 +13,19 @@ from raft.config import Config
 from raft.errors import InvalidConfig
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
+from transport_zmq.errors import InvalidSecret
+from transport_zmq.security.secret import Secrets
 from transport_zmq.sockets.address import BOARD, Address, is_board
 
 from . import settings_file
-from .errors import ConflictingSettings, InvalidSetting, MissingSetting, variable
+from .errors import ConflictingSettings, InvalidSecretSetting, InvalidSetting, MissingSetting, variable
 from .options import BY_NAME, OPTIONS, Option, Unreadable, as_keywords
 from .settings_file import IN_FILE
 
 DEFAULT = "default"
 NOWHERE = "not set"
 FILE_VARIABLE = variable("config")
+SECRET = "secret"  # not an option: a flag would show it to every user of the host, and a settings file is not private
 
 _CONFIG_FIELDS = (
     "election_timeout_ms",
@@ -33,6 +36,13 @@ _CONFIG_FIELDS = (
     "snapshot_bytes",
     "snapshot_tail_entries",
 )
+
+
+class _Hidden(str):
+    """A secret's text, kept out of the `repr` of whatever holds it."""
+
+    def __repr__(self) -> str:
+        return "***"
 
 
 class Given(NamedTuple):
@@ -64,6 +74,8 @@ class Settings:
     client_peers: dict[str, str]
     http_peers: dict[str, str]
     http_hosts: tuple[str, ...]
+    secret: Secrets | None
+    secret_file: Path | None
     key_file: Path | None
     allow_list: Path | None
     insecure_bind: bool
@@ -119,7 +131,7 @@ def gather(flags: Mapping[str, str], environment: Mapping[str, str]) -> dict[str
     """Return the raw string of every option and its source.
 
     Args:
-        flags: strings by option name; "config" is the settings file.
+        flags: strings by option name; "config" is the settings file, and "secret" an embedded member's secret.
 
     Raises:
         SettingsFileError: the file cannot be read.
@@ -128,7 +140,8 @@ def gather(flags: Mapping[str, str], environment: Mapping[str, str]) -> dict[str
     """
     file = with_home(flags.get("config") or environment.get(FILE_VARIABLE, ""))
     in_file = settings_file.read(Path(file)) if file else {}
-    return {option.name: _given(option, flags, environment, in_file, file) for option in OPTIONS}
+    given = {option.name: _given(option, flags, environment, in_file, file) for option in OPTIONS}
+    return given | _given_secret(flags, environment)
 
 
 def settle(given: Mapping[str, Given]) -> Settings:
@@ -141,9 +154,10 @@ def settle(given: Mapping[str, Given]) -> Settings:
     for name, what in (("name", "the id of this member"), ("data-dir", "this member's data directory")):
         if values[BY_NAME[name].attribute] is None:
             raise MissingSetting(name, what)
+    values[SECRET] = _secret(values, given)
     _check(values, given)
     files = {Path(each.source.removeprefix(IN_FILE)) for each in given.values() if each.source.startswith(IN_FILE)}
-    files |= {file for file in (values["key_file"], values["allow_list"], values["board_keys"]) if file is not None}
+    files |= {values[name] for name in ("secret_file", "key_file", "allow_list", "board_keys")} - {None}
     return Settings(
         **values, config=_config(values, given), machine_source=given["machine"].source, files=frozenset(files)
     )
@@ -161,6 +175,35 @@ def _given(
     return Given(option.default, NOWHERE if option.default is None else DEFAULT)
 
 
+def _given_secret(flags: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, Given]:
+    """Return the secret, if it takes precedence over the secret file, which it then unsets; both if they tie."""
+    levels = (flags, SECRET, "secret-file"), (environment, variable(SECRET), variable("secret-file"))
+    for source, name, file_name in levels:
+        if name in source:
+            secret = {SECRET: Given(_Hidden(source[name]), "keyword" if source is flags else f"environment {name}")}
+            return secret if file_name in source else {**secret, "secret-file": Given("", DEFAULT)}
+        if file_name in source:
+            break
+    return {}
+
+
+def _secret(values: Mapping[str, Any], given: Mapping[str, Given]) -> Secrets | None:
+    """Parse the secret. An empty value is an error: it usually comes from an unset variable in a script or template."""
+    file = given["secret-file"]
+    if values["secret_file"] is None and file.source != DEFAULT:
+        raise InvalidSetting("secret-file", file.text, "the path of a file, or not set at all", file.source)
+    if SECRET not in given:
+        return None
+    text, source = given[SECRET]
+    if values["secret_file"] is not None:
+        problem = f"both secret ({source}) and secret-file ({file.source}) are set; keep one"
+        raise ConflictingSettings((SECRET, "secret-file"), problem)
+    try:
+        return Secrets(text, f"secret ({source})")
+    except InvalidSecret as error:
+        raise InvalidSecretSetting(str(error)) from None
+
+
 def _value(option: Option, given: Given) -> Any:
     if given.text is None:
         return None
@@ -171,7 +214,9 @@ def _value(option: Option, given: Given) -> Any:
 
 
 def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
-    if (values["key_file"] is None) != (values["allow_list"] is None):
+    has_secret = values[SECRET] is not None or values["secret_file"] is not None
+    has_key, has_list = values["key_file"] is not None, values["allow_list"] is not None
+    if has_key != has_list and not (has_list and has_secret):
         has, lacks = ("key-file", "allow-list") if values["allow_list"] is None else ("allow-list", "key-file")
         problem = f"{has} is set ({given[has].source}), but {lacks} is not; set both, see quorate keys --help"
         raise ConflictingSettings((has, lacks), problem)

@@ -13,6 +13,7 @@ from actors.runtime.gevent_actor import describe
 from actors.supervision.node import NodeActor
 from actors.supervision.supervisor import Supervisor
 from transport_zmq.peers.transport import PeerTransport
+from transport_zmq.sockets.security import Security
 from transport_zmq.statistics import Statistics
 
 from .advice import REMOVED, on_refusal
@@ -42,6 +43,7 @@ class State:
         is_witness: bool = False,
     ) -> None:
         self.ending = ""
+        self.security: Security | None = None
         self._settings = settings
         self._statistics = statistics
         self._transport = transport
@@ -102,6 +104,10 @@ class State:
         is_refused = self._supervisor is not None and self._supervisor.status().refused is not None
         return is_refused or self.waits_to_be_added
 
+    def _fingerprints(self) -> list[str]:
+        secrets = None if self.security is None else self.security.secrets
+        return [] if secrets is None else secrets.fingerprints
+
     def facts(self) -> dict[str, Any]:
         """Return the daemon-specific fields of the member's status, as a JSON object."""
         refused = None if self._supervisor is None else self._supervisor.status().refused
@@ -124,7 +130,8 @@ class State:
             "sessions": self.sessions(),
             "staleness_ms": None if self._actor is None else self._actor.staleness_ms(),
             "sync": self._settings.sync.text,
-            "encrypted": self._settings.key_file is not None,
+            "encrypted": self.security is not None,
+            "secrets": self._fingerprints(),
             "transport": {
                 "wire_version": self._transport.wire_version,
                 "connected": dict(self._transport.connected),

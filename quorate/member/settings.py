@@ -12,7 +12,7 @@ from typing import Any
 
 from quorate.daemon.errors import InvalidSetting, MissingSetting, SettingsError
 from quorate.daemon.options import BY_NAME, OFF, OPTIONS, PATHS, as_keywords
-from quorate.daemon.settings import DEFAULT, Given, Settings, gather, settle
+from quorate.daemon.settings import DEFAULT, SECRET, Given, Settings, gather, settle
 from quorate.daemon.settings_file import LISTS
 from raft.errors import InvalidConfig
 
@@ -23,7 +23,7 @@ DEFAULTS = {
     "election-timeout-ms": "2000",
 }
 _KEYWORD = "keyword"
-_KEYWORDS = sorted({"config", *(option.attribute for option in OPTIONS)} - {"machine", "log_format"})
+_KEYWORDS = sorted({"config", SECRET, *(option.attribute for option in OPTIONS)} - {"machine", "log_format"})
 _OWN_KEYWORDS = ("wait_ready", "start_timeout", "registry")  # of `Member` itself; listed only for suggestions
 
 
@@ -85,6 +85,13 @@ def _check_is_known(keyword: str) -> None:
 
 def _as_text(name: str, value: object) -> str:
     """Return a Python value as the string that the option's parser expects."""
+    if name == SECRET:
+        secrets = value if isinstance(value, list | tuple) else [value]
+        if not all(isinstance(each, str) for each in secrets):
+            raise InvalidSetting(
+                name, type(value), "a string or a list of strings; for a file, use secret-file", _KEYWORD
+            )
+        return "\n".join(secrets)
     if value is False and name in BY_NAME and OFF in (BY_NAME[name].default, DEFAULTS.get(name)):
         return OFF
     if isinstance(value, str | int | float):

@@ -14,6 +14,7 @@
   awaits, 8 bytes each, big-endian. The rest is a command for the state machine, applied only once.
 - `STORE`, `STORE_SESSION`: like `PLAIN` and `SESSION`, but the command is for the store beside the state machine (see
   `side_store.py`). A session may have commands of both kinds.
+- `TOKENS`: revokes, reinstates or lists client tokens, from feature level 5 on; `revocations.py` decodes it.
 
 Releases at feature level 1 treat `LIMITS`, `CLOSE` and `OPEN` as invalid, so none is proposed below `CLOSING_LEVEL`.
 The same holds for `MACHINE`, `COMPARE` and `EXPECT` below `MACHINE_LEVEL`, and for the store's kinds below
@@ -40,6 +41,7 @@ EXPECT = 9
 STORE = 10
 STORE_SESSION = 11
 STORE_KINDS = (b"\x0a", b"\x0b")  # the first byte of a command for the store
+TOKENS = 12
 
 CLOSING_LEVEL = 2  # the feature level (see `raft.features`) that introduces `LIMITS`, `CLOSE` and `OPEN`
 STORE_LEVEL = 5  # the feature level that introduces `STORE` and `STORE_SESSION`

@@ -9,7 +9,7 @@ from raft.errors import ReadFailed
 from raft.features import BASE_LEVEL, FEATURE_LEVEL
 from raft.members.state_comparison import PROMPT_LEVEL
 
-from . import result_codec, sections
+from . import result_codec, revocations, sections
 from .chunks import chunks_of
 from .machine_version import MachineVersion
 from .session_commands import (
@@ -71,6 +71,7 @@ class SessionMachine:
         side: the store beside the machine; None if the machine is the store.
 
     Attributes:
+        revocations: the names of the revoked client tokens.
         sections: the replicated state that has a section in the snapshot, by name.
         version: the version of the state machine.
         state: the digest of the state, for comparison with other members.
@@ -88,6 +89,7 @@ class SessionMachine:
         self._machine = machine
         self.side = side
         self.sections: dict[str, Section] = {SECTION: NoSideStore() if side is None else side}
+        self.revocations = self.sections[revocations.REVOCATIONS_SECTION] = revocations.Revocations()
         self.version = MachineVersion(machine)
         self.state = StateDigest(None)
         self._table = SessionTable(limits)
@@ -252,6 +254,8 @@ class SessionMachine:
 
     def _apply_outside(self, entry: "Entry") -> Reply:
         """Apply an entry that does not belong to a client session."""
+        if entry.data[:1] == revocations.PREFIX and self._level_at(entry.index) >= revocations.REVOCATION_LEVEL:
+            return self.revocations.apply(entry.data[1:])
         table = self._table
         has_version = False
         try:

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from actors.log import logger
 from raft.messages import Message, SnapshotChunk
 from transport_zmq.errors import InvalidAddress
-from transport_zmq.security.allow_list import PEER
 from transport_zmq.sockets.address import Address, is_board
 from transport_zmq.sockets.channel import Channel
 from transport_zmq.sockets.connection import Connection, Route
@@ -32,7 +31,7 @@ class Link:
 class Peer:
     """The links to one other member.
 
-    Reaching another member by mistake is harmless: each frame names its receiver, and with CURVE the keys differ.
+    Reaching another member by mistake is harmless: each frame names its receiver, and with key files the keys differ.
 
     Args:
         on_connected: called whenever a link connects.
@@ -156,7 +155,7 @@ class Peer:
 
     def _server_keys(self) -> list[str | None]:
         security = self._network.security
-        return [None] if security is None else [*security.allow_list.keys_of(self.name, PEER)]
+        return [None] if security is None else [*security.keys_of_member(self.name)]
 
     def _connect(self, route: Route, on_change: Callable[[], None]) -> Connection:
         return Connection(self._network, route, self._limits.queue_bytes, on_change, on_refused=self._refused)

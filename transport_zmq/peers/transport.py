@@ -28,7 +28,7 @@ from transport_zmq.security.allow_list import PEER as PEER_ROLE
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.listener import Listener
 from transport_zmq.sockets.network import Network
-from transport_zmq.sockets.security import source_of
+from transport_zmq.sockets.security import ANY_MEMBER, source_of
 from transport_zmq.statistics import NO_PEER, NODE_DOWN
 from transport_zmq.wire import calls, contexts, probes
 from transport_zmq.wire.codec import MessageUnpacker
@@ -247,7 +247,7 @@ class PeerTransport:
                     self._peers.pop(name).close()
                     self._peer(name)
             self._relink()
-        for peer in self._peers.values():
+        for peer in (*self._peers.values(), *self._namesakes.values()):
             peer.reconsider()
 
     def close(self) -> None:
@@ -444,7 +444,7 @@ class PeerTransport:
             if refusal.reason == CLUSTER and header.sender in self._peers:
                 self.elsewhere.add(header.sender)
             raise
-        if grant is not None and grant.name != header.sender:
+        if grant is not None and grant is not ANY_MEMBER and grant.name != header.sender:
             raise Refusal(SENDER, f"{grant.name} claims to be {header.sender}")
         if self._board(header.sender) is not None:
             raise Refusal(SENDER, f"{header.sender} is a board, and boards do not use this port")

@@ -32,7 +32,7 @@ from actors.supervision.node import NodeActor
 from actors.text import text_of
 from actors.tracing.context import TraceContext
 from raft.driver.requests import Backup, ChangeMembership, Propose, ProposeAll, ReadAll, TransferLeadership
-from raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed
+from raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed, TermNotCommitted
 from raft.machines import result_codec
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
@@ -49,6 +49,7 @@ from transport_zmq.refusal import (
     Refusal,
 )
 from transport_zmq.security.allow_list import ADMIN, CLIENT, Grant
+from transport_zmq.security.tokens import TokenGrant
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.alarm import Alarm
 from transport_zmq.sockets.client_listener import ClientListener
@@ -91,6 +92,7 @@ from .translation import (
     CONSISTENCIES,
     Translator,
     farewell,
+    manages_tokens,
     message_of,
     of_encoded,
     queries_in,
@@ -106,6 +108,8 @@ MAX_WATCH_MS = 90_000  # expires disconnected clients' watches; live clients ren
 SWEEP_S = 1.0  # interval between checks for requests whose clients have timed out
 LATE_SWEEP_S = 5.0  # the interval when all pending requests are watches
 UNREAD = "earlier answers were not read yet"
+NOT_ADMIN_TOKEN = "the token {} lacks the admin role, which this request needs; create one with --role admin"
+AT_WITNESS = "{} is a witness, which does not know the revoked tokens; use the members' secret for this request"
 
 _IMMEDIATE_KINDS = (HELLO, STATUS, UNWATCH, LEAVE, CONTEXT)
 _OF_DAEMON = (LOG_LEVEL, DUMP)
@@ -231,6 +235,10 @@ class ClientPort:
         self._machine = machine
         self._translator = Translator(getattr(machine, "encode_result", result_codec.encode))
         self._draining = False
+        security, revocations = self._network.security, actor.revocations
+        if security is not None and security.verifier is not None and revocations is not None:
+            security.verifier.revoked = revocations
+            revocations.on_revoked = self.keys_changed
 
     def serve(self, connection: str, member: str, frame: bytes, send: Send) -> None:
         """Serve a frame of requests from an authenticated member, which may do everything that an admin may.
@@ -356,7 +364,7 @@ class ClientPort:
         try:
             for kind, group in self._groups(requests):
                 together = list(group) if kind and has_capacity and self._forward is None else []
-                if together and self._may_begin(caller, together):
+                if together and self._may_begin(caller, together) and not self._may_be_revoked(grant):
                     with suppress(RaftError):  # fall back to one request at a time
                         messages.append(self._batch_message(caller, kind, together, now_s, budget))
                         continue
@@ -515,9 +523,25 @@ class ClientPort:
             self._backups.read(caller.connection, reply)
 
     def _check_permission(self, request: Request, grant: Grant | None) -> None:
-        if grant is not None and (request.kind in _ADMIN_KINDS or sets_quota(request)) and not grant.may_act_as(ADMIN):
+        if grant is None:
+            return
+        kind, actor = request.kind, self._actor
+        if (kind in _ADMIN_KINDS or sets_quota(request) or manages_tokens(request)) and not grant.may_act_as(ADMIN):
             self._network.statistics.refuse(NOT_ADMIN, "", grant.name)
-            raise Unauthorized(grant.name)
+            raise Unauthorized(grant.name, "" if type(grant) is not TokenGrant else NOT_ADMIN_TOKEN.format(grant.name))
+        if actor is None or not self._may_be_revoked(grant):
+            return
+        # Reads are harmless: this node's data is older than any revocation that it has missed.
+        if kind in (PROPOSE, CHANGE, TRANSFER):
+            if actor.leader == self._member:
+                raise TermNotCommitted(actor.position["term"])
+            raise NotLeader(actor.leader, self._addresses.get(actor.leader or ""))
+        if kind in _OF_DAEMON and actor.revocations is None:
+            raise Unauthorized(grant.name, AT_WITNESS.format(self._member))
+
+    def _may_be_revoked(self, grant: Grant | None) -> bool:
+        """Whether the client has a token, and the node may have missed its revocation."""
+        return type(grant) is TokenGrant and self._actor is not None and not self._actor.is_current
 
     def _message(
         self,

@@ -9,7 +9,6 @@ from actors.machine import declared_name, is_store
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.status import Status
-from transport_zmq.security.allow_list import PEER
 from transport_zmq.sockets.security import Security
 
 
@@ -85,5 +84,6 @@ def greeting(
 
 def ways(addresses: Mapping[str, str], security: Security | None) -> dict[str, Any]:
     """Return the members' client addresses and, with CURVE, their allowed public keys."""
-    keys = {} if security is None else {member: security.allow_list.keys_of(member, PEER) for member in addresses}
-    return {"addresses": dict(addresses), "keys": keys}
+    keys = {} if security is None else {member: security.keys_of_member(member) for member in addresses}
+    shared = {} if security is None or security.secrets is None else {"shared_keys": security.shared_keys}
+    return {"addresses": dict(addresses), "keys": keys, **shared}

@@ -12,7 +12,7 @@ from raft.changes import Change
 from raft.driver.blocking_queries import WaitFor
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from raft.errors import InvalidChange, ProposalRefused, RaftError, ReadFailed
-from raft.machines import kv_quota, result_codec
+from raft.machines import kv_quota, result_codec, revocations
 from raft.machines.session_commands import (
     CLOSING_LEVEL,
     FIRST_CHOSEN,
@@ -119,6 +119,11 @@ def sets_quota(request: Request) -> bool:
     if request.kind != PROPOSE or type(command) is not bytes:
         return False
     return command.startswith(kv_quota.PREFIX, 1 if command[:1] in _SESSIONLESS else HEADER_BYTES)
+
+
+def manages_tokens(request: Request) -> bool:
+    """Whether a request proposes the command that revokes, reinstates or lists tokens."""
+    return request.kind == PROPOSE and type(request.argument) is bytes and request.argument[:1] == revocations.PREFIX
 
 
 def query_in(argument: bytes, budget: result_codec.Budget) -> Any:

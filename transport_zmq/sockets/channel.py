@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from random import uniform
 
 from actors.runtime.default_loop import GEVENT
@@ -22,7 +23,8 @@ class Channel:
     The name is resolved again whenever the connection is lost or fails, and periodically while it is up, because a
     restarted pod has a new address.
 
-    Several IP addresses or keys give several routes, which are tried round robin.
+    Several IP addresses or keys give several routes, which are tried round robin. After a failed handshake the
+    other keys are tried without delay, so that a peer that changes its key is back well within an election timeout.
 
     Args:
         server_keys: returns the keys that the peer may have; `[None]` without CURVE.
@@ -52,6 +54,8 @@ class Channel:
         self._changed = loop.event()
         self._connection: Connection | None = None
         self._closed = False
+        self._failed_handshakes = 0  # since the last connect or timeout
+        self._failed_keys: set[str | None] = set()  # since the last connect
         self._stop = loop.spawn(self._keep_connected)
 
     @property
@@ -108,12 +112,24 @@ class Channel:
             attempt_timeout_s = min((2 * attempt_timeout_s) or FIRST_TIMEOUT_S, MAX_TIMEOUT_S)
             # Add jitter, so that all nodes that lost the same peer do not retry at the same time.
             if not await self._loop.wait(self._changed, attempt_timeout_s * uniform(1.0, 1.5)):
+                self._failed_handshakes = 0
                 await self._loop.sleep(0)  # in a busy process the connect event may still be unread
 
     def _on_change(self) -> None:
         self._changed.set()
         if self.connected:
+            self._failed_handshakes = 0
+            self._failed_keys.clear()
             self._on_connected()
+
+    def _has_untried_keys(self, besides: str | None) -> bool:
+        return not set(self._server_keys()) <= {besides, *self._failed_keys}
+
+    def _on_failed_handshake(self, key: str | None) -> None:
+        self._failed_keys.add(key)
+        self._failed_handshakes += 1
+        if self._failed_handshakes < len(self._server_keys()):
+            self._changed.set()
 
     async def _has_moved(self) -> bool:
         """Return whether the peer's name has another address now; a failed lookup does not count."""
@@ -155,6 +171,8 @@ class Channel:
             route = routes[(routes.index(self._connection.route) + 1) % len(routes)]
         self._hang_up()
         self._connection = self._connect(route, self._on_change)
+        self._connection.on_failed_handshake = partial(self._on_failed_handshake, route.server_key)
+        self._connection.has_untried_keys = partial(self._has_untried_keys, route.server_key)
 
     def _hang_up(self, linger_ms: int = 0) -> None:
         if self._connection is not None:

@@ -46,7 +46,9 @@ class ClientConnection(Connection):
         on_close: Callable[[], None],
         on_refusal: Callable[[NotAdmitted], None],
     ) -> None:
-        self._key = None if network.security is None else network.security.keys.public
+        security = network.security
+        self._key = None if security is None else security.keys_for(route.server_key or "").public
+        self._token = None if security is None else security.token
         self._breaks = 0
         self._on_refusal = on_refusal
         super().__init__(network, route, QUEUE_BYTES, on_change, HEARTBEAT_MS, SILENCE_MS)
@@ -79,17 +81,21 @@ class ClientConnection(Connection):
         if event not in (NOT_ADMITTED, PROTOCOL_ERROR, HANDSHAKE_ABORTED):
             if event == CONNECTED:
                 self._breaks = 0
+                if self._token is not None:
+                    self._sent(self._token.credential)  # if this fails, the connection is already lost again
             super()._on_event(event, value)
             return
         node = str(self.route.address)
         if event == NOT_ADMITTED and self._key is not None:
-            self._on_refusal(NotAdmitted.key(node, self._key))
+            self.is_opening = False  # the node has the expected key, so there is no point in trying another
+            self._on_refusal((NotAdmitted.key if self._token is None else NotAdmitted.token)(node, self._key))
         elif event == PROTOCOL_ERROR and value == zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH:
-            self._on_refusal(NotAdmitted.no_keys(node) if self._key is None else NotAdmitted.plain(node))
+            plain = NotAdmitted.plain if self._token is None else NotAdmitted.secret
+            self._on_refusal(NotAdmitted.no_keys(node) if self._key is None else plain(node))
         elif self._key is not None and value in DISCONNECT_ERRNOS:  # a timeout would say nothing about keys
             self._breaks += 1  # a node with an unexpected key just hangs up
-            if self._breaks >= MAX_ABORTED_HANDSHAKES:
-                self._on_refusal(NotAdmitted.server_key(node))
+            if self._breaks >= MAX_ABORTED_HANDSHAKES and not self.has_untried_keys():
+                self._on_refusal((NotAdmitted.server_key if self._token is None else NotAdmitted.secret)(node))
 
     def _on_ready(self) -> bool:
         more = self._take()

@@ -6,11 +6,15 @@ from collections.abc import Callable
 
 import zmq
 
+from transport_zmq.refusal import UNKNOWN_KEY
 from transport_zmq.security.allow_list import CLIENT
+from transport_zmq.security.tokens import CREDENTIAL_BYTES, MAGIC
 
 from .address import Address
+from .inbound import descriptor_of
 from .listener import Listener
 from .network import Network
+from .security import user_of
 from .watcher import NOBLOCK, NOBLOCK_MORE
 
 WAITING_FRAMES = 4  # answers that ZeroMQ may queue for each connection
@@ -50,6 +54,8 @@ class ClientListener(Listener):
 
     def send(self, connection: bytes, frame: bytes) -> str:
         """Send a frame: returns `SENT`, `FULL` if the client reads too slowly, or `GONE` if it has disconnected."""
+        if self._socket.closed:  # the port is changing its key
+            return GONE
         try:
             self._socket.send(connection, NOBLOCK_MORE)
             self._socket.send(frame, NOBLOCK)
@@ -74,4 +80,20 @@ class ClientListener(Listener):
         return super()._take_one()
 
     def _dispatch(self, frame: zmq.Frame) -> None:
-        self._on_request(self._name, frame)
+        if self._is_request(frame):
+            self._on_request(self._name, frame)
+
+    def _is_request(self, frame: zmq.Frame) -> bool:
+        """Verify a credential, and disconnect a sender without permissions; return whether the frame is a request."""
+        security = self._network.security
+        if security is None or security.verifier is None:
+            return True
+        key, verifier = user_of(frame), security.verifier
+        is_credential = len(frame) == CREDENTIAL_BYTES and frame.bytes.startswith(MAGIC)
+        if is_credential and security.grant(key) is None:
+            verifier.verify(key, frame.bytes)
+        if security.grant(key) is None:
+            verifier.count_failure(key)
+            self.cut(descriptor_of(frame), UNKNOWN_KEY, verifier.name_of(key))
+            return False
+        return not is_credential

@@ -56,6 +56,8 @@ class Connection:
     Attributes:
         connected: whether frames can be sent.
         is_opening: whether TCP is connected and the handshake is in progress.
+        on_failed_handshake: called when the peer hangs up during a handshake, as it does if it has another key.
+        has_untried_keys: returns whether the peer may have a key other than this route's, which has not failed yet.
     """
 
     KIND = zmq.PUSH
@@ -75,6 +77,8 @@ class Connection:
         self.route = route
         self.connected = False
         self.is_opening = False
+        self.on_failed_handshake: Callable[[], None] = lambda: None
+        self.has_untried_keys: Callable[[], bool] = lambda: False
         self._queue: deque[bytes] = deque()
         self._queued_bytes = 0
         self._queue_bytes = queue_bytes
@@ -183,6 +187,8 @@ class Connection:
             self._watch_free_space(False)
 
     def _on_event(self, event: int, value: int) -> None:
+        if self.is_opening and event == DISCONNECTED:
+            self.on_failed_handshake()
         self.is_opening = event == OPENED
         if event == OPENED:
             self._watchdog.watch(value)

@@ -21,7 +21,7 @@ from typing import Any
 
 import zmq
 
-from transport_zmq.refusal import FLOOD, PARTS, REVOKED, TOO_MANY_CONNECTIONS, UNFINISHED
+from transport_zmq.refusal import FLOOD, PARTS, REVOKED, TOO_MANY_CONNECTIONS, UNFINISHED, UNKNOWN_KEY
 from transport_zmq.statistics import Statistics
 
 from . import tcp
@@ -46,6 +46,7 @@ CURVE_BYTES = 35  # the overhead with CURVE
 LONG_BYTES = 7  # extra overhead on a frame longer than `SHORT_BYTES`
 SHORT_BYTES = 255 - CURVE_BYTES
 SPARE_BYTES = 256 * 1024  # for handshakes, heartbeats, and the overhead of encryption
+FIRST_MESSAGE_BYTES = 64 * 1024  # enough for a handshake, heartbeats, and a credential or a hello
 FILE_LIMIT_DIVISOR = 3  # each of the two ports may use a third of the file descriptors; the rest is for the disk
 
 
@@ -87,6 +88,7 @@ class Inbound:
         some_wait: returns whether complete messages are waiting to be read.
         encrypted: whether CURVE adds to the size of frames.
         silence_ms: a connection that sends nothing for this long, not even heartbeats, is closed.
+        first_message_s: if finite, a connection is closed unless its first message is small and arrives in this time.
     """
 
     def __init__(
@@ -97,7 +99,9 @@ class Inbound:
         some_wait: Callable[[], bool],
         encrypted: bool = False,
         silence_ms: float = math.inf,
+        first_message_s: float = math.inf,
     ) -> None:
+        self._first_message_s = first_message_s
         self._has_queued_messages = some_wait
         self._silence_ms = silence_ms
         self._statistics = statistics
@@ -108,7 +112,7 @@ class Inbound:
         self._message_bytes = message_bytes + SPARE_BYTES
         self._overhead_bytes = CURVE_BYTES if encrypted else PLAIN_BYTES
         self._connections: dict[int, InboundConnection] = {}  # by descriptor; the next one to check comes first
-        self._silent: dict[int, None] = {}  # connections that have sent nothing yet, oldest first
+        self._silent: dict[int, float] = {}  # when the connections that have sent nothing yet began, oldest first
         self._unfinished = 0  # bytes of unfinished messages on all connections
         self._growth = Growth(statistics)
         self._looked_s = 0.0  # when connections were last checked
@@ -126,10 +130,10 @@ class Inbound:
             return  # already disconnected, or its first frame was read before the accept event
         self.forget(descriptor)
         self._connections[descriptor] = InboundConnection(source)
-        self._silent[descriptor] = None
+        self._silent[descriptor] = time.monotonic()
         if len(self._connections) > self._max_connections:
             self._cut(next(iter(self._silent)), TOO_MANY_CONNECTIONS, f"there are {self._max_connections} already")
-        if tcp.REPORTS:
+        if tcp.REPORTS or self._first_message_s < math.inf:
             self._timer.start()
 
     def forget(self, descriptor: int) -> None:
@@ -188,6 +192,8 @@ class Inbound:
             return
         self._looked_s = now_s
         none_waits = not self._has_queued_messages()
+        if none_waits:
+            self._end_overdue(now_s)
         for descriptor, connection in list(islice(self._connections.items(), CONNECTIONS_PER_CHECK)):
             self._connections[descriptor] = self._connections.pop(descriptor)
             progress = tcp.progress_of(descriptor)
@@ -197,6 +203,14 @@ class Inbound:
                 self._end(descriptor)  # the remote process is hung; the kernel handles network failures
                 continue
             sent = progress.read_bytes
+            if (
+                none_waits
+                and sent > FIRST_MESSAGE_BYTES
+                and connection.key is None
+                and self._first_message_s < math.inf
+            ):
+                self._cut(descriptor, UNKNOWN_KEY, f"{sent:,} bytes without a credential")
+                continue
             if none_waits:
                 connection.taken = sent  # reset, discounting past heartbeats
             # Heartbeats are not part of an unfinished message.
@@ -219,6 +233,13 @@ class Inbound:
         self._due_s = ended_s + max(IDLE_CPU_S, SHARE * (ended_s - begun_s))
         if not self._connections:
             self._timer.stop()
+
+    def _end_overdue(self, now_s: float) -> None:
+        """Close connections whose first message is late. This is not logged: an idle client simply reconnects."""
+        for descriptor, began_s in list(islice(self._silent.items(), CONNECTIONS_PER_CHECK)):
+            if now_s - began_s <= self._first_message_s:
+                break
+            self._end(descriptor)
 
     def _enforce_memory_limit(self) -> None:
         """If unfinished messages use too much memory, close the connections with the largest such messages."""

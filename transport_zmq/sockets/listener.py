@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import errno
+import math
 import time
 from collections.abc import Callable
 
 import zmq
 
+from actors.log import logger
 from transport_zmq.errors import CannotListen
 from transport_zmq.refusal import HANDSHAKE
+from transport_zmq.security.allow_list import CLIENT
 
 from .address import Address
+from .alarm import Alarm
 from .binding import hosts_of
 from .inbound import Inbound
 from .monitor import ACCEPTED, CONNECTED, DISCONNECTED, HANDSHAKE_FAILED, Monitor
@@ -24,6 +28,9 @@ TURN_BYTES = 4 * 1024 * 1024
 TURN_S = 0.01
 HANDSHAKE_MS = 5000  # a connection that has not completed its handshake by then is closed
 SILENCE_MS = 10_000  # a connection that sends or acknowledges nothing for this long is dead
+CREDENTIAL_S = 30.0  # a connection that has not presented a credential by then is closed
+REOPEN_S = 0.005  # interval between attempts to reopen the port with a new key
+STUCK_S = 5.0  # after this long, failed attempts are logged, and made at this interval
 BACKLOG = 4096  # the listen backlog; the kernel may lower it
 
 
@@ -61,12 +68,54 @@ class Listener:
         self._network = network
         self._role = role
         self._on_frame = on_frame
+        self._kind = kind
+        self._frame_bytes = frame_bytes
+        self._max_connections = connections
+        self._reopen_alarm = Alarm(REOPEN_S, self._reopen)
+        self._closed_s = 0.0  # when the port was closed in order to change its key
+        self._hosts = hosts_of(address, network.resolve)
+        self._open(address)
+
+    @property
+    def connections(self) -> int:
+        return len(self._inbound)
+
+    def close(self) -> None:
+        """Close all connections and the port."""
+        self._reopen_alarm.cancel()
+        if not self._socket.closed:
+            self._watcher.stop()
+            self._inbound.close()
+            self._monitor.close()
+            self._socket.close()
+
+    def keys_changed(self) -> None:
+        """Close connections whose keys are no longer allowed. Call after reloading the key files.
+
+        ZeroMQ cannot change the key of an open port, so the port is reopened if this node's own key has changed.
+        """
+        security = self._network.security
+        if security is None or self._socket.closed:
+            return
+        if security.keys.public == self._key:
+            self._inbound.keys_changed(lambda key: security.allows(key, self._role))
+        else:
+            self.close()
+            self._closed_s = time.monotonic()
+            self._reopen_alarm.set()
+
+    def cut(self, descriptor: int, reason: str, detail: str) -> None:
+        """Close the connection on a descriptor, if any, and count it under one of `refusal.REASONS`."""
+        self._inbound.cut(descriptor, reason, detail)
+
+    def _open(self, address: Address) -> None:
+        network, security = self._network, self._network.security
         self._in_parts = False  # whether the next frame is another part of a refused message
-        socket = self._socket = network.context.socket(kind)
+        socket = self._socket = network.context.socket(self._kind)
         for option, value in (
             (zmq.LINGER, 0),
             (zmq.RCVHWM, UNBOUNDED),
-            (zmq.MAXMSGSIZE, 2 * frame_bytes),
+            (zmq.MAXMSGSIZE, 2 * self._frame_bytes),
             (zmq.HANDSHAKE_IVL, HANDSHAKE_MS),
             (zmq.HEARTBEAT_IVL, SILENCE_MS // 2),
             (zmq.HEARTBEAT_TIMEOUT, unanswered_ms(SILENCE_MS)),
@@ -75,16 +124,19 @@ class Listener:
         ):
             socket.set(option, int(value))
         self._prepare()
-        if network.security is not None:
-            network.security.serve(socket, role)
+        self._key = None if security is None else security.keys.public
+        if security is not None:
+            security.serve(socket, self._role)
+        takes_tokens = self._role == CLIENT and security is not None and security.verifier is not None
         self._monitor = Monitor(socket, ACCEPTED | CONNECTED | DISCONNECTED | HANDSHAKE_FAILED, self._on_event)
         self._inbound = Inbound(
             network.statistics,
-            connections,
-            frame_bytes,
+            self._max_connections,
+            self._frame_bytes,
             lambda: self._watcher.is_ready,
-            network.security is not None,
+            security is not None,
             SILENCE_MS,
+            CREDENTIAL_S if takes_tokens else math.inf,
         )
         try:
             self.address = self._bind(address)
@@ -95,26 +147,15 @@ class Listener:
         self._watcher = Watcher(socket, zmq.POLLIN, self._take)
         self._watcher.start()
 
-    @property
-    def connections(self) -> int:
-        return len(self._inbound)
-
-    def close(self) -> None:
-        """Close all connections and the port."""
-        self._watcher.stop()
-        self._inbound.close()
-        self._monitor.close()
-        self._socket.close()
-
-    def keys_changed(self) -> None:
-        """Close connections whose keys are no longer allowed. Call after reloading the allow-list."""
-        security = self._network.security
-        if security is not None:
-            self._inbound.keys_changed(lambda key: security.allow_list.allows(key, self._role))
-
-    def cut(self, descriptor: int, reason: str, detail: str) -> None:
-        """Close the connection on a descriptor, if any, and count it under one of `refusal.REASONS`."""
-        self._inbound.cut(descriptor, reason, detail)
+    def _reopen(self) -> None:
+        """Open the port again, retrying until ZeroMQ's I/O thread has released it."""
+        try:
+            self._open(self.address)
+        except (CannotListen, zmq.ZMQError) as error:
+            is_stuck = time.monotonic() - self._closed_s > STUCK_S
+            if is_stuck:
+                logger.error("cannot reopen a port with the new secret, still trying: {}", error)
+            self._reopen_alarm.set(STUCK_S if is_stuck else REOPEN_S)
 
     def _prepare(self) -> None:
         """Hook for subclasses to set more socket options."""
@@ -122,7 +163,7 @@ class Listener:
     def _bind(self, address: Address) -> Address:
         """Bind every local IP address of the host, and return the address with the actual port."""
         port, problems = address.port, []
-        hosts = hosts_of(address, self._network.resolve)
+        hosts = self._hosts
         for host in hosts:
             self._socket.set(zmq.IPV6, int(":" in host))
             try:

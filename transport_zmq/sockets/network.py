@@ -61,7 +61,7 @@ class Network:
         self._authenticator: Authenticator | None = None
         if security is not None:
             # Start this first: connections are refused until an authenticator answers.
-            self._authenticator = Authenticator(self.context, security.allow_list, self.statistics, loop)
+            self._authenticator = Authenticator(self.context, security, self.statistics, loop)
 
     def check_bind(self, address: Address) -> None:
         """Check that a port may be opened at an address.

@@ -4,6 +4,9 @@ For each connection ZeroMQ sends a ZAP request (RFC 27) to `inproc://zeromq.zap.
 event loop. The request's domain is the role that the port requires. The answer sets the public key as the user id,
 which ZeroMQ attaches to every frame. The allow-list can thus be checked per frame, so removing a key also affects open
 connections.
+
+A token's key is on no list. With a shared secret, the client port therefore lets an unknown key complete the handshake,
+but grants it nothing until it has presented a credential (see `security/tokens.py`).
 """
 
 from __future__ import annotations
@@ -14,8 +17,10 @@ from zmq.utils import z85
 from actors.runtime.default_loop import GEVENT
 from actors.runtime.loop import Loop
 from transport_zmq.refusal import MECHANISM, REVOKED, ROLE, UNKNOWN_KEY, Refusal
-from transport_zmq.security.allow_list import AllowList, Grant
+from transport_zmq.security.allow_list import CLIENT, PEER, AllowList, Grant
 from transport_zmq.security.keys import KeyPair
+from transport_zmq.security.secret import Secrets
+from transport_zmq.security.tokens import Token, TokenVerifier
 from transport_zmq.statistics import Statistics
 
 from .watcher import NOBLOCK, Watcher
@@ -25,13 +30,64 @@ USER = "User-Id"
 ADDRESS = "Peer-Address"
 _REQUEST_PARTS = 7  # version, request id, domain, address, identity, mechanism, key
 
+ANY_MEMBER = Grant("a member", frozenset([PEER]))
+"""The permissions of the key that all members derive from the shared secret; it may send under any member's id."""
+
 
 class Security:
-    """The CURVE settings of a node: its own key pair, and the allow-list of other parties' keys."""
+    """The CURVE settings of a node or client: its own keys, and the keys that it accepts from others.
 
-    def __init__(self, keys: KeyPair, allow_list: AllowList) -> None:
-        self.keys = keys
+    Args:
+        keys: the key pair from a key file; None to use the keys of `secrets` or `token`.
+        secrets: the secrets that a member shares with the other members.
+        token: a client's token.
+
+    Attributes:
+        verifier: verifies tokens; None without `secrets`.
+    """
+
+    def __init__(
+        self, keys: KeyPair | None, allow_list: AllowList, secrets: Secrets | None = None, token: Token | None = None
+    ) -> None:
+        self._keys = keys
         self.allow_list = allow_list
+        self.secrets = secrets
+        self.token = token
+        self.verifier = None if secrets is None else TokenVerifier(secrets)
+
+    @property
+    def keys(self) -> KeyPair:
+        """The key pair that this node's ports present. A key file takes precedence, for the move to a secret."""
+        return self._keys or next(iter(self._derived.values()))
+
+    @property
+    def shared_keys(self) -> list[str]:
+        """The members' public key under each secret, the one in use first."""
+        return [] if self.secrets is None else list(self.secrets.member_keys)
+
+    def keys_for(self, server_key: str) -> KeyPair:
+        """Return the key pair for connecting to a server: if possible, one from the secret that the server uses.
+
+        Such a connection outlives any step of a rotation in which the server keeps its key.
+        """
+        return self._derived.get(server_key) or self.keys
+
+    def keys_of_member(self, member: str) -> list[str]:
+        """Return the public keys that a member may present."""
+        return [*self.allow_list.keys_of(member, PEER), *self.shared_keys]
+
+    def grant(self, key: str) -> Grant | None:
+        """Return the current permissions of a public key; None if it has none."""
+        if self.secrets is None or self.verifier is None:
+            return self.allow_list.grant(key)
+        if key in self.secrets.member_keys:
+            return ANY_MEMBER
+        return self.allow_list.grant(key) or self.verifier.grant(key)
+
+    def allows(self, key: str, role: str) -> bool:
+        """Return whether a public key has a role."""
+        grant = self.grant(key)
+        return grant is not None and grant.may_act_as(role)
 
     def serve(self, socket: zmq.Socket[bytes], role: str) -> None:
         """Make a server socket accept only keys that have the given role."""
@@ -42,7 +98,7 @@ class Security:
 
     def connect(self, socket: zmq.Socket[bytes], server_key: str) -> None:
         """Make a client socket connect only to the owner of the public key `server_key`."""
-        self.keys.apply_to(socket)
+        self.keys_for(server_key).apply_to(socket)
         socket.set(zmq.CURVE_SERVERKEY, server_key.encode())
 
     def granted(self, frame: zmq.Frame, role: str) -> Grant:
@@ -51,10 +107,17 @@ class Security:
         Raises:
             Refusal: the key lacks the role, or has been revoked.
         """
-        grant = self.allow_list.grant(user_of(frame))
+        grant = self.grant(user_of(frame))
         if grant is None or not grant.may_act_as(role):
             raise Refusal(REVOKED)
         return grant
+
+    @property
+    def _derived(self) -> dict[str, KeyPair]:
+        """The own key pair under each secret, by the members' public key under that secret."""
+        if self.secrets is not None:
+            return self.secrets.member_keys
+        return {} if self.token is None else self.token.keys
 
 
 class Authenticator:
@@ -63,11 +126,11 @@ class Authenticator:
     def __init__(
         self,
         context: zmq.Context[zmq.Socket[bytes]],
-        allow_list: AllowList,
+        security: Security,
         statistics: Statistics,
         loop: Loop = GEVENT,
     ) -> None:
-        self._allow_list = allow_list
+        self._security = security
         self._statistics = statistics
         self._socket = context.socket(zmq.REP)
         self._socket.set(zmq.LINGER, 0)
@@ -102,9 +165,11 @@ class Authenticator:
             raise Refusal(MECHANISM, "this port requires CURVE")
         role = request[2].decode()
         key = z85.encode(request[6]).decode()
-        grant = self._allow_list.grant(key)
+        grant, verifier = self._security.grant(key), self._security.verifier
         if grant is None:
-            raise Refusal(UNKNOWN_KEY, key)
+            if verifier is not None and role == CLIENT and verifier.may_try(key):
+                return key
+            raise Refusal(UNKNOWN_KEY, key if verifier is None else verifier.name_of(key))
         if not grant.may_act_as(role):
             raise Refusal(ROLE, f"{grant.name} does not have the role {role}")
         return key

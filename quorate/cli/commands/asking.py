@@ -31,6 +31,8 @@ from raft.machines.kv_commands import OutOfBounds
 from raft.storage.errors import StorageError
 from transport_zmq.errors import BackupCutOff, TransportError
 from transport_zmq.security.keys import KeyPair
+from transport_zmq.security.secret import Secrets
+from transport_zmq.security.tokens import Token
 from transport_zmq.sockets.address import Resolve, look_up
 
 NO = 1  # the request succeeded, but the result is negative
@@ -40,6 +42,8 @@ UNKNOWN = 4  # the request may have taken effect, or may still do so
 REFUSED = 5  # the request was refused, and a retry would be refused too
 
 NO_DISCOVER = "quorate.no_discover"  # the flag's key in click's context, where `connected` reads it
+TOKEN_FILE = "quorate.token_file"
+SECRET_FILE = "quorate.secret_file"
 PREFIX = "QUORATE_"
 MIN_SIMILARITY = 0.8  # minimum similarity for a name to count as a misspelling
 
@@ -69,7 +73,8 @@ def connected(
     endpoints: str, key_file: Path | None, server_key: tuple[str, ...], as_json: bool, **settings: Any
 ) -> Iterator[Client]:
     """Yield a client built from a command's options; on an error, print it and exit with the matching code."""
-    if bool(key_file) != bool(server_key):
+    has_token_flag = _has_token_flag()
+    if not has_token_flag and bool(key_file) != bool(server_key):
         raise click.UsageError("--key-file (the client's key) and --server-key (the nodes' keys) must be used together")
     for problem in misspelt(environment.VARIABLES):
         complain(problem)
@@ -77,11 +82,33 @@ def connected(
     if click.get_current_context().meta.get(NO_DISCOVER):
         settings["discover"] = False
     try:
-        keys = None if key_file is None else KeyPair.load(key_file)
-        with kind(endpoints, keys=keys, server_keys=server_key, **settings) as client:
+        if key_file is None or has_token_flag:
+            settings["token"] = _token()
+        else:
+            settings.update(keys=KeyPair.load(key_file), server_keys=server_key)
+        with kind(endpoints, **settings) as client:
             yield client
     except (RaftError, TransportError, OutOfBounds) as error:
         fail(error, as_json)
+
+
+def _has_token_flag() -> bool:
+    """Whether --token-file or --secret-file is given, which overrides any keys in the environment."""
+    context = click.get_current_context()
+    names = ("token_file", "secret_file", "key_file")
+    given = [name for name in names if context.get_parameter_source(name) is ParameterSource.COMMANDLINE]
+    if len(given) > 1:
+        raise click.UsageError("give only one of --token-file, --secret-file and --key-file")
+    return bool(given) and given != ["key_file"]
+
+
+def _token() -> Token | None:
+    meta = click.get_current_context().meta
+    if meta.get(TOKEN_FILE) is not None:
+        return Token.load(meta[TOKEN_FILE])
+    if meta.get(SECRET_FILE) is not None:
+        return Token.of_secret_holder(Secrets.load(meta[SECRET_FILE]))
+    return environment.token()
 
 
 def uses_default_endpoints() -> bool:
@@ -213,11 +240,28 @@ _OPTIONS = (
         f"  [default: {environment.DEFAULT_ENDPOINTS}]",
     ),
     click.option(
+        "--token-file",
+        type=PathType(),
+        metavar="FILE",
+        expose_value=False,
+        callback=lambda context, _, value: context.meta.update({TOKEN_FILE: value}),
+        help="File with the client's token, for a cluster with a shared secret.  [or the token in QUORATE_TOKEN]",
+    ),
+    click.option(
+        "--secret-file",
+        type=PathType(),
+        metavar="FILE",
+        expose_value=False,
+        callback=lambda context, _, value: context.meta.update({SECRET_FILE: value}),
+        help="File with the members' secret, which acts as an admin token.  [QUORATE_SECRET_FILE, or the secret in "
+        "QUORATE_SECRET]",
+    ),
+    click.option(
         "--key-file",
         default=environment.key_file,
         type=PathType(),
         metavar="FILE",
-        help="The client's secret key; without it nothing is encrypted.  [QUORATE_CLIENT_KEY_FILE]",
+        help="The client's secret key, for a cluster with an allow-list.  [QUORATE_CLIENT_KEY_FILE]",
     ),
     click.option(
         "--server-key",

@@ -15,7 +15,7 @@ from quorate.cli.commands.offline import FORCE, exit_on_error, machine_option, p
 from .asking import connected, fail, with_client_options
 from .backup_io import backup_output, clean_up_on_signals, print_backup
 
-CLIENT_OPTIONS = ("endpoints", "key_file", "server_key", "timeout")
+CLIENT_OPTIONS = ("endpoints", "token_file", "secret_file", "key_file", "server_key", "timeout")
 
 
 @click.command("backup", short_help="Back up a cluster, or one member, to a file.")

@@ -12,7 +12,7 @@ from rich.table import Table
 from actors.text import one_line
 from quorate.daemon.errors import SettingsError
 from quorate.daemon.options import BY_NAME, Unreadable
-from quorate.daemon.settings import Given, settle
+from quorate.daemon.settings import SECRET, Given, settle
 
 from . import tables
 from .asking import complain
@@ -35,7 +35,7 @@ def show(as_json: bool, **flags: Any) -> None:
     """Show the settings that `quorate serve` would use, and where each comes from.
 
     Takes the same flags, environment variables and file. Flags override environment variables, which override the file,
-    which overrides the defaults. Keys are never shown, only the paths of their files.
+    which overrides the defaults. Secrets and keys are never shown, only the paths of their files.
 
     This only checks the settings. The key files, the data directory, the state machine and the ports are checked when
     the daemon starts. So are the settings required only for a new directory or for a daemon without keys.
@@ -66,6 +66,8 @@ def _shown(name: str, given: Given) -> str | None:
     """Format an option's value, making paths absolute and hiding a secret key given in place of a path."""
     if given.text is None:
         return None
+    if name == SECRET:
+        return "***"
     try:
         value = BY_NAME[name].value_of(given.text)
     except Unreadable as error:

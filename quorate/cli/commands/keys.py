@@ -23,12 +23,14 @@ from . import tables
 from .settings_options import refuse
 
 FILE = PathType(dir_okay=False)
-AGAIN = "Copy the list to all hosts, then reload it on every member with kill -HUP."
+AGAIN = "Copy the list to all hosts. Members reload it by themselves; on release 0.1, use kill -HUP."
 
 
 @click.group("keys")
 def command() -> None:
     """Create keys and manage the allow-list.
+
+    A shared secret takes fewer steps (quorate secret --help). Use an allow-list if no member may impersonate another.
 
     Every member and client has a file with its secret key. The file never leaves its host, and only its owner may read
     it. One allow-list, the same on all members, has the public keys and their roles:
@@ -46,8 +48,8 @@ def command() -> None:
     Start every member with its key and the list:
       quorate serve --key-file n1.key --allow-list allowed ...
 
-    To replace a key without downtime: generate a new one, allow it under the same name, kill -HUP all members, restart
-    the member with the new key, revoke the old key, and kill -HUP all members again.
+    To replace a key without downtime: generate a new one, allow it under the same name on all members, restart the
+    member with the new key, and revoke the old key. Members reload a changed list within seconds, or on kill -HUP.
     """
 
 

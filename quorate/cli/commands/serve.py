@@ -40,15 +40,16 @@ def command(maelstrom: bool, **flags: Any) -> None:
       quorate serve --name n3 --data-dir d3 --listen 127.0.0.1:7103 \\
           --client-listen 127.0.0.1:7203 --http 127.0.0.1:7303 --peers $ALL
 
-    If members run on several machines, give each a key first (quorate keys --help). To add a member later, start it
-    with --join, then run quorate member add.
+    If members run on several machines, give them all one secret in QUORATE_SECRET or --secret-file (quorate secret
+    --help), or each a key (quorate keys --help). To add a member later, start it with --join, then run quorate member
+    add.
 
     Every option can be a flag, the environment variable in brackets, or a line of the --config file; a flag overrides a
     variable, and a variable the file. quorate config show prints the settings and where each comes from.
 
     The first SIGTERM or Ctrl-C shuts down cleanly: the member hands over leadership, answers pending requests and syncs
-    its data. A second signal exits immediately. SIGHUP reloads the allow-list. systemd is notified when the member can
-    serve (Type=notify).
+    its data. A second signal exits immediately. Key files are reloaded when they change, and on SIGHUP. systemd is
+    notified when the member can serve (Type=notify).
 
     \b
     Exit codes:

@@ -44,7 +44,7 @@ def test_member_joins_over_curve_and_a_key_is_revoked_at_run_time(tmp_path, clos
     until(lambda: second.ask("/readyz") == (503, "not ready: it waits to be added to a cluster\n"))
 
     keys, server = KeyPair.load(tmp_path / "ann"), KeyPair.load(tmp_path / "n1").public
-    client = closing(Client(first.client_address, keys=keys, server_keys=server, discover=False))  # only n1 reloads
+    client = closing(Client(first.client_address, keys=keys, server_keys=server, discover=False))  # n2 may reload later
     client.put("k", "v", timeout=T)
     client.add("n2", second.address, int(second.status["incarnation"], 16), timeout=T)
 
@@ -58,8 +58,7 @@ def test_member_joins_over_curve_and_a_key_is_revoked_at_run_time(tmp_path, clos
     ready(second.start())
 
     good_list = allowed.read_text(encoding="utf-8")
-    revoke(allowed, "ann")
-    first.signal(signal.SIGHUP)
+    revoke(allowed, "ann")  # noticed without a signal
     until(lambda: "reloaded the allow-list" in first.told)
     with pytest.raises(RaftError):
         client.put("k", "w", timeout=0.5)
@@ -71,9 +70,11 @@ def test_member_joins_over_curve_and_a_key_is_revoked_at_run_time(tmp_path, clos
     assert first.is_ready
 
     # A key that is allowed again is good again; and who was removed is not ready any more.
+    reloads = {each: each.told.count("reloaded the allow-list") for each in (first, second)}
     allowed.write_text(good_list, encoding="utf-8")
-    first.signal(signal.SIGHUP)
-    until(lambda: first.told.count("reloaded the allow-list") == 2)
+    for daemon in reloads:
+        daemon.signal(signal.SIGHUP)
+    until(lambda: all(each.told.count("reloaded the allow-list") > count for each, count in reloads.items()))
     endpoints = [first.client_address, second.client_address]
     both = closing(Client(endpoints, keys=keys, server_keys=[server, KeyPair.load(tmp_path / "n2").public]))
     both.remove("n1", timeout=T)

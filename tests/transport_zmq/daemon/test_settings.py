@@ -32,6 +32,7 @@ VALUES = {
     "client-peers": ("a=h:1", "b=h:1", "c=h:1"),
     "http-peers": ("a=h:1", "b=h:1", "c=h:1"),
     "http-hosts": ("h", "h.example,i", "*"),
+    "secret-file": ("s1", "s2", "s3"),
     "key-file": ("k1", "k2", "k3"),
     "allow-list": ("l1", "l2", "l3"),
     "insecure-bind": ("true", "on", "True"),

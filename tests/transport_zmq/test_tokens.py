@@ -1,0 +1,297 @@
+"""Members that share a secret, and clients with tokens, over real sockets."""
+
+import asyncio
+import os
+import pickle
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import zmq
+from click.testing import CliRunner
+
+from actors.runtime import background
+from quorate import AsyncClient, Client, NotAdmitted, OutcomeUnknown, Unauthorized, Unavailable
+from quorate.cli.commands.asking import _PlainClient
+from quorate.cli.main import cli
+from tests.transport_zmq.keyring import Keyring
+from tests.transport_zmq.nodes import T, wait_until
+from tests.transport_zmq.ports import Stranger, refused
+from tests.transport_zmq.served import cluster, endpoints_of, leading
+from transport_zmq.refusal import HANDSHAKE, REVOKED, ROLE, UNKNOWN_KEY
+from transport_zmq.security.allow_list import AllowList
+from transport_zmq.security.keys import KeyPair
+from transport_zmq.security.secret import Secrets, generate
+from transport_zmq.security.tokens import Token, TokenGrant
+from transport_zmq.sockets import channel, listener
+from transport_zmq.sockets.client_connection import MAX_ABORTED_HANDSHAKES
+from transport_zmq.sockets.security import Security
+from transport_zmq.wire.client_codec import HELLO, REQUESTS, RowPacker, frame_of
+
+pytestmark = pytest.mark.contract("A7")
+
+OLD, NEW = generate(), generate()
+MEMBER_KEY = next(iter(Secrets(OLD).member_keys))
+HELLO_FRAME = frame_of(REQUESTS, 0, [RowPacker().pack((HELLO, 1, 1000, None))])
+
+
+class SecretFiles:
+    """Takes the place of a `Keyring`: each member has its own secret file."""
+
+    def __init__(self, folder, allow_list=None):
+        self._folder = folder
+        self._allow_list = allow_list
+
+    def security(self, id):
+        file = self._folder / f"{id}.secret"
+        file.touch(0o600)
+        file.write_text(OLD, encoding="utf-8")
+        return Security(None, AllowList(self._allow_list), Secrets.load(file))
+
+
+def set_secrets(node, *secrets):
+    node.network.security.secrets.path.write_text("\n".join(secrets), encoding="utf-8")
+    node.network.security.secrets.reload()
+    node.transport.keys_changed()
+    node.port.keys_changed()
+
+
+def token(name="web", role="client", secrets=OLD):
+    return Token.create(Secrets(secrets), name, role).encode()
+
+
+def assert_is_locked_out(client, problem="its token was revoked, or comes from a retired secret"):
+    def is_refused():
+        try:
+            client.put("locked out", "no", T)
+        except OutcomeUnknown:
+            return False  # sent before the client noticed that its connection was closed
+        except NotAdmitted as error:
+            assert problem in str(error)
+            return True
+        pytest.fail("the write was accepted")
+
+    wait_until(is_refused)
+
+
+def in_thread(function):
+    """Call a blocking function while the nodes keep running on this thread's loop."""
+    with ThreadPoolExecutor(1) as pool:
+        future = pool.submit(function)
+        wait_until(future.done, 2 * T)
+        return future.result()
+
+
+@pytest.fixture
+def node(tmp_path, closing):
+    return cluster(closing, tmp_path, ids=("n1",), ring=SecretFiles(tmp_path))[0]
+
+
+@pytest.fixture
+def trio(tmp_path, closing):
+    return cluster(closing, tmp_path, ring=SecretFiles(tmp_path))
+
+
+def test_token_is_all_that_a_client_needs_to_discover_the_cluster(trio, closing):
+    follower = next(node for node in trio if node is not leading(trio))
+    client = closing(Client(follower.port.address, token=token()))
+
+    client.put("k", "v", T)
+
+    assert closing(pickle.loads(pickle.dumps(client))).get("k", T) == b"v"
+    wait_until(lambda: all(client.status_of(node.port.address, T).node for node in trio))
+    assert "quorate_token" not in repr(client) + repr(vars(client))
+
+
+def test_asyncio_client_and_its_background_client_use_the_token(node, tmp_path):
+    file = tmp_path / "token"
+    file.touch(0o600)
+    file.write_text(token() + "\n", encoding="utf-8")
+
+    async def main():
+        async with AsyncClient(node.port.address, token=file) as client:
+            await client.put("k", "v", T)
+            status = await client.status_of(node.port.address, T)
+            return status.node["id"], await asyncio.to_thread(
+                background.call, lambda: client.in_background()().get("k", T)
+            )
+
+    assert in_thread(lambda: asyncio.run(main())) == ("n1", b"v")
+
+
+def test_members_enforce_the_role_of_a_token(node, closing):
+    with pytest.raises(Unauthorized, match="the token web lacks the admin role"):
+        closing(Client(node.port.address, token=token())).cluster.set_quota(None, T)
+    closing(Client(node.port.address, token=token("ann", "admin"))).cluster.set_quota(None, T)
+
+
+def test_token_with_an_edited_role_is_refused(node, closing):
+    edited = Token.parse(token())
+    edited.role = "admin"
+
+    assert_is_locked_out(closing(Client(node.port.address, token=edited.encode())))
+    assert node.statistics.client_requests == 0
+
+
+def test_client_is_told_that_its_token_is_for_another_secret_or_missing(node, closing):
+    assert_is_locked_out(closing(Client(node.port.address, token=token(secrets=NEW))), "does not use the secret")
+    assert_is_locked_out(closing(Client(node.port.address)), "QUORATE_TOKEN")
+
+
+def test_request_without_a_credential_is_neither_parsed_nor_answered(node, closing):
+    stranger = closing(Stranger(node.port.address, Token.parse(token()).keys[MEMBER_KEY], MEMBER_KEY, zmq.DEALER))
+
+    stranger.send(HELLO_FRAME)
+
+    refused(node, UNKNOWN_KEY)
+    assert node.statistics.client_requests == 0
+    assert not stranger.socket.poll(0)
+
+
+def test_connection_without_a_credential_is_closed_after_a_while(tmp_path, closing, monkeypatch):
+    monkeypatch.setattr(listener, "CREDENTIAL_S", 0.1)
+    node = cluster(closing, tmp_path, ids=("n1",), ring=SecretFiles(tmp_path))[0]
+
+    closing(Stranger(node.port.address, KeyPair.generate(), MEMBER_KEY, zmq.DEALER))
+
+    wait_until(lambda: node.statistics.handshakes >= 2)  # it reconnects each time
+
+
+def test_admin_token_cannot_connect_to_the_peer_port(node, closing):
+    admin = token("n1", "admin")
+    closing(Client(node.port.address, token=admin)).put("k", "v", T)  # its key is now verified
+
+    closing(Stranger(node.transport.address, Token.parse(admin).keys[MEMBER_KEY], MEMBER_KEY))
+
+    refused(node, ROLE)
+
+
+def test_allow_list_works_beside_the_secret(tmp_path, closing):
+    ring = Keyring(tmp_path, [])
+    ann, nobody = ring.add("ann", "ann", "client"), ring.add("nobody", None)
+    ring.write()
+    node = cluster(closing, tmp_path, ids=("n1",), ring=SecretFiles(tmp_path, ring.path))[0]
+
+    closing(Client(node.port.address, keys=ann, server_keys=MEMBER_KEY)).put("k", "v", T)
+
+    assert closing(Client(node.port.address, token=token())).get("k", T) == b"v"
+    assert_is_locked_out(closing(Client(node.port.address, keys=nobody, server_keys=MEMBER_KEY)), "its allow-list")
+
+
+def test_command_line_takes_a_token_or_the_secret(node, tmp_path):
+    file = tmp_path / "token"
+    file.touch(0o600)
+    file.write_text(token(), encoding="utf-8")
+
+    def run(command, **variables):
+        unset = dict.fromkeys(name for name in os.environ if name.startswith("QUORATE_"))
+        environment = {**unset, "QUORATE_ENDPOINTS": node.port.address, **variables}
+        result = CliRunner().invoke(cli, [*command.split(), "--timeout", str(T)], env=environment)
+        return result.exit_code
+
+    assert run("put k v", QUORATE_TOKEN=token()) == 0
+    assert run("quota set none", QUORATE_SECRET=OLD) == 0
+    assert run(f"quota set none --secret-file {tmp_path / 'n1.secret'}") == 0
+    assert run(f"quota set none --token-file {file}", QUORATE_SECRET=OLD) == 5
+    assert run("put k v", QUORATE_TOKEN=token()[:-9]) == 2
+
+
+@pytest.mark.contract("A8")
+def test_rotation_keeps_the_cluster_and_running_clients_working(trio, closing):
+    running = closing(Client(endpoints_of(trio), token=token(), discover=False))
+    running.put("k", "v", T)
+
+    def step(*secrets, clients):
+        for node in trio:
+            set_secrets(node, *secrets)
+            for client in clients:
+                client.put("k", "v", T)
+
+    step(OLD, NEW, clients=[running])
+    reissued = token(secrets=[OLD, NEW])
+    renewed = closing(Client(endpoints_of(trio), token=reissued))
+    wait_until(lambda: len(running._core.token.server_keys) == 2)
+    step(NEW, OLD, clients=[running, renewed])
+    wait_until(lambda: all(status.node for status in running.status(T)))
+    assert closing(pickle.loads(pickle.dumps(running))).get("k", T) == b"v"
+    wait_until(lambda: all(all(node.transport.connected.values()) for node in trio))
+    step(NEW, clients=[renewed])
+
+    assert_is_locked_out(running)
+    assert closing(Client(endpoints_of(trio), token=reissued)).get("k", T) == b"v"
+    assert_is_locked_out(closing(Client(endpoints_of(trio), token=token())), "does not use the secret")
+
+
+@pytest.mark.contract("A8")
+def test_client_that_slept_through_a_change_of_key_is_not_refused(node):
+    set_secrets(node, OLD, NEW)
+    with _PlainClient(node.port.address, token=token()) as client:  # its loop runs only during calls
+        in_thread(lambda: client.put("k", "v", T))
+
+        set_secrets(node, NEW, OLD)
+        refused(node, HANDSHAKE, 2 * MAX_ABORTED_HANDSHAKES)
+
+        in_thread(lambda: client.put("k", "w", T))
+
+
+@pytest.mark.contract("A8")
+def test_peer_with_a_new_key_is_reached_without_waiting_for_a_timeout(tmp_path, closing, monkeypatch):
+    monkeypatch.setattr(channel, "FIRST_TIMEOUT_S", 3600.0)
+    monkeypatch.setattr(channel, "MAX_TIMEOUT_S", 3600.0)
+    n1, n2 = cluster(closing, tmp_path, ids=("n1", "n2"), ring=SecretFiles(tmp_path))
+    wait_until(lambda: n1.transport.connected["n2"])
+    set_secrets(n1, OLD, NEW)
+
+    set_secrets(n2, NEW, OLD)
+
+    wait_until(lambda: n2.transport._listener.connections == 2 and n1.transport.connected["n2"])
+    assert n2.transport._listener._key == next(iter(Secrets(NEW).member_keys))
+
+
+@pytest.mark.contract("A9")
+def test_only_an_admin_revokes_a_token_and_open_connections_are_closed(trio, closing):
+    web, ann = (closing(Client(endpoints_of(trio), token=each)) for each in (token(), token("ann", "admin")))
+    wait_until(lambda: all(status.node for status in web.status(T)))
+    for call in (lambda: web.cluster.revoke_token("ann", T), lambda: web.cluster.revoked_tokens(T)):
+        with pytest.raises(Unauthorized, match="lacks the admin role"):
+            call()
+
+    ann.cluster.revoke_token("web", T)
+
+    for node in trio:
+        refused(node, REVOKED)
+    assert_is_locked_out(web)
+    assert_is_locked_out(closing(Client(endpoints_of(trio), token=token("web", "admin"))))
+    assert ann.cluster.revoked_tokens(T) == ["web"]
+    ann.cluster.reinstate_token("web", T)
+    wait_until(lambda: not any("web" in node.actor.revocations for node in trio))
+    closing(Client(endpoints_of(trio), token=token())).put("k", "v", T)
+
+
+@pytest.mark.contract("A9")
+def test_restarted_leader_takes_no_write_from_a_token_before_it_has_replayed_the_log(node, closing):
+    closing(Client(node.port.address, token=token("ann", "admin"))).cluster.revoke_token("web", T)
+    configuration = node.status.configuration
+    node.stop()
+    node.start(configuration)
+    grant, states = TokenGrant("web", frozenset(["client"])), []
+    node.actor.on_turn = lambda: states.append((node.port._may_be_revoked(grant), "web" in node.actor.revocations))
+    node.actor.on_turn()
+
+    wait_until(lambda: (False, True) in states)
+
+    assert states[0] == (True, False)
+    assert (False, False) not in states
+    assert_is_locked_out(closing(Client(node.port.address, token=token())))
+
+
+@pytest.mark.contract("A9")
+def test_member_that_is_behind_serves_a_token_only_reads(node, closing, monkeypatch):
+    web = closing(Client(node.port.address, token=token()))
+    web.put("k", "v", T)
+    monkeypatch.setattr(type(node.actor), "is_current", False)
+
+    with pytest.raises((Unavailable, OutcomeUnknown)):  # the last attempt may be cut short
+        web.put("k", "w", 0.3)
+
+    assert web.get("k", T) == b"v"
+    closing(Client(node.port.address, token=Token.of_secret_holder(Secrets(OLD)))).put("k", "w", T)
