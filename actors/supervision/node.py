@@ -119,7 +119,7 @@ class NodeActor(GeventActor):
         self._hooks = getattr(machine, "__quorate__", None)
         if tracing is not None:
             applies = TracedMachine(applies, tracing)
-        self.machine = machine
+        self.machine: Any = machine
         self.state_lock = StateLock()
         # Entries are applied only once they are on disk, so an earlier run got no further than this. A node that waits
         # to be added may be replacing a lost disk, and has to catch up with the leader instead.

@@ -15,6 +15,7 @@ from quorate.client.client_core import EndpointStatus
 from quorate.client.kv_calls import AsyncKeyValueCalls
 
 from .base import BaseMember, checked_timeout
+from .changes import TaskChanges
 from .dispatch import async_member_dispatcher
 
 if TYPE_CHECKING:
@@ -35,6 +36,8 @@ class AsyncMember(BaseMember, AsyncKeyValueCalls):
     background thread, so a blocked loop does not stop its heartbeats.
     """
 
+    _changes: TaskChanges
+
     def __init__(
         self,
         machine: Callable[[], Any] | None = None,
@@ -47,6 +50,7 @@ class AsyncMember(BaseMember, AsyncKeyValueCalls):
         BaseMember.__init__(self, machine, wait_ready, start_timeout, registry, settings)
         self._loop = self._gate.caller_loop = _HostLoop()
         AsyncKeyValueCalls.__init__(self, self._gate, self._loop)
+        self._changes = TaskChanges(self._lifecycle, _in_background)
 
     @cached_property
     def calls(self) -> AsyncCalls:
@@ -85,6 +89,7 @@ class AsyncMember(BaseMember, AsyncKeyValueCalls):
                 await _in_background(self._lifecycle.start, finishes=True)
                 runtime = self._lifecycle.running()
                 self._gate.inner = async_member_dispatcher(runtime, self._machine, self._loop)
+                self._changes.start()
                 if self._waits_for_ready:
                     await self.wait_until_ready(self._start_timeout)
             except BaseException:
@@ -101,6 +106,7 @@ class AsyncMember(BaseMember, AsyncKeyValueCalls):
         if not self._lifecycle.is_open:
             return
         try:
+            await self._changes.stop()
             self._gate.close()
         finally:
             await self._loop.run_blocking(self._lifecycle.stop)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, NoReturn
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from actors.client.deadline import Deadline
 from quorate.client.client_core import EndpointStatus
@@ -11,12 +12,16 @@ from quorate.client.dispatch import Core, Dispatcher, Runner
 from quorate.typed.machine import Machine
 from raft.errors import InvalidConfig
 
+from .changes import Changes, Subscription
 from .errors import MemberFailed, MemberNotStarted
 from .lifecycle import Lifecycle
+from .local import LocalState, LocalStore, local_query, local_reads
 from .settings import settings_from
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
+
+Callback = TypeVar("Callback", bound=Callable[[Any], object])
 
 
 class MemberGate(Dispatcher[Core]):
@@ -53,6 +58,8 @@ class MemberGate(Dispatcher[Core]):
 class BaseMember:
     """The settings and the state of an embedded member. Subclasses add the calls, and start and close it."""
 
+    _changes: Changes
+
     def __init__(
         self,
         machine: Callable[[], Any] | None,
@@ -68,6 +75,7 @@ class BaseMember:
         self._start_timeout = checked_timeout("start_timeout", start_timeout)
         self._lifecycle = Lifecycle(settings_from(machine, settings), registry)
         self._gate = MemberGate(self._lifecycle)
+        self._state = LocalState(self._lifecycle)
 
     @property
     def name(self) -> str:
@@ -88,6 +96,55 @@ class BaseMember:
     def failure(self) -> MemberFailed | None:
         """The error that stopped the member, or None. A failed member stays down until it is closed and started."""
         return self._lifecycle.failure
+
+    @cached_property
+    def local(self) -> Any:
+        """The machine's queries, run on this member's own copy of the state: `member.local.get("dark")`.
+
+        They are plain synchronous calls that any thread may make. They need no network and no majority, and return
+        copies. A machine that is not typed has `local.read(query)`, and without a machine this is like `local_store`.
+
+        A call raises `ReadFailed` until the member has caught up after its start, or if the state stays busy for 5
+        seconds. It raises `MemberRemoved` on a member that was removed, and `UsageError` on a witness.
+        """
+        return local_reads(self._state, self._machine)
+
+    @cached_property
+    def local_store(self) -> LocalStore:
+        """Like `local`, for the key-value store: `member.local_store.get("key")`."""
+        return LocalStore(self._state)
+
+    @property
+    def staleness_s(self) -> float | None:
+        """Seconds since this member was last known to have every committed write; None if not since it started.
+
+        It keeps growing while the member is cut off, stalled or down. See `StaleRead` for its precision.
+        """
+        return self._state.staleness_s
+
+    def on_change(self, query: Any, /, *args: Any, **kwargs: Any) -> Callable[[Callback], Callback]:
+        """Return a decorator that has a function called with a local query's answer, whenever that answer changes.
+
+            @member.on_change(Flags.get, "dark")
+            def repaint(is_dark): ...
+
+        The first call comes once the member has caught up, after each start. Calls are in order and never overlap.
+        Changes in quick succession are coalesced, and the latest answer is always delivered while the member runs.
+        `Member` calls the function in a thread of its own. `AsyncMember` calls it on its event loop, and awaits it if
+        it is async. Exceptions are logged.
+
+        Args:
+            query: a query of the machine's class, or a method of `local` or `local_store`.
+            args, kwargs: the query's arguments.
+        """
+        found = local_query(self.local, self._state, query)
+        request = found.encode(*args, **kwargs)
+
+        def subscribe(callback: Callback) -> Callback:
+            self._changes.add(Subscription(found, request, callback))
+            return callback
+
+        return subscribe
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.name}, {'ready' if self.ready else 'not ready'})"

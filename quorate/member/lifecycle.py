@@ -44,11 +44,13 @@ class Lifecycle:
 
     Attributes:
         runtime: the member's parts since the last `start`; None before the first.
+        on_start: called on the background thread with each new runtime, before other threads can see it.
     """
 
     def __init__(self, settings: Settings, registry: Any = None) -> None:
         self.settings = settings
         self.runtime: MemberRuntime | None = None
+        self.on_start: list[Callable[[MemberRuntime], None]] = []
         self._registry = registry
         self._process: object = None  # the process that started the member
         self._is_open = False  # from `start` to `stop`, even if the node fails in between
@@ -107,6 +109,8 @@ class Lifecycle:
         """Open the directory and the ports, and start the node."""
         over = Event()
         runtime = self._launch(lambda error: over.set())
+        for attach in self.on_start:
+            attach(runtime)
         self._readiness = (time.monotonic(), runtime.state.why_not_ready())
         self._process, self._is_open, self._over, self.runtime = this_process(), True, over, runtime
         self._monitor = gevent.spawn(self._run, runtime, over)

@@ -14,6 +14,7 @@ from quorate.client.kv_calls import KeyValueCalls
 from quorate.client.pipeline import Pipeline
 
 from .base import BaseMember, checked_timeout
+from .changes import ThreadChanges
 from .dispatch import MemberDispatcher, member_dispatcher
 from .pipeline import MemberPipeline
 
@@ -49,6 +50,8 @@ class Member(BaseMember, KeyValueCalls):
         InvalidConfig: a setting is unknown, missing or invalid.
     """
 
+    _changes: ThreadChanges
+
     def __init__(
         self,
         machine: Callable[[], Any] | None = None,
@@ -60,6 +63,7 @@ class Member(BaseMember, KeyValueCalls):
     ) -> None:
         BaseMember.__init__(self, machine, wait_ready, start_timeout, registry, settings)
         KeyValueCalls.__init__(self, self._gate)
+        self._changes = ThreadChanges(self._lifecycle)
 
     @cached_property
     def calls(self) -> Any:
@@ -103,6 +107,7 @@ class Member(BaseMember, KeyValueCalls):
                 background.call(self._lifecycle.start)
                 runtime = self._lifecycle.running()
                 self._gate.inner = member_dispatcher(runtime, self._machine)
+                self._changes.start()
                 if self._waits_for_ready:
                     self.wait_until_ready(self._start_timeout)
             except BaseException:
@@ -123,6 +128,7 @@ class Member(BaseMember, KeyValueCalls):
         if not self._lifecycle.is_open:
             return
         try:
+            self._changes.stop()
             self._gate.close()
         finally:
             self._lifecycle.stop()

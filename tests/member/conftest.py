@@ -7,6 +7,7 @@ import pytest
 
 from actors.runtime import background
 from tests.logs import captured_log
+from tests.member.ledger import CALLS, HOOKS
 from tests.member.members import create, running
 
 
@@ -42,3 +43,11 @@ def start(tmp_path, no_errors_in_the_background):
     """A function that takes the arguments of `create`, without the folder, and returns ready members."""
     with ExitStack() as stack:
         yield lambda *arguments, **settings: stack.enter_context(running(create(tmp_path, *arguments, **settings)))
+
+
+@pytest.fixture
+def hooks():
+    """The hooks of `Ledger`, for one test."""
+    CALLS.clear()
+    yield HOOKS
+    HOOKS.clear()

@@ -1,0 +1,286 @@
+"""`on_change`: calls a function whenever the answer to a local query changes.
+
+The member's loop only signals that the state has changed. Each subscription has a thread or a task of its own, which
+runs the query, calls the function if the answer differs, pauses, and waits for the next signal. So changes that happen
+meanwhile are coalesced, and a slow query or function delays only its own subscription.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import threading
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from gevent.event import Event
+
+from actors.log import logger
+from actors.runtime import background
+from actors.runtime.gevent_actor import describe
+from raft.errors import ReadFailed, UsageError
+
+from .errors import MemberClosed, MemberFailed
+
+if TYPE_CHECKING:
+    from actors.supervision.node import NodeActor
+    from quorate.daemon.member import MemberRuntime
+
+    from .lifecycle import Lifecycle
+    from .local import LocalQuery
+
+MIN_PAUSE_S = 0.01
+MAX_PAUSE_S = 5.0
+PAUSE_RATIO = 4  # pause this many times as long as the query ran, which leaves the state to the node 80 % of the time
+RETRY_S = 1.0  # after the state was unavailable
+STOP_S = 5.0  # how long closing the member waits for running callbacks
+
+_UNCHANGED = object()
+
+
+class Subscription:
+    """A query with its arguments, and the function that receives its answers.
+
+    Attributes:
+        runner: the thread or task that last ran the subscription. After a restart, the next one waits for it.
+    """
+
+    def __init__(self, query: LocalQuery, request: Any, callback: Callable[[Any], object]) -> None:
+        if not callable(callback):
+            raise UsageError(f"on_change decorates a function that takes the query's answer, not {callback!r}")
+        self.query = query
+        self.request = request
+        self.callback = callback
+        self.runner: Any = None
+        self.name: str = getattr(callback, "__qualname__", type(callback).__name__)
+
+    def report(self, error: BaseException) -> None:
+        """Log an exception from the callback."""
+        logger.error("the on_change callback {} has failed: {}", self.name, describe(error))
+
+
+class _Signal:
+    """Tells subscriptions that the state may have changed, during one run of a member. Lives on the member's loop."""
+
+    def __init__(self, runtime: MemberRuntime) -> None:
+        self.is_over = False
+        self._runtime = runtime
+        self._version: int | None = None  # None until the member has caught up, so that a replay goes unnoticed
+        self._changed = Event()
+        self._ended = Event()
+        runtime.after_turn.append(self._after_turn)
+
+    def wait(self, seen: int | None, pause_s: float) -> int | None:
+        """Pause, then wait for a version of the state other than `seen`, or for the run to end; return the version."""
+        self._ended.wait(pause_s)
+        while not self.is_over and self._version in (None, seen):
+            self._changed.wait()
+        return self._version
+
+    def end(self) -> None:
+        self.is_over = True
+        self._ended.set()
+        self._notify()
+
+    def _after_turn(self) -> None:
+        actor = self._runtime.actor
+        if actor is None:
+            self.end()
+            return
+        has_caught_up = self._version is not None or (actor.has_replayed and actor.staleness_ms() is not None)
+        if has_caught_up and actor.state_lock.version != self._version:
+            self._version = actor.state_lock.version
+            self._notify()
+
+    def _notify(self) -> None:
+        if self._changed.linkcount():
+            changed, self._changed = self._changed, Event()
+            changed.set()
+
+
+class _Follower:
+    """The progress of one subscription during one run of a member."""
+
+    def __init__(self, subscription: Subscription, signal: _Signal) -> None:
+        self._subscription = subscription
+        self._signal = signal
+        self._seen: int | None = None
+        self._pause_s = 0.0
+        self._answer: object = _UNCHANGED
+        self._problem = ""
+
+    def wait(self) -> None:
+        """Wait on the member's loop until the query should run again, or the run is over."""
+        self._seen = self._signal.wait(self._seen, self._pause_s)
+
+    def poll(self) -> Any:
+        """Run the query, and return its result, or `_UNCHANGED`."""
+        if self._signal.is_over:
+            return _UNCHANGED
+        query = self._subscription.query
+        self._pause_s = MIN_PAUSE_S
+        try:
+            node = query.state.node()
+            answer = node.state_lock.read(self._timed, node, self._subscription.request)
+            result = _UNCHANGED if answer == self._answer else query.decode(node, answer)
+        except (MemberClosed, MemberFailed):
+            return _UNCHANGED
+        except Exception as error:
+            if isinstance(error, ReadFailed):
+                self._seen, self._pause_s = None, RETRY_S
+            problem = describe(error)
+            if problem != self._problem:
+                logger.error("the query of the on_change callback {} has failed: {}", self._subscription.name, problem)
+            self._problem = problem
+            return _UNCHANGED
+        self._answer, self._problem = answer, ""
+        return _UNCHANGED if self._signal.is_over else result
+
+    def _timed(self, node: NodeActor, request: Any) -> Any:
+        began_s = time.monotonic()
+        try:
+            return self._subscription.query.answer(node, request)
+        finally:
+            self._pause_s = min(max(PAUSE_RATIO * (time.monotonic() - began_s), MIN_PAUSE_S), MAX_PAUSE_S)
+
+
+class Changes:
+    """A member's subscriptions, which outlive its restarts. Subclasses run them."""
+
+    def __init__(self, lifecycle: Lifecycle) -> None:
+        self._subscriptions: list[Subscription] = []
+        self._signal: _Signal | None = None
+        self._running: dict[Subscription, Any] | None = None  # each one's thread or task; None unless started
+        lifecycle.on_start.append(self._attach)
+
+    def add(self, subscription: Subscription) -> None:
+        """Add a subscription, and start it if the member is running."""
+        self._subscriptions.append(subscription)
+        self._launch_new()
+
+    def start(self) -> None:
+        """Start all subscriptions, once the member has started."""
+        self._running = {}
+        self._launch_new()
+
+    def _attach(self, runtime: MemberRuntime) -> None:
+        self._signal = _Signal(runtime)
+
+    def _launch_new(self) -> None:
+        raise NotImplementedError
+
+    def _end(self) -> dict[Subscription, Any]:
+        """End the run, and return the threads or tasks to wait for."""
+        running, self._running = self._running or {}, None
+        if self._signal is not None:
+            self._signal.is_over = True  # at once; waking the waiters takes the background thread
+            background.spawn(self._signal.end)
+        return running
+
+
+class ThreadChanges(Changes):
+    """Runs each subscription in a thread, which is a greenlet in a monkey-patched program."""
+
+    def add(self, subscription: Subscription) -> None:
+        if inspect.iscoroutinefunction(subscription.callback):
+            raise UsageError(f"{subscription.name} is async, and Member has no event loop; use AsyncMember")
+        super().add(subscription)
+
+    def stop(self) -> None:
+        """Stop all subscriptions, and wait for callbacks that are running."""
+        until_s = time.monotonic() + STOP_S
+        for subscription, thread in list(self._end().items()):
+            with suppress(RuntimeError):  # the callback itself closes the member, or its thread is about to start
+                thread.join(max(0.0, until_s - time.monotonic()))
+                if thread.is_alive():
+                    _report_late(subscription)
+
+    def _launch_new(self) -> None:
+        running, signal = self._running, self._signal
+        if running is None or signal is None:
+            return
+        for each in self._subscriptions:
+            thread = threading.Thread(target=self._run, args=(each, signal), name=f"quorate {each.name}", daemon=True)
+            if running.setdefault(each, thread) is thread:  # atomic, since any thread may add a subscription
+                thread.start()
+
+    def _run(self, subscription: Subscription, signal: _Signal) -> None:
+        follower = _Follower(subscription, signal)
+        previous, subscription.runner = subscription.runner, threading.current_thread()
+        if previous is not None:
+            previous.join()
+        with suppress(background.Late):  # late only while the interpreter shuts down
+            while not signal.is_over:
+                background.call(follower.wait)
+                result = follower.poll()
+                if result is not _UNCHANGED:
+                    try:
+                        subscription.callback(result)
+                    except BaseException as error:  # `SystemExit` or `gevent.Timeout` would end the subscription
+                        subscription.report(error)
+
+
+class TaskChanges(Changes):
+    """Runs each subscription in a task, on the event loop that starts the member.
+
+    Args:
+        in_background: runs a function on the background thread.
+    """
+
+    _loop: asyncio.AbstractEventLoop
+
+    def __init__(self, lifecycle: Lifecycle, in_background: Callable[[Callable[[], object]], Awaitable[None]]) -> None:
+        super().__init__(lifecycle)
+        self._in_background = in_background
+
+    def start(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        super().start()
+
+    async def stop(self) -> None:
+        """Cancel all subscriptions, and wait for them to finish."""
+        running = {each: task for each, task in self._end().items() if task is not asyncio.current_task()}
+        for task in running.values():
+            task.cancel()
+        if running:
+            await asyncio.wait(running.values(), timeout=STOP_S)
+        for subscription, task in running.items():
+            if not task.done():
+                _report_late(subscription)
+
+    def _launch_new(self) -> None:
+        if self._running is not None:
+            self._loop.call_soon_threadsafe(self._create_tasks)
+
+    def _create_tasks(self) -> None:
+        if self._running is None or self._signal is None:
+            return
+        for each in self._subscriptions:
+            if each not in self._running:
+                self._running[each] = asyncio.create_task(self._run(each, self._signal), name=f"quorate {each.name}")
+
+    async def _run(self, subscription: Subscription, signal: _Signal) -> None:
+        follower = _Follower(subscription, signal)
+        task = asyncio.current_task()
+        assert task is not None
+        if subscription.runner is not None and subscription.runner.get_loop() is task.get_loop():
+            await asyncio.wait([subscription.runner])
+        subscription.runner = task
+        while not signal.is_over:
+            await self._in_background(follower.wait)
+            result = await asyncio.to_thread(follower.poll)  # the query may be slow, or wait for a restore
+            if result is not _UNCHANGED:
+                try:
+                    outcome = subscription.callback(result)
+                    if inspect.isawaitable(outcome):
+                        await outcome
+                except (Exception, asyncio.CancelledError) as error:
+                    if task.cancelling():
+                        raise
+                    subscription.report(error)
+
+
+def _report_late(subscription: Subscription) -> None:
+    logger.warning("the on_change callback {} is still running {:g} s after close", subscription.name, STOP_S)

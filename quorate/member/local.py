@@ -1,0 +1,202 @@
+"""Local reads: queries that run in the caller's thread, on this member's own copy of the state.
+
+A query takes the node's `StateLock`, and encodes its result before it releases the lock. The caller gets the decoded
+copy, exactly as from a client, so it never holds a reference into the state.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from actors.arguments import as_bytes
+from actors.errors import NodeStopped, NotReadable
+from quorate.typed.machine import Machine
+from raft.errors import MemberRemoved, ReadFailed, UsageError
+from raft.machines import kv_commands, result_codec
+from raft.machines.kv import KeyValue
+
+if TYPE_CHECKING:
+    from actors.supervision.node import NodeActor
+    from quorate.daemon.member import MemberRuntime
+    from quorate.typed.requests import Declared
+
+    from .lifecycle import Lifecycle
+
+NOT_REPLAYED = (
+    "member {} has not caught up since it started, so its state may be older than before; it needs a majority of the "
+    "members once"
+)
+
+
+class LocalState:
+    """Gives the host's threads access to a member's state machine, and tracks how stale it is."""
+
+    def __init__(self, lifecycle: Lifecycle) -> None:
+        self._lifecycle = lifecycle
+        self._current_s: float | None = None  # when the state was last known to be up to date
+        lifecycle.on_start.append(self._attach)
+
+    def _attach(self, runtime: MemberRuntime) -> None:
+        self._current_s = None
+        runtime.after_turn.append(partial(self._after_turn, runtime))
+
+    @property
+    def staleness_s(self) -> float | None:
+        # Computed by the caller, so that it keeps growing while the member's thread is stalled or its node is down.
+        current_s = self._current_s
+        return None if current_s is None else time.monotonic() - current_s
+
+    def node(self) -> NodeActor:
+        """Return the node whose state machine may be read, or raise why there is none."""
+        actor = self._lifecycle.running().actor
+        name = self._lifecycle.settings.name
+        if actor is None:
+            raise NodeStopped(name)
+        if actor.machine is None:
+            raise UsageError(f"member {name} is a witness, which has no state to read; query the cluster instead")
+        if actor.is_removed:
+            raise MemberRemoved
+        if not actor.has_replayed:
+            raise ReadFailed(NOT_REPLAYED.format(name))
+        return actor
+
+    def _after_turn(self, runtime: MemberRuntime) -> None:
+        actor = runtime.actor
+        if actor is not None and actor.machine is not None:
+            now_s = time.monotonic()  # read first, so that a pause in between overstates the staleness
+            staleness_ms = actor.staleness_ms()
+            if staleness_ms is not None:
+                self._current_s = now_s - staleness_ms / 1000
+
+
+class LocalQuery:
+    """One kind of local read, in three steps that `on_change` also uses separately."""
+
+    def __init__(self, state: LocalState) -> None:
+        self.state = state
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        request = self.encode(*args, **kwargs)
+        node = self.state.node()
+        return self.decode(node, node.state_lock.read(self.answer, node, request))
+
+    def encode(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Return the request for these arguments."""
+        raise NotImplementedError
+
+    def answer(self, node: NodeActor, request: Any) -> Any:
+        """Run the request, with the lock held, and return an immutable answer."""
+        raise NotImplementedError
+
+    def decode(self, node: NodeActor, answer: Any) -> Any:
+        """Return the caller's copy of an answer."""
+        raise NotImplementedError
+
+
+class _TypedQuery(LocalQuery):
+    def __init__(self, state: LocalState, declared: Declared) -> None:
+        super().__init__(state)
+        self._declared = declared
+
+    def encode(self, /, *args: Any, **kwargs: Any) -> bytes:
+        return self._declared.encode(args, kwargs)
+
+    def answer(self, node: NodeActor, request: bytes) -> Any:
+        return node.machine.read(request)
+
+    def decode(self, node: NodeActor, answer: bytes) -> Any:
+        return self._declared.answer(answer)
+
+
+class _Read(LocalQuery):
+    def encode(self, query: Any) -> Any:
+        return query
+
+    def answer(self, node: NodeActor, request: Any) -> Any:
+        machine = node.machine
+        if not callable(getattr(machine, "read", None)):
+            raise NotReadable(type(machine).__name__)
+        return getattr(machine, "encode_result", result_codec.encode)(machine.read(request))
+
+    def decode(self, node: NodeActor, answer: bytes) -> Any:
+        return getattr(node.machine, "decode_result", result_codec.decode)(answer)
+
+
+class _Get(LocalQuery):
+    def encode(self, key: bytes | str) -> bytes:
+        return kv_commands.get(as_bytes("key", key))
+
+    def answer(self, node: NodeActor, request: bytes) -> Any:
+        assert node.store is not None
+        return node.store.read(request).value
+
+    def decode(self, node: NodeActor, answer: bytes | None) -> bytes | None:
+        return answer
+
+
+class LocalStore:
+    """Local reads of the key-value store.
+
+    Attributes:
+        get: takes a key, and returns its value on this member, or None.
+    """
+
+    # Range queries are left out: they sort the keys lazily, so they would race with the reads that the node serves.
+
+    def __init__(self, state: LocalState) -> None:
+        self.get: Callable[[bytes | str], bytes | None] = _Get(state)
+
+
+class _LocalMachine:
+    """Local reads of a state machine that is not typed."""
+
+    def __init__(self, state: LocalState) -> None:
+        self.read = _Read(state)
+
+
+class _LocalQueries:
+    """A typed machine's queries, as methods. It has no public names of its own, since any of them may be a query's."""
+
+    def __init__(self, state: LocalState, machine: type[Machine]) -> None:
+        self._machine = machine
+        for name, declared in machine._typed.calls.items():
+            if not declared.mark.is_command:
+                setattr(self, name, _TypedQuery(state, declared))
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        machine = self._machine
+        if name in machine._typed.calls:
+            raise AttributeError(
+                f"{machine.__name__}.{name} is a command, which must go through the log; use member.calls.{name}"
+            )
+        hint = "; for the key-value store, use member.local_store.get" if name == "get" else ""
+        raise AttributeError(f"{machine.__name__} has no query {name!r}{hint}")
+
+
+def local_reads(state: LocalState, machine: Callable[[], Any] | None) -> Any:
+    """Return `member.local` for a member with this machine."""
+    if machine is None or (isinstance(machine, type) and issubclass(machine, KeyValue)):
+        return LocalStore(state)
+    if isinstance(machine, type) and issubclass(machine, Machine):
+        return _LocalQueries(state, machine)
+    return _LocalMachine(state)
+
+
+def local_query(local: Any, state: LocalState, query: object) -> LocalQuery:
+    """Return the local read for a query, given as a method of the machine's class or of `member.local`."""
+    if isinstance(query, LocalQuery) and query.state is state:
+        return query
+    name = getattr(query, "__name__", "")
+    if isinstance(local, _LocalQueries) and any(vars(base).get(name) is query for base in local._machine.__mro__):
+        found = vars(local).get(name)
+        if isinstance(found, LocalQuery):
+            return found
+    raise UsageError(
+        f"{name or repr(query)} is not one of this member's queries; pass a query and its arguments, as in "
+        '@member.on_change(Flags.get, "dark") or @member.on_change(member.local_store.get, "key")'
+    )
