@@ -62,8 +62,9 @@ class _Measured:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._machine, name)
 
-    def __dir__(self) -> list[str]:
-        return dir(self._machine)
+    def __quorate_setup__(self, level: int, is_first: bool) -> bytes | None:
+        setup = getattr(type(self._machine), "__quorate_setup__", None)
+        return None if setup is None else setup(self._machine, level, is_first)
 
     def _name(self, command: bytes) -> str:
         try:

@@ -105,8 +105,8 @@ class SessionMachine:
         if self._use_level is not None:
             self._use_level(BASE_LEVEL)
             self._level = BASE_LEVEL
-        # Not `hasattr`: a wrapper that delegates with `__getattr__` may not expect commands that no client has sent.
-        if "__quorate_setup__" in dir(machine):
+        # Ask the class: a wrapper that delegates with `__getattr__` may not expect commands that no client has sent.
+        if hasattr(type(machine), "__quorate_setup__"):
             self._setup_command: Callable[[int, bool], bytes | None] = machine.__quorate_setup__  # type: ignore[attr-defined]
             self.setup = self._setup
         self._usual = Reply(APPLIED, b"")  # the last reply: most commands have the same result

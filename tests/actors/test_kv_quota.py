@@ -1,5 +1,6 @@
 """The key-value store at feature level 5: the switch, implicit leases and the accounting behind the quota."""
 
+import gc
 import tracemalloc
 
 import pytest
@@ -147,3 +148,12 @@ def test_subclass_with_its_own_write_agrees_with_a_restored_replica():
         replica.apply(Entry(2, 1, COMMAND, plain(b"touch")))
 
     assert b"".join(replayed.snapshot()) == b"".join(installed.snapshot())
+
+
+def test_sessions_do_not_make_python_create_the_machines_dict():
+    """`dir` and `vars` do, and on Python 3.11 every attribute of the machine is then several times slower to read."""
+    store = KeyValue()
+    SnapshotSessionMachine(store, SessionLimits())
+
+    referents = gc.get_referents(store)
+    assert not any(each is vars(store) for each in referents)

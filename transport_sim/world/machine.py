@@ -131,6 +131,7 @@ class Machine:
         self.checks_restores = False
         self.side: RecordingStore | None = None
         self._versions: MachineVersions | None = None
+        self._has_setup = False
         self._owner = owner
         self._agreement = agreement
         self._journal = journal
@@ -161,10 +162,10 @@ class Machine:
 
     def use_setup(self) -> None:
         """Let the inner machine set up a new cluster, see `raft.members.machine_setup`."""
-        self.__quorate_setup__ = self._setup_command
+        self._has_setup = True
 
-    def _setup_command(self, level: int, is_first: bool) -> bytes | None:
-        payload = self.inner.__quorate_setup__(level, is_first)
+    def __quorate_setup__(self, level: int, is_first: bool) -> bytes | None:
+        payload = self.inner.__quorate_setup__(level, is_first) if self._has_setup else None
         return None if payload is None else addressed("setup-0", payload)
 
     def _use_level(self, level: int) -> None:
