@@ -1,0 +1,356 @@
+"""An embedded member's calls reach the cluster through the peer port alone."""
+
+import asyncio
+from collections import deque
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+
+import gevent
+import pytest
+
+from actors.runtime import background
+from actors.runtime.native_threads import NativeEvent
+from quorate import (
+    AsyncLock,
+    AsyncMember,
+    Lock,
+    Machine,
+    NotAppliedHere,
+    OutcomeUnknown,
+    TransferFailed,
+    TransferRefused,
+    Unavailable,
+    command,
+    query,
+)
+from raft.machines import kv_commands
+from raft.messages import Append, SnapshotChunk
+from tests.member.members import T, async_running, async_until, create, leader_of, running, runtime_of, until
+from transport_zmq.wire.calls import CALLS, RESULTS
+
+FOREVER_MS = 3_600_000
+
+
+class Tally(Machine):
+    values: list[int]
+
+    @command
+    def add(self, value: int) -> int:
+        self.values.append(value)
+        return len(self.values)
+
+    @command
+    def replace(self, values: list[int]) -> list[int]:
+        self.values = values
+        return self.values
+
+    @query
+    def all(self) -> list[int]:
+        return self.values
+
+    @query
+    def padding(self, size: int) -> bytes:
+        return bytes(size)
+
+
+def roles(members):
+    """Return the leader, then the followers."""
+    leader = leader_of(members)
+    return leader, *(member for member in members if member is not leader)
+
+
+def fixed_roles(members):
+    """Like `roles`, and prevent elections from now on, so that a stalled machine cannot change the roles."""
+
+    def fix():
+        nodes = [node_of(member) for member in members]
+        leader = nodes[0].role.leader
+        if leader is None or any(node.role.leader != leader or node.term != nodes[0].term for node in nodes):
+            return False
+        for node in nodes:
+            node.config.election_timeout_ms = FOREVER_MS
+            if node.leading is None:
+                node.role.restart_timer(node.now)
+        return True
+
+    until(lambda: background.call(fix), "do all follow one leader")
+    return roles(members)
+
+
+def transfer(member, target):
+    with suppress(TransferRefused, TransferFailed):  # it may lead already, or not be caught up yet
+        member.cluster.transfer_leadership(target, timeout=T)
+    return runtime_of(member).actor.leader == target
+
+
+def node_of(member):
+    return runtime_of(member).actor._node
+
+
+def transport_of(member):
+    return runtime_of(member).forwarding.transport
+
+
+def applied(member):
+    """The values in the member's own replica."""
+    return member.calls.all(consistency="stale", timeout=T)
+
+
+def withhold_entries(members, follower, monkeypatch):
+    """Let the follower receive heartbeats and results, but no entries, until `monkeypatch.undo()`."""
+
+    def withhold(send):
+        def filtered(messages):
+            send([(to, it) for to, it in messages if to != follower.name or type(it) not in (Append, SnapshotChunk)])
+
+        return filtered
+
+    for member in members:
+        monkeypatch.setattr(transport_of(member), "send", withhold(transport_of(member).send))
+
+
+@contextmanager
+def blocked_background():
+    entered, released = NativeEvent(), NativeEvent()
+    background.spawn(lambda: (entered.set(), released.wait(T)))
+    assert entered.wait(T)
+    try:
+        yield
+    finally:
+        released.set()
+
+
+@pytest.mark.contract("H3")
+def test_write_at_any_member_is_applied_there_when_it_returns(start):
+    members = start(3, Tally)
+
+    for count in range(1, 31):
+        member = members[count % 3]
+        assert member.calls.add(count, timeout=T) == count
+        assert applied(member)[-1] == count
+
+
+@pytest.mark.contract("H3")
+def test_write_at_a_follower_waits_for_neither_a_heartbeat_nor_the_commit_delay(start):
+    members = start(3, Tally)
+    members[0].calls.add(0, timeout=T)
+
+    leader, follower, _ = fixed_roles(members)
+    for name in ("heartbeat_interval_ms", "commit_delay_ms"):
+        object.__setattr__(node_of(leader).config, name, FOREVER_MS)  # beyond the valid range
+    until(lambda: node_of(leader).role.deadline > node_of(leader).now + FOREVER_MS // 2, "is the last heartbeat sent")
+
+    assert [follower.calls.add(value, timeout=T) for value in (1, 2, 3)] == [2, 3, 4]
+    assert applied(follower) == [0, 1, 2, 3]
+
+
+@pytest.mark.contract("H3")
+@pytest.mark.parametrize("lost", [CALLS, RESULTS], ids=["call", "result"])
+def test_write_is_applied_once_after_a_lost_frame(start, monkeypatch, lost):
+    leader, follower, _ = fixed_roles(start(3, Tally))
+    follower.calls.add(0, timeout=T)
+    transport, dropped = transport_of(follower if lost == CALLS else leader), []
+    send_call = transport.send_call
+
+    def lose_one(*arguments):
+        if dropped:
+            return send_call(*arguments)
+        dropped.append(arguments[0])
+        return True
+
+    monkeypatch.setattr(transport, "send_call", lose_one)
+
+    assert follower.calls.add(1, timeout=T) == 2
+    assert (dropped, applied(follower)) == ([lost], [0, 1])
+
+
+@pytest.mark.contract("H3")
+def test_write_is_applied_once_if_the_leader_stops_before_it_answers(start, monkeypatch):
+    leader, follower, _ = roles(start(3, Tally))
+    follower.calls.add(0, timeout=T)
+    monkeypatch.setattr(transport_of(leader), "send_call", lambda *_: True)
+
+    with ThreadPoolExecutor() as pool:
+        write = pool.submit(follower.calls.add, 1, timeout=T)
+        until(lambda: applied(follower) == [0, 1])
+        leader.close()
+
+        assert write.result(T) == 2
+    assert follower.calls.all(timeout=T) == [0, 1]
+
+
+@pytest.mark.contract("H3")
+@pytest.mark.parametrize("recovery", ["another leader", "snapshot"])
+def test_committed_write_waits_until_the_replica_has_caught_up(start, recovery):
+    members = start(3, Tally, snapshot_entries=20, snapshot_tail_entries=0)
+    leader, follower, other = roles(members)
+    follower.calls.add(0, timeout=T)
+    links = follower._gate.core.links
+
+    with ThreadPoolExecutor() as pool:
+        with pytest.MonkeyPatch.context() as patch:
+            withhold_entries(members, follower, patch)
+            write = pool.submit(follower.calls.add, 1, timeout=2 * T)
+            until(lambda: links._unapplied, "has the leader answered")
+            if recovery == "snapshot":
+                behind = node_of(follower).log.last_index + 1
+                until(lambda: leader.calls.add(2, timeout=T) and node_of(leader).log.base_index > behind)
+            else:
+                until(lambda: transfer(leader, other.name))
+            assert not write.done()
+
+        assert write.result(T) == 2
+    assert applied(follower)[:2] == [0, 1]
+
+
+@pytest.mark.contract("H3")
+@pytest.mark.parametrize("session", [True, False], ids=["in a session", "plain"])
+def test_write_that_is_committed_but_not_applied_in_time_says_so(start, monkeypatch, session):
+    members = start(3)
+    leader, follower, _ = fixed_roles(members)
+    follower.put("k", "old", timeout=T)
+    links = follower._gate.core.links
+    withhold_entries(members, follower, monkeypatch)
+
+    def expire():
+        links._unapplied = deque((index, 0.0, callback) for index, _, callback in links._unapplied)
+
+    with ThreadPoolExecutor() as pool:
+        write = pool.submit(follower.propose, kv_commands.put(b"k", b"new"), T, session=session)
+        until(lambda: links._unapplied, "has the leader answered")
+        background.call(expire)
+
+        with pytest.raises(NotAppliedHere, match=f"committed, but member {follower.name} did not apply it within 30 s"):
+            write.result(T)
+    assert (leader.get("k", timeout=T), follower.get_stale("k", timeout=T).value) == (b"new", b"old")
+
+
+def test_two_of_three_new_members_serve_at_the_base_feature_level(tmp_path):
+    with running(create(tmp_path, 3, Tally)[:2]) as members:
+        assert [member.calls.add(0, timeout=T) for member in members] == [1, 2]
+        assert [runtime_of(member).actor.feature_level for member in members] == [1, 1]
+
+
+def test_results_are_copies_and_may_exceed_the_frame_size_of_the_peers(start):
+    members = start(3, Tally)
+    leader, follower, _ = roles(members)
+
+    for member in (leader, follower):
+        member.calls.replace([1], timeout=T).append(2)
+        member.calls.all(timeout=T).append(3)
+        member.calls.all(consistency="stale", timeout=T).append(4)
+        assert applied(member) == [1]
+
+    size = 3 * transport_of(leader)._limits.frame_bytes
+    request = Tally._typed.calls["padding"].encode((size,), {})
+    assert follower.read(request, T, node=leader.name) == follower.read(request, T)
+
+
+def test_follower_watches_locks_and_administers(start, tmp_path):
+    members = start(3)
+    leader, follower, other = fixed_roles(members)
+
+    with follower.watch("k", timeout=T) as watch:
+        other.put("k", "v", timeout=T)
+        assert watch.next(T).value == b"v"
+    with Lock(follower, "job"):
+        assert not Lock(other, "job").acquire(timeout=0)
+    assert until(lambda: follower.get_stale("k", T, node=other.name).value) == b"v"
+    assert [each.endpoint for each in follower.status(T)] == [transport_of(follower).address]
+    until(lambda: {each.node["id"] for each in follower.status(T, cluster=True) if each.node} == {"n1", "n2", "n3"})
+
+    follower.cluster.backup(tmp_path / "backup", timeout=T)
+    assert (tmp_path / "backup").stat().st_size
+    assert follower.cluster.transfer_leadership(other.name, timeout=T) == other.name
+    follower.cluster.remove_member(leader.name, timeout=T)
+    assert leader.name not in runtime_of(other).actor.configuration.members
+
+
+def test_threads_greenlets_and_a_pipeline_share_a_member(start):
+    _, follower, _ = roles(start(3))
+
+    def put(number):
+        follower.put(f"{number}", "v", timeout=T)
+
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(put, range(100)))
+    gevent.joinall([gevent.spawn(put, number) for number in range(100, 200)], raise_error=True)
+    with follower.pipeline() as pipeline:
+        writes = [pipeline.put(f"{number}", "v", T) for number in range(200, 2500)]  # more than the session's window
+        refused = pipeline.cas("0", "other", "w", T)
+
+    assert [write.get(timeout=0) for write in writes] == [None] * 2300
+    assert refused.get(timeout=0) is False
+    assert follower.get_stale("2499", T).value == pipeline.get("0", T).get() == b"v"
+    assert len(list(follower.scan("", timeout=T))) == 2500
+
+
+def test_concurrent_tasks_cross_to_the_background_thread_without_greenlets(tmp_path, monkeypatch):
+    async def main():
+        async with async_running(create(tmp_path, 1, Tally, AsyncMember)) as (member,):
+            await member.calls.add(0, timeout=T)
+            handoff, spawned = member._gate.inner.handoff, []
+            spawn = handoff._spawn
+            monkeypatch.setattr(handoff, "_spawn", lambda call: (spawned.append(call), spawn(call)))
+
+            counts = await asyncio.gather(*(member.calls.add(value, timeout=T) for value in range(500)))
+
+            assert (sorted(counts), spawned) == (list(range(2, 502)), [])
+
+    asyncio.run(main())
+
+
+def test_cancelled_write_is_not_sent_when_a_leader_appears(tmp_path):
+    async def main():
+        first, second, _ = create(tmp_path, 3, Tally, AsyncMember)
+        async with first:
+            write = asyncio.create_task(first.calls.add(1, timeout=2 * T))
+            links = first._gate.core.links
+            await async_until(lambda: links._changed.linkcount(), "does the write wait for a leader")
+            write.cancel()
+            await async_until(lambda: not links._changed.linkcount(), "has the write stopped")
+            async with second:
+                assert await first.calls.add(2, timeout=T) == 1
+            assert write.cancelled()
+
+    asyncio.run(main())
+
+
+def test_lease_of_an_async_lock_is_renewed_while_the_loop_is_blocked(tmp_path):
+    async def main():
+        async with (
+            async_running(create(tmp_path, 1, None, AsyncMember)) as (member,),
+            AsyncLock(member, "job", ttl=2.5),
+        ):
+            index = node_of(member).log.applied_index
+            until(lambda: node_of(member).log.applied_index > index, "is the lease renewed")  # blocks the loop
+
+    asyncio.run(main())
+
+
+def test_callers_time_out_while_the_background_thread_is_blocked(tmp_path):
+    async def main(blocking):
+        async with async_running(create(tmp_path / "async", 1, None, AsyncMember)) as (member,):
+            with blocked_background():
+                pipelined = blocking.pipeline().put("k", "v", 0)
+                calls = member.put("k", "v", 0), member.get_stale("k", 0), asyncio.to_thread(blocking.put, "k", "v", 0)
+                errors = await asyncio.gather(*calls, asyncio.to_thread(pipelined.get), return_exceptions=True)
+            assert [(type(error), "is blocked" in str(error)) for error in errors] == [(Unavailable, True)] * 4
+            assert (await member.get("k", T), blocking.get("k", T)) == (None, None)
+
+    with running(create(tmp_path, 1)) as (blocking,):
+        asyncio.run(main(blocking))
+
+
+def test_closing_fails_a_pending_write(start, monkeypatch):
+    leader, follower, _ = fixed_roles(start(3, Tally))
+    follower.calls.add(0, timeout=T)
+    monkeypatch.setattr(transport_of(leader), "send_call", lambda *_: True)
+
+    with ThreadPoolExecutor() as pool:
+        write = pool.submit(follower.calls.add, 1, timeout=2 * T)
+        until(lambda: applied(follower) == [0, 1])
+        follower.close()
+
+        with pytest.raises(OutcomeUnknown, match="closed"):
+            write.result(T)
