@@ -14,6 +14,7 @@ from raft.driver.requests import LINEARIZABLE, Read
 from raft.machines.kv import KeyValue
 from raft.machines.session_commands import StoreBytes
 
+from .errors import MemberClosed, MemberFailed
 from .links import MemberLinks
 
 if TYPE_CHECKING:
@@ -27,7 +28,7 @@ class MemberCore(LinkedCore[MemberLinks]):
 
     def __init__(self, runtime: MemberRuntime, machine: Callable[[], Any] | None) -> None:
         super().__init__((machine or KeyValue)(), GEVENT, MemberLinks(runtime.forwarding))
-        self._name = runtime.settings.name
+        self._runtime = runtime
         runtime.after_turn.append(self.links.after_turn)
 
     async def propose(self, command: bytes, deadline: Deadline, session: bool, store: bool = False) -> Any:
@@ -45,6 +46,11 @@ class MemberCore(LinkedCore[MemberLinks]):
         self.links.when_applied(
             deadline.left_s, lambda is_applied: done(None if is_applied else self._behind(deadline))
         )
+
+    def why_closed(self) -> MemberClosed | MemberFailed:
+        """Return the error for a call that was waiting when the member stopped."""
+        runtime = self._runtime
+        return MemberClosed(runtime.settings.name) if runtime.failure is None else MemberFailed.of(runtime)
 
     def route(self, call: Call) -> bool:
         """Prepare a call for `start_commands` or `start_queries`; return False if it must check the cluster first."""
@@ -77,4 +83,5 @@ class MemberCore(LinkedCore[MemberLinks]):
             await self._loop.outcome(outcome, None)
 
     def _behind(self, deadline: Deadline) -> NotAppliedHere:
-        return NotAppliedHere(self._name, "before it was closed" if self.closed else f"within {deadline.timeout_s:g} s")
+        when = "before it was closed" if self.closed else f"within {deadline.timeout_s:g} s"
+        return NotAppliedHere(self._runtime.settings.name, when)

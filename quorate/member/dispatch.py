@@ -19,6 +19,7 @@ from quorate.client.asyncio_loop import AsyncioLoop
 from quorate.client.dispatch import Dispatcher, Runner
 from quorate.client.thread_dispatch import BackgroundRunner
 from raft.driver.requests import LINEARIZABLE
+from transport_zmq.errors import ClientClosed
 
 from .core import MemberCore
 from .handoff import Call, Handoff
@@ -108,6 +109,16 @@ class _HandoffRunner(BackgroundRunner[MemberCore]):
 
 class ThreadRunner(_HandoffRunner):
     """For callers that block their thread or their greenlet."""
+
+    async def call(
+        self, coroutine: Coroutine[Any, Any, T], deadline: Deadline | None = None, is_read: bool = False
+    ) -> T:
+        """Run a coroutine in the background thread; if the member stops meanwhile, the error says why."""
+        try:
+            return await super().call(coroutine, deadline, is_read)
+        except ClientClosed:
+            pass
+        raise self.core.why_closed()
 
     async def _request(self, command: bytes, deadline: Deadline, is_read: bool, store: bool) -> Any:
         call = BlockingCall(self.core, command, deadline, is_read, store)

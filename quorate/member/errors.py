@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from raft.errors import FatalError, NoEffect, UsageError
 from transport_zmq.errors import ClientClosed
+
+if TYPE_CHECKING:
+    from quorate.daemon.member import MemberRuntime
 
 
 class MemberNotStarted(UsageError):
@@ -43,3 +48,10 @@ class MemberFailed(FatalError):
 
     def __init__(self, name: str, reason: str) -> None:
         super().__init__(f"member {name} has failed: {reason}")
+
+    @classmethod
+    def of(cls, runtime: MemberRuntime) -> MemberFailed:
+        """Return the error for a runtime that has failed."""
+        error = cls(runtime.settings.name, runtime.why_failed())
+        error.__cause__ = runtime.failure
+        return error

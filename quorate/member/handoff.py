@@ -76,11 +76,11 @@ class Handoff:
         self._bell.start(self._take)
 
     def submit(self, call: Call) -> None:
-        """Queue a call; raise `ClientClosed` after `close`."""
+        """Queue a call; raise `MemberClosed` after `close`."""
         self._queue.append(call)
         self._bell.send()  # this wakes the thread only if no wake-up is pending
         if self._is_closed and self._withdraw(call):
-            raise ClientClosed
+            raise self.core.why_closed()
 
     def abandon(self, call: Call) -> RaftError:
         """Stop a call that its caller no longer waits for, and return the error that says what may have happened."""
@@ -118,7 +118,7 @@ class Handoff:
                 break
             if self._is_closed:
                 _discard(call)
-                call.finish(ClientClosed(), None)
+                call.finish(core.why_closed(), None)
             # Without a greenlet, nothing would notice a timeout shorter than `ANSWER_S`.
             elif call.coroutine is None and call.timeout >= ANSWER_S and core.route(call):
                 (queries if call.is_read else commands).append(call)
@@ -141,6 +141,8 @@ class Handoff:
             return
         try:
             result = run(call.coroutine or self._request(call))
+        except ClientClosed:
+            call.finish(self.core.why_closed(), None)
         except Exception as error:
             call.finish(error, None)
         else:

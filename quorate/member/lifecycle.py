@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import atexit
 import math
 import time
 from collections.abc import Callable, Iterator
@@ -65,7 +64,7 @@ class Lifecycle:
         if runtime is None or self._process is not this_process():
             raise MemberNotStarted(self.settings.name, is_forked=runtime is not None)
         if runtime.failure is not None:
-            raise self._failed(runtime)
+            raise MemberFailed.of(runtime)
         if not self._is_open:
             raise MemberClosed(self.settings.name)
         return runtime
@@ -78,7 +77,7 @@ class Lifecycle:
     @property
     def failure(self) -> MemberFailed | None:
         runtime = self.runtime
-        return None if runtime is None or runtime.failure is None else self._failed(runtime)
+        return None if runtime is None or runtime.failure is None else MemberFailed.of(runtime)
 
     def why_not_ready(self) -> str:
         """Return why the member is not ready, or "". Never waits for the background thread."""
@@ -114,7 +113,6 @@ class Lifecycle:
         self._readiness = (time.monotonic(), runtime.state.why_not_ready())
         self._process, self._is_open, self._over, self.runtime = this_process(), True, over, runtime
         self._monitor = gevent.spawn(self._run, runtime, over)
-        atexit.register(self.stop)
 
     def wait_ready(self, timeout_s: float | None) -> None:
         """Wait until the member is ready; raise `MemberNotReady` on timeout, and otherwise as `running` does."""
@@ -129,7 +127,6 @@ class Lifecycle:
         if self._process is not this_process():
             return
         self._is_open = False
-        atexit.unregister(self.stop)
         timeout_s = self.settings.stop_timeout_ms / 1000 + FLUSH_S
         try:
             background.call(self._stop, timeout_s)
@@ -168,14 +165,9 @@ class Lifecycle:
                 pass
             runtime.shut_down()
         if runtime.failure is not None:
-            logger.error("{}", self._failed(runtime))
+            logger.error("{}", MemberFailed.of(runtime))
 
     def _check(self, runtime: MemberRuntime) -> str:
         reason = runtime.state.why_not_ready()
         self._readiness = (time.monotonic(), reason)
         return reason
-
-    def _failed(self, runtime: MemberRuntime) -> MemberFailed:
-        error = MemberFailed(self.settings.name, runtime.why_failed())
-        error.__cause__ = runtime.failure
-        return error

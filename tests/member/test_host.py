@@ -33,9 +33,9 @@ SETTINGS = dict(name="n1", peers="n1=127.0.0.1:{port}", data_dir="data", electio
 """
 
 
-def run_host(folder, program, before=""):
+def run_host(folder, program, before="", port=None):
     """Run a program that embeds a cluster of one, and return its output. It must print nothing to stderr."""
-    source = before + HOST.format(port=free_ports(1)[0]) + program
+    source = before + HOST.format(port=port or free_ports(1)[0]) + program
     done = patience.run([sys.executable, "-c", source], 60, {**CALM, "PYTHONPATH": str(CHECKOUT)}, folder)
     assert (done.returncode, done.stderr) == (0, "")
     return done.stdout
@@ -73,16 +73,32 @@ with member:
 @pytest.mark.parametrize(
     "program",
     [
-        "member = Member(Visits, **SETTINGS)\nmember.start()\nmember.calls.add(timeout=30)",
-        "import asyncio\nmember = AsyncMember(Visits, **SETTINGS)\n"
-        "async def main():\n    await member.start()\n    await member.calls.add(timeout=30)\nasyncio.run(main())",
+        """
+member = Member(Visits, **SETTINGS)
+member.start()
+member.calls.add(timeout=30)
+watch = member.watch("k", timeout=30)
+threading.Thread(target=lambda: next(watch), daemon=True).start()
+threading.Thread(target=lambda: [member.put("busy", "v", timeout=30) for _ in range(10**9)], daemon=True).start()
+member.grant(60, timeout=30, keep_alive=True)
+""",
+        """
+async def main():
+    await member.start()
+    await member.calls.add(timeout=30)
+
+member = AsyncMember(Visits, **SETTINGS)
+asyncio.run(main())
+""",
     ],
     ids=["threads", "asyncio"],
 )
-def test_exit_without_close_is_a_clean_shutdown(tmp_path, program):
-    run_host(tmp_path, program)
+def test_exit_without_close_is_silent_and_loses_nothing(tmp_path, program):
+    port = free_ports(1)[0]
+    assert run_host(tmp_path, program, "import asyncio, threading", port) == ""
 
-    assert (tmp_path / "data" / "closed").exists()
+    again = "with Member(Visits, **SETTINGS) as member: print(member.calls.add(timeout=30))"
+    assert run_host(tmp_path, again, port=port) == "2\n"
 
 
 def test_member_created_before_a_fork_runs_in_a_monkey_patched_child(tmp_path):

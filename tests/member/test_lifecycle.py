@@ -26,8 +26,9 @@ from quorate import (
     MemberFailed,
     MemberNotReady,
     MemberNotStarted,
-    QuorateError,
+    OutcomeUnknown,
     command,
+    query,
 )
 from tests.forked import in_a_fork
 from tests.member.members import QUICK, Flags, T, async_running, create, leader_of, running, runtime_of, until
@@ -38,6 +39,10 @@ class Fragile(Machine, stop_on_error=True):
     @command
     def explode(self) -> None:
         raise RuntimeError("boom")
+
+    @query
+    def never(self) -> int | None:
+        return None
 
 
 def test_member_does_nothing_until_it_is_started(tmp_path):
@@ -65,7 +70,7 @@ def test_closed_member_refuses_calls_and_can_start_again(tmp_path):
         calls.set("dark", True, timeout=T)
         with pytest.raises(AlreadyRunning):
             member.start()
-        assert member.ready
+        until(lambda: member.ready)
     member.close()
 
     assert not member.ready
@@ -122,10 +127,12 @@ def test_closing_the_leader_hands_over(start, logged):
 @pytest.mark.contract("H1")
 def test_failed_member_reports_why_and_releases_everything(tmp_path, logged):
     (member,) = create(tmp_path, 1, Fragile)
-    with running([member]):
-        with pytest.raises(QuorateError):
-            member.calls.explode(timeout=1)
+    with running([member]), ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(member.calls.never.wait, timeout=T)
+        with pytest.raises(OutcomeUnknown):
+            member.calls.explode(timeout=T)
 
+        assert isinstance(waiting.exception(T), MemberFailed)
         assert "member n1 has failed: RuntimeError: boom" in str(until(lambda: member.failure))
         assert isinstance(member.failure.__cause__, RuntimeError)
         assert (member.ready, member.why_not_ready) == (False, str(member.failure))
@@ -196,7 +203,7 @@ def test_async_members_replicate_calls(tmp_path):
     async def main():
         async with async_running(create(tmp_path, 3, Flags, AsyncMember)) as members:
             await asyncio.gather(*(member.calls.set(member.name, True, timeout=T) for member in members))
-            assert await members[0].cluster.transfer_leadership(timeout=T) in ("n1", "n2", "n3")
+            await members[0].cluster.promote_member("n3", timeout=T)  # already a voter
             return await members[1].calls.all(timeout=T)
 
     assert asyncio.run(main()) == {"n1": True, "n2": True, "n3": True}

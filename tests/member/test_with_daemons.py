@@ -37,9 +37,9 @@ def test_client_is_served_while_the_leader_has_no_client_port(tmp_path):
     ports = {"client_listen": client_address, "http": http}
     gateway = Member(name="n1", peers=peers, data_dir=tmp_path / "n1", wait_ready=False, **ports, **QUICK)
 
-    with running([gateway, *others]), Client(client_address) as client:
+    # The others elect one of themselves before the gateway starts.
+    with running(others), running([gateway]), Client(client_address) as client:
         assert runtime_of(others[0]).clients._listener is None
-        gateway.cluster.transfer_leadership("n2", timeout=T)
 
         client.put("k", "v", timeout=T)
 
