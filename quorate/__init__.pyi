@@ -33,7 +33,9 @@ from quorate.client.transactions import Transaction as Transaction
 from quorate.client.watches import Event as Event
 from quorate.client.watches import Watch as Watch
 from quorate.cluster.local_cluster import LocalCluster as LocalCluster
+from quorate.member.async_leadership import AsyncLead as AsyncLead
 from quorate.member.async_member import AsyncMember as AsyncMember
+from quorate.member.leadership import Lead as Lead
 from quorate.member.member import Member as Member
 from quorate.recipes.barrier import AsyncBarrier as AsyncBarrier
 from quorate.recipes.barrier import Barrier as Barrier

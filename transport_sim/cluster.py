@@ -29,6 +29,7 @@ from transport_sim.checks.liveness import Liveness
 from transport_sim.checks.removals import Removals
 from transport_sim.checks.session_model import SessionModel
 from transport_sim.checks.situations import Situations
+from transport_sim.checks.tenures import TenureChecker
 from transport_sim.traces.recording import Line, Recorder
 from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
@@ -105,6 +106,7 @@ class Cluster:
         faults: the number of faults so far, by kind.
         programs: the release installed on each host.
         situations: the rare situations reached so far.
+        tenures: runs and checks the logic behind leader-only jobs.
         role_changed: a hook, called with (host, role) when a node changes its role.
         overheard: an optional hook, called with (receiver, message) for each delivered message.
         looked_at: a hook, called with a host after each of its batches was checked.
@@ -152,6 +154,7 @@ class Cluster:
         self.hosts: list[Host] = []
         self.levels = Levels(self.hosts)
         self._removals = Removals(self.checker)
+        self.tenures = TenureChecker(self.checker)
         self.audit = Audit(
             lambda: self.scheduler.now_us, self.hosts, self.checker, config.election_timeout_ms, longest_pause_ms
         )
@@ -287,6 +290,7 @@ class Cluster:
                 self.network.places.turn_ended(host)
             for check in self.turn_checks:
                 check(host)
+            self.tenures.turn_ended(host)
         except InvariantError as broken:
             broken.node = host.id
             raise

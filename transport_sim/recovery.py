@@ -78,6 +78,16 @@ class Recovery:
         self.run_while_alive(lambda: bool(fresh.acknowledged), "a fresh command is not answered", backlog=backlog)
         fresh.stop()
 
+    def begin_tenure(self) -> None:
+        """Run until the leader may run its leader-only jobs (contract H6)."""
+        cluster = self._cluster
+
+        def has_tenure() -> bool:
+            leader = cluster.leader()
+            return leader is not None and cluster.tenures.holds(leader)
+
+        self.run_while_alive(has_tenure, "the leader has no tenure", "H6")
+
     def raise_level(self, has_versions: bool = False) -> None:
         """Run until the feature level and machine version are the highest that all members support (contract M10, M15).
 

@@ -536,6 +536,8 @@ class Simulation:
         self._end_faults()
         recovery.elect()
         recovery.commit()
+        if self.cluster.tenures.has_jobs:
+            recovery.begin_tenure()
         retrying: list[SessionClient | ProductClient | Process] = [*self.session_clients, *self.processes]
         answered_us = self.scheduler.now_us + MAX_RECOVERY_S * 1_000_000
         if not self.scheduler.run_until(answered_us, lambda: not any(client.waits for client in retrying)):

@@ -60,7 +60,7 @@ def call(function: Callable[[], T], timeout: float | None = None) -> T:
     thread = _running()
     if thread.is_here():
         return function()
-    work = _Work(function, _GeventAlarm() if waits_by_gevent() and may_switch() else _BlockingAlarm())
+    work = _Work(function, new_alarm())
     try:
         thread.do(work.start)
         if not work.alarm.wait(timeout):
@@ -98,6 +98,11 @@ def waits_by_gevent() -> bool:
     """Whether waiting in this thread is cooperative, so that its other greenlets keep running."""
     # In a monkey-patched program each "thread" is a greenlet, and blocking would stop them all.
     return get_hub_if_exists() is not None or monkey.is_module_patched("threading")
+
+
+def new_alarm() -> _Alarm:
+    """Return a one-shot signal that this thread can wait for, cooperatively if it uses gevent. It must be rung."""
+    return _GeventAlarm() if waits_by_gevent() and may_switch() else _BlockingAlarm()
 
 
 class _Alarm(Protocol):

@@ -37,6 +37,7 @@ from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SnapshotSessionMachine
 from raft.machines.snapshot_reader import MalformedSnapshot
 from raft.members.recovery import SKIPPED, found_new_cluster_with_a_backup
+from raft.members.tenure import restored_cluster_id
 from raft.membership import MAX_INCARNATION, Configuration, is_id
 from raft.snapshot import Snapshot
 from raft.storage.errors import DamagedStorage, StorageError
@@ -171,9 +172,8 @@ def restore(
     addresses = {node: address for node, address in members.items() if address}
     with opened_backup(path_or_stream(file)) as source:
         _check_is_plain(members, source.snapshot.configuration)
-        snapshot = found_new_cluster_with_a_backup(
-            source.snapshot, incarnations, addresses, _random_incarnation(), skipped=gap
-        )
+        cluster = restored_cluster_id(source.snapshot, gap, floor, _random_incarnation())
+        snapshot = found_new_cluster_with_a_backup(source.snapshot, incarnations, addresses, cluster, skipped=gap)
         first = snapshot.configuration.encode()
         with _complete_or_absent(directory) as folder:
             content = _renumbered(source.pieces, source.snapshot, gap, machine, floor)

@@ -30,6 +30,7 @@ from raft.machines.protocols import StateMachine
 from raft.machines.revocations import Revocations
 from raft.machines.session_table import SessionLimits
 from raft.machines.side_store import new_store
+from raft.members.tenure import Tenure, Tenures
 from raft.members.witness import WitnessMachine
 from raft.membership import Configuration
 from raft.node import Node
@@ -129,6 +130,7 @@ class NodeActor(GeventActor):
         ports = (clock, self._timer, transport, storage, applies, observer, self._restorer)
         self._raft = server_actor(self._node, *ports, self.is_late, self.state_lock)
         self.actor_inbox.may_wait = partial(can_defer, self._node)
+        self._tenures = Tenures(self._node)
         self._metrics = metrics
         if metrics is not None:
             metrics.begin(self, self._node)
@@ -140,6 +142,12 @@ class NodeActor(GeventActor):
     def staleness_ms(self) -> int | None:
         """Return the time since the state machine was last known to be up to date; None if it never was."""
         return self._node.staleness_ms(self._clock.now_ms())
+
+    def update_tenure(self, has_jobs: bool) -> Tenure | None:
+        """Return the node's tenure as leader, if it has one. Call this after each batch; see `Tenures.update`."""
+        if self._tenures.update(self._clock.now_ms(), has_jobs):
+            self.actor_ref.tell(Tick())
+        return self._tenures.current
 
     @property
     def is_removed(self) -> bool:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from actors.runtime import background
 from quorate.client.admin import AsyncClusterAdmin
@@ -14,6 +14,7 @@ from quorate.client.asyncio_loop import AsyncioLoop
 from quorate.client.client_core import EndpointStatus
 from quorate.client.kv_calls import AsyncKeyValueCalls
 
+from .async_leadership import AsyncJobs, AsyncLead
 from .base import BaseMember, checked_timeout
 from .changes import TaskChanges
 from .dispatch import async_member_dispatcher
@@ -22,6 +23,8 @@ if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
 
     from quorate.typed.calls import AsyncCalls
+
+_Job = TypeVar("_Job", bound=Callable[[AsyncLead], Awaitable[object]])
 
 
 class AsyncMember(BaseMember, AsyncKeyValueCalls):
@@ -51,6 +54,7 @@ class AsyncMember(BaseMember, AsyncKeyValueCalls):
         self._loop = self._gate.caller_loop = _HostLoop()
         AsyncKeyValueCalls.__init__(self, self._gate, self._loop)
         self._changes = TaskChanges(self._lifecycle, _in_background)
+        self._jobs: AsyncJobs = AsyncJobs(self._lifecycle.settings)
 
     @cached_property
     def calls(self) -> AsyncCalls:
@@ -66,6 +70,17 @@ class AsyncMember(BaseMember, AsyncKeyValueCalls):
     async def status(self, timeout: float = 5.0, *, cluster: bool = False) -> list[EndpointStatus]:
         """Return the status of this member, or with `cluster=True` of every member. See `Client.status`."""
         return await self._status(timeout, cluster)
+
+    def while_leader(self, job: _Job) -> _Job:
+        """Decorate an `async def` function to run as a task whenever this member becomes the leader.
+
+        The job gets an `AsyncLead`, and is cancelled when leadership is lost. See `Member.while_leader`.
+
+        Raises:
+            InvalidConfig: the job is not an `async def` function, or does not take one argument.
+        """
+        self._jobs.add(job)
+        return job
 
     async def __aenter__(self) -> Self:
         await self.start()
@@ -86,10 +101,11 @@ class AsyncMember(BaseMember, AsyncKeyValueCalls):
             self._gate.inner = None
             self._loop.bind()
             try:
-                await _in_background(self._lifecycle.start, finishes=True)
+                await _in_background(self._launch, finishes=True)
                 runtime = self._lifecycle.running()
                 self._gate.inner = async_member_dispatcher(runtime, self._machine, self._loop)
                 self._changes.start()
+                self._jobs.start()
                 if self._waits_for_ready:
                     await self.wait_until_ready(self._start_timeout)
             except BaseException:
@@ -102,14 +118,14 @@ class AsyncMember(BaseMember, AsyncKeyValueCalls):
         await _in_background(partial(self._lifecycle.wait_ready, checked_timeout("timeout", timeout)))
 
     async def close(self) -> None:
-        """Hand over leadership, sync the data, and release the ports and the directory. See `Member.close`."""
+        """Cancel the leader-only jobs, hand over leadership, and release the data and the ports. See `Member.close`."""
         if not self._lifecycle.is_open:
             return
-        try:
-            await self._changes.stop()
-            self._gate.close()
-        finally:
-            await self._loop.run_blocking(self._lifecycle.stop)
+        async with AsyncExitStack() as steps:  # in reverse order, and even if the wait for the jobs is cancelled
+            steps.push_async_callback(self._loop.run_blocking, self._lifecycle.stop)
+            steps.callback(self._gate.close)
+            steps.push_async_callback(self._changes.stop)
+            await self._jobs.stop()
 
 
 class _HostLoop(AsyncioLoop):

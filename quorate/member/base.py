@@ -14,6 +14,7 @@ from raft.errors import InvalidConfig
 
 from .changes import Changes, Subscription
 from .errors import MemberFailed, MemberNotStarted
+from .leadership import BaseJobs
 from .lifecycle import Lifecycle
 from .local import LocalState, LocalStore, local_query, local_reads
 from .settings import settings_from
@@ -59,6 +60,7 @@ class BaseMember:
     """The settings and the state of an embedded member. Subclasses add the calls, and start and close it."""
 
     _changes: Changes
+    _jobs: BaseJobs
 
     def __init__(
         self,
@@ -146,6 +148,14 @@ class BaseMember:
 
         return subscribe
 
+    @property
+    def is_leader(self) -> bool:
+        """Whether this member leads, with a current state, and has heard from a majority within an election timeout.
+
+        This never blocks. It is a hint, not a lock: another member may have been elected in the meantime.
+        """
+        return self._jobs.is_leader and self._lifecycle.is_open
+
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.name}, {'ready' if self.ready else 'not ready'})"
 
@@ -157,6 +167,11 @@ class BaseMember:
             lambda core, deadline: core.ask_each("status", None, deadline, cluster), timeout, is_read=True
         )
         return [EndpointStatus(each.endpoint, each.value, each.problem) for each in found]
+
+    def _launch(self) -> None:
+        """Start the member's parts. Runs on the background thread."""
+        self._lifecycle.start()
+        self._jobs.attach(self._lifecycle.running())
 
     def _typed_machine(self) -> type[Machine]:
         if not (isinstance(self._machine, type) and issubclass(self._machine, Machine)):

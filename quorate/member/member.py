@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import ExitStack
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Self, cast
+from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
 
 from actors.runtime import background
 from actors.runtime.loop import run
@@ -16,10 +17,13 @@ from quorate.client.pipeline import Pipeline
 from .base import BaseMember, checked_timeout
 from .changes import ThreadChanges
 from .dispatch import MemberDispatcher, member_dispatcher
+from .leadership import Jobs, Lead
 from .pipeline import MemberPipeline
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
+
+_Job = TypeVar("_Job", bound=Callable[[Lead], object])
 
 
 class Member(BaseMember, KeyValueCalls):
@@ -64,6 +68,7 @@ class Member(BaseMember, KeyValueCalls):
         BaseMember.__init__(self, machine, wait_ready, start_timeout, registry, settings)
         KeyValueCalls.__init__(self, self._gate)
         self._changes = ThreadChanges(self._lifecycle)
+        self._jobs: Jobs = Jobs(self._lifecycle.settings)
 
     @cached_property
     def calls(self) -> Any:
@@ -82,6 +87,23 @@ class Member(BaseMember, KeyValueCalls):
     def status(self, timeout: float = 5.0, *, cluster: bool = False) -> list[EndpointStatus]:
         """Return the status of this member, or with `cluster=True` of every member. See `Client.status`."""
         return run(self._status(timeout, cluster))
+
+    def while_leader(self, job: _Job) -> _Job:
+        """Decorate a function to run in its own thread whenever this member becomes the leader.
+
+            @member.while_leader
+            def sweep(lead):
+                while not lead.lost.wait(60):
+                    member.calls.expire(token=lead.token)
+
+        The job gets a `Lead`, and must return once `lead.lost` is set. If it raises, it is logged and restarted. Jobs
+        on two members can overlap, and a deposed job's calls still commit: only checking `lead.token` protects you.
+
+        Raises:
+            InvalidConfig: the job is an `async def` function, or does not take one argument.
+        """
+        self._jobs.add(job)
+        return job
 
     def __enter__(self) -> Self:
         self.start()
@@ -104,10 +126,11 @@ class Member(BaseMember, KeyValueCalls):
         with self._lifecycle.starting():
             self._gate.inner = None
             try:
-                background.call(self._lifecycle.start)
+                background.call(self._launch)
                 runtime = self._lifecycle.running()
                 self._gate.inner = member_dispatcher(runtime, self._machine)
                 self._changes.start()
+                self._jobs.start()
                 if self._waits_for_ready:
                     self.wait_until_ready(self._start_timeout)
             except BaseException:
@@ -120,15 +143,15 @@ class Member(BaseMember, KeyValueCalls):
         background.call(partial(self._lifecycle.wait_ready, checked_timeout("timeout", timeout)))
 
     def close(self) -> None:
-        """Hand over leadership, sync the data, and release the ports and the directory.
+        """Stop the leader-only jobs, hand over leadership, sync the data, and release the ports and the directory.
 
         Writes in flight raise `OutcomeUnknown`. Any thread may call this, more than once. In a forked child it does
         nothing. A closed member can be started again.
         """
         if not self._lifecycle.is_open:
             return
-        try:
-            self._changes.stop()
-            self._gate.close()
-        finally:
-            self._lifecycle.stop()
+        with ExitStack() as steps:  # in reverse order, and even if the wait for the jobs is interrupted
+            steps.callback(self._lifecycle.stop)
+            steps.callback(self._gate.close)
+            steps.callback(self._changes.stop)
+            self._jobs.stop()

@@ -29,6 +29,7 @@ from .standing import STANDING
 from .storage_and_clocks import STORAGE_AND_CLOCKS
 from .storage_files import STORAGE_FILES
 from .strangers import STRANGERS
+from .tenures import TENURES
 from .upgrades import UPGRADES
 
 __all__ = ["MUTATIONS", "Mutation"]
@@ -405,6 +406,7 @@ MUTATIONS = (
     *STORAGE_AND_CLOCKS,
     *STORAGE_FILES,
     *STRANGERS,
+    *TENURES,
     *PROGRESS,
     *UPGRADES,
     *SESSIONS,

@@ -113,6 +113,12 @@ class Checker:
     def entries_up_to(self, index: int) -> list[Entry]:
         return self._chains.entries(self.committed[index])
 
+    def has_heard_quorum(self, host: Host, since_ms: int) -> bool:
+        """Whether a leader has heard from a quorum at or after a time on its clock, or has had a new quorum since."""
+        state = self._states[host.id]
+        heard = [host.id, *(member for member, at_ms in state.echoes.items() if at_ms >= since_ms)]
+        return max(state.led_since_ms, state.rolled_ms) >= since_ms or is_quorum(heard, state.membership.voter_sets)
+
     # Starts
 
     def started(self, host: Host) -> None:

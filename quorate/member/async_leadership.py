@@ -1,0 +1,112 @@
+"""Leader-only jobs for asyncio; see `leadership.py`."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+from .leadership import BaseJobs, BaseLost, Job, Restarts, TenureWatch, name_of
+
+
+class AsyncLost(BaseLost):
+    """The end of a tenure, as an event for asyncio. It is true once it is set."""
+
+    async def wait(self, timeout: float | None = None) -> bool:
+        """Wait until the tenure ends, and return True; return False after `timeout` seconds."""
+        return await _wait(self._watch, self.is_set, timeout)
+
+
+class AsyncLead:
+    """The argument of an `AsyncMember.while_leader` job: one tenure of the member as leader.
+
+    Attributes:
+        token: a fencing token; see `Lead`.
+        lost: an event that is set when the tenure ends, with the methods `is_set()` and `await wait(timeout)`. The job
+            is then cancelled. Threads that the job has started can poll `is_set()`.
+    """
+
+    def __init__(self, token: int, lost: AsyncLost) -> None:
+        self.token = token
+        self.lost = lost
+
+    def __repr__(self) -> str:
+        return f"AsyncLead(token={self.token}, lost={self.lost.is_set()})"
+
+
+class AsyncJobs(BaseJobs):
+    """Runs each job as a task on the event loop that started the member."""
+
+    _supervisor: asyncio.Task[None] | None = None
+
+    def add(self, job: Job) -> None:
+        self._add(job, is_async=True)
+
+    def start(self) -> None:
+        """Begin to run the jobs, once the member accepts calls."""
+        self._supervisor = asyncio.create_task(self._supervise(self._watch), name="quorate jobs")
+
+    async def stop(self) -> None:
+        """Cancel the jobs, and wait a limited time for them to return."""
+        self._finished(asyncio.current_task())  # a job that closes its member cannot wait for itself
+        self._watch.close()
+        supervisor, self._supervisor = self._supervisor, None
+        if supervisor is not None and not supervisor.done():
+            await asyncio.wait([supervisor])
+        if not await _wait(self._watch, self._is_idle, self._stop_timeout_s):
+            self._warn_of_stragglers()
+
+    async def _supervise(self, watch: TenureWatch) -> None:
+        while await _wait(watch, partial(self._can_begin, watch)) and not watch.is_closed:
+            if tenure := watch.current():
+                await self._run_all(watch, AsyncLead(tenure.token, AsyncLost(watch, tenure)))
+                if not await _wait(watch, lambda: watch.is_closed or self._is_idle(), self._stop_timeout_s):
+                    self._warn_of_stragglers()
+
+    async def _run_all(self, watch: TenureWatch, lead: AsyncLead) -> None:
+        tasks: list[asyncio.Task[None]] = []
+        try:
+            while not lead.lost:
+                for job in self._jobs[len(tasks) :]:
+                    task = asyncio.create_task(self._run(job, lead), name=name_of(job))
+                    self._running[task] = job
+                    task.add_done_callback(self._finished)
+                    tasks.append(task)
+                await _wait(watch, partial(self._has_news, lead.lost, len(tasks)))
+        finally:
+            for task in tasks:
+                if task in self._running:
+                    task.cancel()
+
+    async def _run(self, job: Job, lead: AsyncLead) -> None:
+        restarts = Restarts(self._member, job, lead.lost)
+        task = asyncio.current_task()
+        assert task is not None
+        while not lead.lost:
+            try:
+                await job(lead)
+                return
+            except asyncio.CancelledError as error:
+                if task.cancelling():
+                    raise
+                delay_s = restarts.failed(error)  # the job has awaited something that was cancelled
+            except (Exception, SystemExit) as error:
+                delay_s = restarts.failed(error)
+            await lead.lost.wait(delay_s)
+
+
+async def _wait(watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
+    """Suspend this task until the condition holds; return False on timeout."""
+    loop = asyncio.get_running_loop()
+    for seconds in watch.sleeps(condition, timeout):
+        woken = loop.create_future()
+        with watch.woken_by(partial(_resolve, woken)):
+            if not condition():
+                await asyncio.wait([woken], timeout=seconds)
+    return bool(condition())
+
+
+def _resolve(future: asyncio.Future[None]) -> None:
+    with suppress(RuntimeError):  # the loop is closed
+        future.get_loop().call_soon_threadsafe(future.set_result, None)

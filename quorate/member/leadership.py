@@ -1,0 +1,302 @@
+"""Leader-only jobs, which run during a member's tenures (see `raft.members.tenure`).
+
+The background thread publishes the current tenure with its expiry time. The host's threads compare that time with the
+clock themselves, so a tenure ends on time even if the background thread is blocked.
+"""
+
+from __future__ import annotations
+
+import inspect
+import logging
+import math
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from actors.log import NAME, logger
+from actors.runtime import background
+from actors.runtime.gevent_actor import describe
+from actors.runtime.native_threads import new_lock
+from actors.runtime.timers import MonotonicClock
+from raft.errors import InvalidConfig
+from raft.members.tenure import Tenure
+
+if TYPE_CHECKING:
+    from quorate.daemon.member import MemberRuntime
+    from quorate.daemon.settings import Settings
+
+MIN_BACKOFF_S = 0.1
+MAX_BACKOFF_S = 30.0
+MAX_SLEEP_S = 0.25  # timers stand still while the machine is suspended, but the member's clock does not
+
+_CLOCK = MonotonicClock()
+
+Job = Callable[[Any], Any]
+
+
+class TenureWatch:
+    """Follows one member's tenures from its start to its close, and lets threads, greenlets and tasks wait for them."""
+
+    def __init__(self) -> None:
+        self.is_closed = False
+        self._tenure: Tenure | None = None
+        self._waiters: dict[Callable[[], object], bool] = {}
+
+    def follow(self, runtime: MemberRuntime, jobs: list[Job]) -> None:
+        """Publish the node's tenure. Runs on the background thread, after each batch and when the node goes down."""
+        actor, before = runtime.actor, self._tenure
+        self._tenure = None if actor is None or self.is_closed else actor.update_tenure(bool(jobs))
+        if self._tenure is not before:
+            if before is not None:
+                before.end()
+            self.notify()
+
+    def current(self) -> Tenure | None:
+        """Return the tenure that holds at this moment, if any."""
+        tenure = self._tenure
+        return tenure if tenure is not None and self.holds(tenure) else None
+
+    def holds(self, tenure: Tenure) -> bool:
+        return not self.is_closed and tenure.holds(_CLOCK.now_ms())
+
+    def close(self) -> None:
+        self.is_closed = True
+        self.notify()
+
+    def notify(self) -> None:
+        """Make all waiters check their conditions again."""
+        for wake in self._waiters.copy():
+            self._wake(wake)
+
+    def wait(self, condition: Callable[[], object], timeout: float | None = None) -> bool:
+        """Block this thread or greenlet until the condition holds; return False on timeout."""
+        for seconds in self.sleeps(condition, timeout):
+            alarm = background.new_alarm()
+            with self.woken_by(alarm.ring):
+                if not condition():
+                    alarm.wait(seconds)
+        return bool(condition())
+
+    def sleeps(self, condition: Callable[[], object], timeout: float | None) -> Iterator[float | None]:
+        """Yield how long to sleep before the next check. No notification comes when a tenure expires."""
+        until_s = math.inf if timeout is None else time.monotonic() + timeout
+        while True:
+            tenure = self.current()  # first: if it expires after the check, the sleep must still be short
+            seconds = until_s - time.monotonic()
+            if condition() or not seconds > 0:
+                return
+            if tenure is not None:
+                seconds = min(seconds, MAX_SLEEP_S, max(0, tenure.expires_ms - _CLOCK.now_ms()) / 1000)
+            yield None if seconds == math.inf else seconds
+
+    @contextmanager
+    def woken_by(self, wake: Callable[[], object]) -> Iterator[None]:
+        self._waiters[wake] = True
+        try:
+            yield
+        finally:
+            self._wake(wake)  # a gevent alarm releases its watcher only when it rings
+
+    def _wake(self, wake: Callable[[], object]) -> None:
+        if self._waiters.pop(wake, False):  # atomic, so only one thread calls it
+            wake()
+
+
+class BaseLost:
+    """The end of a tenure. Subclasses add `wait`."""
+
+    def __init__(self, watch: TenureWatch, tenure: Tenure) -> None:
+        self._watch = watch
+        self._tenure = tenure
+
+    def is_set(self) -> bool:
+        """Whether the tenure has ended. Never blocks, and stays True even if the member becomes the leader again."""
+        return not self._watch.holds(self._tenure)
+
+    def __bool__(self) -> bool:
+        return self.is_set()
+
+
+class Lost(BaseLost):
+    """The end of a tenure, as an event for threads and greenlets. It is true once it is set."""
+
+    def wait(self, timeout: float | None = None) -> bool:
+        """Wait until the tenure ends, and return True; return False after `timeout` seconds."""
+        return self._watch.wait(self.is_set, timeout)
+
+
+class Lead:
+    """The argument of a `Member.while_leader` job: one tenure of the member as leader.
+
+    Attributes:
+        token: a fencing token below 2**53. Each tenure in the cluster has a greater one than those before it. Pass it
+            with everything that the job writes, and have the receiver reject a token below the highest it has seen.
+        lost: an event that is set when the tenure ends, with the methods `is_set()` and `wait(timeout)`. The job must
+            then return.
+    """
+
+    def __init__(self, token: int, lost: Lost) -> None:
+        self.token = token
+        self.lost = lost
+
+    def __repr__(self) -> str:
+        return f"Lead(token={self.token}, lost={self.lost.is_set()})"
+
+
+class BaseJobs:
+    """A member's leader-only jobs. Subclasses run them."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._member = settings.name
+        self._stop_timeout_s = settings.stop_timeout_ms / 1000
+        self._jobs: list[Job] = []
+        self._running: dict[object, Job] = {}  # by thread or task; a job that ignores `stop` stays here
+        self._watch = TenureWatch()
+        self._watch.close()
+
+    @property
+    def is_leader(self) -> bool:
+        return self._watch.current() is not None
+
+    def attach(self, runtime: MemberRuntime) -> None:
+        """Follow the tenures of a runtime that has just started. Runs on the background thread."""
+        self._watch = TenureWatch()
+        follow = partial(self._watch.follow, runtime, self._jobs)
+        runtime.after_turn.append(follow)
+        follow()
+
+    def _add(self, job: Any, is_async: bool) -> None:
+        call = job if inspect.isroutine(job) or isinstance(job, partial) else type(job).__call__
+        is_generator = inspect.isgeneratorfunction(call) or inspect.isasyncgenfunction(call)
+        if not callable(job) or is_generator or inspect.iscoroutinefunction(call) != is_async:
+            kind = "an `async def` function" if is_async else "a plain function (AsyncMember runs `async def` jobs)"
+            raise InvalidConfig("while_leader", job, f"{kind} without `yield`")
+        try:
+            with suppress(ValueError):  # it has no signature
+                inspect.signature(job).bind(None)
+        except TypeError:
+            raise InvalidConfig("while_leader", job, "a function that takes one argument, the lead") from None
+        self._jobs.append(job)
+        self._watch.notify()
+
+    def _can_begin(self, watch: TenureWatch) -> bool:
+        """Whether the supervisor has work: jobs to start, or its own exit."""
+        return watch.is_closed or bool(self._jobs and not self._running and watch.current())
+
+    def _has_news(self, lost: BaseLost, started: int) -> bool:
+        return lost.is_set() or len(self._jobs) > started
+
+    def _is_idle(self) -> bool:
+        return not self._running
+
+    def _finished(self, runner: object) -> None:
+        self._running.pop(runner, None)
+        self._watch.notify()
+
+    def _warn_of_stragglers(self) -> None:
+        for job in self._running.copy().values():
+            logger.warning(
+                "member {}: the job {} is still running {:g} s after its tenure ended, and no job starts here until it "
+                "returns; make it return when it is cancelled or lead.lost is set",
+                self._member,
+                name_of(job),
+                self._stop_timeout_s,
+            )
+
+
+class Jobs(BaseJobs):
+    """Runs each job in a thread of its own, which is a greenlet if gevent has patched `threading`."""
+
+    def __init__(self, settings: Settings) -> None:
+        super().__init__(settings)
+        self._lock = new_lock()
+        self._unsupervised: TenureWatch | None = None  # a member without jobs needs no thread
+
+    def add(self, job: Job) -> None:
+        self._add(job, is_async=False)
+        self._ensure_supervisor()
+
+    def start(self) -> None:
+        """Begin to run the jobs, once the member accepts calls."""
+        self._unsupervised = self._watch
+        self._ensure_supervisor()
+
+    def stop(self) -> None:
+        """End the tenure, and wait a limited time for the jobs to return."""
+        self._finished(threading.current_thread())  # a job that closes its member cannot wait for itself
+        self._watch.close()
+        if not self._watch.wait(self._is_idle, self._stop_timeout_s):
+            self._warn_of_stragglers()
+
+    def _ensure_supervisor(self) -> None:
+        if not self._jobs:
+            return
+        with self._lock:
+            watch, self._unsupervised = self._unsupervised, None
+        if watch is not None:
+            threading.Thread(target=self._supervise, args=(watch,), name="quorate jobs", daemon=True).start()
+
+    def _supervise(self, watch: TenureWatch) -> None:
+        while watch.wait(partial(self._can_begin, watch)) and not watch.is_closed:
+            if tenure := watch.current():
+                self._run_all(watch, Lead(tenure.token, Lost(watch, tenure)))
+                if not watch.wait(lambda: watch.is_closed or self._is_idle(), self._stop_timeout_s):
+                    self._warn_of_stragglers()
+
+    def _run_all(self, watch: TenureWatch, lead: Lead) -> None:
+        started = 0
+        while not lead.lost:
+            for job in self._jobs[started:]:
+                thread = threading.Thread(target=self._run, args=(job, lead), name=name_of(job), daemon=True)
+                self._running[thread] = job
+                thread.start()
+                started += 1
+            watch.wait(partial(self._has_news, lead.lost, started))
+
+    def _run(self, job: Job, lead: Lead) -> None:
+        restarts = Restarts(self._member, job, lead.lost)
+        try:
+            while not lead.lost:
+                try:
+                    job(lead)
+                    return
+                except BaseException as error:  # including SystemExit and gevent.Timeout
+                    delay_s = restarts.failed(error)
+                lead.lost.wait(delay_s)
+        finally:
+            self._finished(threading.current_thread())
+
+
+class Restarts:
+    """Logs the failures of one job in one tenure, and spaces out its restarts exponentially."""
+
+    def __init__(self, member: str, job: Job, lost: BaseLost) -> None:
+        self._member = member
+        self._job = job
+        self._lost = lost
+        self._delay_s = 0.0
+        self._started_s = time.monotonic()
+
+    def failed(self, error: BaseException) -> float:
+        """Log the error with its traceback, and return the seconds until the restart."""
+        now_s = time.monotonic()
+        was_stable = now_s - self._started_s > MAX_BACKOFF_S
+        self._delay_s = MIN_BACKOFF_S if was_stable else min(max(2 * self._delay_s, MIN_BACKOFF_S), MAX_BACKOFF_S)
+        self._started_s = now_s + self._delay_s
+        logging.getLogger(NAME).error(
+            "member %s: the job %s raised %s; %s",
+            self._member,
+            name_of(self._job),
+            describe(error),
+            "its tenure has ended" if self._lost else f"restarting it in {self._delay_s:g} s",
+            exc_info=error,
+        )
+        return self._delay_s
+
+
+def name_of(job: Job) -> str:
+    """Return the name of a job, for the log and for its thread or task."""
+    return getattr(job, "__qualname__", None) or repr(job)
