@@ -22,9 +22,10 @@ from . import address_file, first_limits, skipped
 from .real_disk import LOCK, ReadableDirectory, RealDisk, held
 
 CRASH = "crash.json"
+JOINING = "joining"  # how far an embedded member has got with adding itself to a cluster
 """The daemon's crash report."""
 
-_REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH)  # each written as NAME.new, then renamed
+_REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH, JOINING)  # written as NAME.new, then renamed
 _AUXILIARY_FILES = (LOCK,) + tuple(name + end for name in _REPLACED for end in ("", ".new"))
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
 _FIRST_BYTES = b"QUORATE"  # the prefix of every member file, unless it is empty or all zeros

@@ -21,12 +21,26 @@ REPLACED = (
 )
 REMOVED = "it was removed from the cluster; add it again with `quorate member add`, or stop it"
 
+_ADD_UNKNOWN = "add it with `quorate member add`, an empty directory and --join"
+_JOIN_AGAIN = "move the member's data directory aside, then start it at the same address with --join"
+# An embedded member adds itself, and its cluster may have no client port for the command line.
+_FOR_EMBEDDED = {
+    ADD_AGAIN: f"{_JOIN_AGAIN}, which replaces it in the cluster",
+    _ADD_UNKNOWN: _JOIN_AGAIN,
+    REMOVED: f"it was removed from the cluster; stop it or, to add it again, {_JOIN_AGAIN}",
+}
+
+
+def for_embedded(message: str) -> str:
+    """Return a message with the remedies that suit an embedded member."""
+    for remedy, replacement in _FOR_EMBEDDED.items():
+        message = message.replace(remedy, replacement)
+    return message
+
 
 def on_refusal(refused: Refused) -> str:
     """Return a message that explains why peers reject this member, and how to fix it."""
     if not refused.bound:
-        return (
-            f"refused by {refused.by}: this directory is empty, and no member of the cluster has this id; "
-            "add it with `quorate member add`, an empty directory and --join"
-        )
+        problem = "this directory is empty, and no member of the cluster has this id"
+        return f"refused by {refused.by}: {problem}; {_ADD_UNKNOWN}"
     return f"refused by {refused.by}: its id belongs to another data directory; {ADD_AGAIN}; {LOST}"

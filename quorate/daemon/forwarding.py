@@ -17,7 +17,6 @@ from raft.errors import OutcomeUnknown
 from raft.machines.session_commands import CLOSING_LEVEL
 from transport_zmq.errors import InvalidAddress
 from transport_zmq.peers.transport import PeerTransport
-from transport_zmq.refusal import SENDER, Refusal
 from transport_zmq.server.client_port import ClientPort
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.client_listener import FULL, SENT
@@ -111,10 +110,10 @@ class Forwarding:
         if header.kind == RESULTS:
             if sender in self._connections:
                 self._connections[sender].receive_part(part)
-        elif self.actor is None or sender not in self.actor.configuration.members:
-            raise Refusal(SENDER, f"{sender} is not a member, so it may not forward calls")
-        else:
-            self.port.serve(f"{sender} {part.stream}", sender, part.data, partial(self._answer, sender, part.stream))
+        elif self.actor is not None:
+            is_joining = sender not in self.actor.configuration.members
+            answer = partial(self._answer, sender, part.stream)
+            self.port.serve(f"{sender} {part.stream}", sender, part.data, answer, is_joining)
 
     def _answer(self, member: str, stream: int, _: object, frame: bytes) -> str:
         assert self.actor is not None

@@ -109,7 +109,7 @@ class EventLog:
             case RefusalEnded():
                 return "INFO", "no longer refused; it takes part in bootstrapping the cluster"
             case Removed():
-                return "WARNING", f"{event.by} says: {REMOVED}"
+                return "WARNING", f"{event.by} says: {self._spelled(REMOVED)}"
             case AcknowledgedLost(replace=True):
                 return (
                     "ERROR",

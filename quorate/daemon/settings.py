@@ -18,6 +18,7 @@ from transport_zmq.security.secret import Secrets
 from transport_zmq.sockets.address import BOARD, Address, is_board
 
 from . import settings_file
+from .advice import for_embedded
 from .errors import ConflictingSettings, InvalidSecretSetting, InvalidSetting, MissingSetting, variable
 from .options import BY_NAME, OPTIONS, Option, Unreadable, as_keywords
 from .settings_file import IN_FILE
@@ -111,8 +112,8 @@ class Settings:
     machine_class: Callable[[], Any] | None = None  # passed by a host program; takes precedence over `machine`
 
     def spelled(self, message: str) -> str:
-        """Return a message that mentions flags, with keywords in their place if the member is embedded."""
-        return as_keywords(message) if self.is_embedded else message
+        """Return a message that mentions flags, with an embedded member's keywords and remedies if it is one."""
+        return as_keywords(for_embedded(message)) if self.is_embedded else message
 
     @property
     def session_limits(self) -> SessionLimits:

@@ -76,7 +76,7 @@ class State:
         if not status.configuration.members:
             return "it waits to be added to a cluster"
         if status.removed:
-            return REMOVED
+            return self._settings.spelled(REMOVED)
         if status.restoring is not None:
             taken_bytes, size_bytes = status.restoring
             return f"its state machine is being restored: {100 * taken_bytes // size_bytes} % of {size_bytes:,} bytes"

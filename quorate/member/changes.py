@@ -136,7 +136,7 @@ class _Follower:
             self._problem = problem
             return _UNCHANGED
         self._answer, self._problem = answer, ""
-        return _UNCHANGED if self._signal.is_over else result
+        return result
 
     def _timed(self, node: NodeActor, request: Any) -> Any:
         began_s = time.monotonic()

@@ -24,6 +24,7 @@ from raft.errors import QuorateError
 from transport_zmq.errors import CannotListen
 
 from .errors import MemberClosed, MemberFailed, MemberNotReady, MemberNotStarted
+from .joining import Joining
 from .listening import explain_listen_error, warn_if_only_loopback
 from .settings import in_python_terms
 
@@ -55,6 +56,7 @@ class Lifecycle:
         self._is_open = False  # from `start` to `stop`, even if the node fails in between
         self._starting = new_lock()
         self._over: Event | None = None
+        self._joining: Joining
         self._monitor: Any = None  # the greenlet that runs `_run`
         self._readiness = (-math.inf, "")  # when it was last checked, and why the member was not ready
 
@@ -110,7 +112,8 @@ class Lifecycle:
         runtime = self._launch(lambda error: over.set())
         for attach in self.on_start:
             attach(runtime)
-        self._readiness = (time.monotonic(), runtime.state.why_not_ready())
+        self._joining = Joining(runtime)
+        self._check(runtime)
         self._process, self._is_open, self._over, self.runtime = this_process(), True, over, runtime
         self._monitor = gevent.spawn(self._run, runtime, over)
 
@@ -156,6 +159,7 @@ class Lifecycle:
         """Keep the readiness current until the member is stopped or fails, then shut it down."""
         with ExitStack() as stack:
             stack.callback(runtime.close)  # also after a failure: closed ports make the others fail over at once
+            stack.callback(self._joining.close)
             runtime.watch_loop()
             if self._registry is not None:
                 from .metrics import published  # imports prometheus_client
@@ -169,5 +173,7 @@ class Lifecycle:
 
     def _check(self, runtime: MemberRuntime) -> str:
         reason = runtime.state.why_not_ready()
+        if self._joining.problem and runtime.actor is not None and not runtime.actor.is_removed:
+            reason = self._joining.problem
         self._readiness = (time.monotonic(), reason)
         return reason

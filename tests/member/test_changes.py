@@ -69,7 +69,7 @@ def test_changes_during_a_callback_are_coalesced_and_nothing_runs_while_idle(sta
     lock = runtime_of(member).actor.state_lock
     before, queries = lock.version, CALLS["query"]
     wait_for_turns(member, 5)
-    assert CALLS["query"] - queries <= 2 * (lock.version - before)  # the member may write entries of its own
+    assert CALLS["query"] - queries <= 1 + lock.version - before  # the member may write entries of its own
 
 
 def test_expensive_query_pauses_in_proportion(start, hooks, monkeypatch):

@@ -10,10 +10,7 @@ from raft.machines import kv_commands
 from tests.member.members import QUICK, T, running, runtime_of, until
 from tests.member.test_calls import fixed_roles, transfer
 from tests.transport_zmq.daemon.daemons import free_ports
-from transport_zmq.refusal import SENDER, Refusal
 from transport_zmq.security.allow_list_file import allow
-from transport_zmq.wire.calls import CALLS, Part
-from transport_zmq.wire.frame import Header
 
 
 @pytest.fixture(scope="module")
@@ -80,11 +77,3 @@ def test_loopback_client_address_counts_only_on_the_same_host(members, monkeypat
     monkeypatch.setattr(forwarding.transport, "reached", lambda member: "db1.example:7101")
 
     assert not background.call(lambda: forwarding._has_client_address("n1"))
-
-
-def test_peer_that_is_not_a_member_may_not_call(members):
-    on_call = runtime_of(members[1]).forwarding.transport.on_call
-
-    with pytest.raises(Refusal) as caught:
-        on_call(Header(CALLS, 0, 1, "n4", "n2"), Part(1, 0, 0, 1, b"x"))
-    assert caught.value.reason == SENDER

@@ -44,6 +44,11 @@ class WriteOnly:
         pass
 
 
+@pytest.fixture(autouse=True)
+def patient_readers(monkeypatch):
+    monkeypatch.setattr(state_lock, "READER_WAIT_S", T)
+
+
 @pytest.fixture
 def pool():
     with ThreadPoolExecutor(2) as pool:
@@ -111,7 +116,7 @@ def test_reads_never_see_half_of_a_restore(tmp_path, hooks, pool, size_bytes):
     with running(members):
         late = follower_of(members)
         writer = next(member for member in members if member is not late)
-        writer.calls.move(1, timeout=T)
+        moved = writer.calls.move(1, timeout=T)
         until(lambda: late.local.moved() == 1)
         transport = runtime_of(late)._transport
         mailbox, transport._mailbox = transport._mailbox, None  # drops all frames

@@ -8,7 +8,7 @@ everything else, so that heartbeats never wait behind bulk data.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -189,6 +189,20 @@ class PeerTransport:
             if name != self.member:
                 self._peer(name)
         self._relink()
+
+    def introduce(self, addresses: Mapping[str, str]) -> None:
+        """Connect to the members of a cluster that this node wants to join, and tell them where to answer it.
+
+        An address may be empty if another member has passed one on.
+        """
+        for name, address in addresses.items():
+            if not self.book.hints(name):
+                self.book.hear(name, address, 0, 0)
+        peers = [self._peer(name) for name in addresses]
+        self._relink()
+        for peer in peers:
+            if isinstance(peer, Peer):
+                self._probe(peer)  # again each time, since members forget non-members when the configuration changes
 
     def follow_leader(self, leader: str | None) -> None:
         """Record the current leader, or None if it is unknown."""

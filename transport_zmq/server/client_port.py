@@ -44,6 +44,7 @@ from transport_zmq.refusal import (
     MALFORMED,
     MESSAGE_KIND,
     NOT_ADMIN,
+    SENDER,
     TOO_LARGE,
     TOO_MANY_CLIENTS,
     Refusal,
@@ -91,6 +92,7 @@ from .translation import (
     BATCHABLE_COMMAND,
     CONSISTENCIES,
     Translator,
+    adds_learner,
     farewell,
     manages_tokens,
     message_of,
@@ -240,15 +242,18 @@ class ClientPort:
             security.verifier.revoked = revocations
             revocations.on_revoked = self.keys_changed
 
-    def serve(self, connection: str, member: str, frame: bytes, send: Send) -> None:
+    def serve(self, connection: str, member: str, frame: bytes, send: Send, is_joining: bool = False) -> None:
         """Serve a frame of requests from an authenticated member, which may do everything that an admin may.
 
         Args:
             connection: identifies the sequence in which the requests are numbered.
             send: sends a frame of answers back.
+            is_joining: whether the sender is not a member yet, so that it may only ask to be added.
         """
         try:
             cluster, requests = self._requests_in(frame)
+            if is_joining and not all(adds_learner(request, member) for request in requests):
+                raise Refusal(SENDER, f"{member} is not a member, so it may only ask to join")
             caller = self._callers.get(connection) or self._new_caller(connection, send)
         except Refusal as refusal:
             self._network.statistics.refuse(refusal.reason, refusal.detail, member)

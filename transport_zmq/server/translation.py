@@ -8,7 +8,7 @@ from secrets import randbelow
 from typing import Any
 
 from actors.supervision.node import NodeActor
-from raft.changes import Change
+from raft.changes import LEARNER, Change
 from raft.driver.blocking_queries import WaitFor
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from raft.errors import InvalidChange, ProposalRefused, RaftError, ReadFailed
@@ -49,6 +49,8 @@ from transport_zmq.wire.client_codec import (
 )
 
 from .client_session import Encode
+
+_MAX_JOIN_BYTES = 2048  # enough for one change with the longest id and address
 
 CONSISTENCIES = {READ: LINEARIZABLE, READ_LEASE: LEASE, READ_STALE: STALE}
 """The consistency of each kind of read."""
@@ -111,6 +113,16 @@ def message_of(
         return ChangeMembership(changes, reply)
     query = query_in(argument, budget)
     return WaitFor(query, reply) if kind == WATCH else Read(query, CONSISTENCIES[kind], reply)
+
+
+def adds_learner(request: Request, member: str) -> bool:
+    """Whether a request does nothing but add this member as a learner."""
+    if request.kind != CHANGE or type(request.argument) is not bytes or len(request.argument) > _MAX_JOIN_BYTES:
+        return False
+    try:
+        return [(each.member, each.part) for each in decode_changes(request.argument)] == [(member, LEARNER)]
+    except ValueError:
+        return False
 
 
 def sets_quota(request: Request) -> bool:
