@@ -17,7 +17,7 @@ from actors.logging.stack import stack_of
 from actors.runtime.native_threads import original
 
 HELD_S = 0.5  # a single wait this long is reported
-BUSY_S = 10.0  # threads that compete for the GIL this long without a break are reported
+BUSY_S = 10.0  # threads that compete for the GIL this long are reported
 HELD_REPORT_INTERVAL_S = 10.0
 BUSY_REPORT_INTERVAL_S = 3600.0
 MAX_THREADS = 3  # stacks per report
@@ -32,18 +32,19 @@ class GilWatch:
     def __init__(self) -> None:
         self._member_thread = original("_thread", "get_ident")()
         self._member_cpu_s = _cpu_clock(self._member_thread)
-        self._looked_s = self._free_s = time.monotonic()  # `_free_s`: when the GIL was last free at once
+        self._looked_s = time.monotonic()
+        self._busy_s = 0.0  # time in which the GIL was contended, less the time in which it was not
         self._host_cpu_s = self._host_cpu()
         self._held_reported_s = self._busy_reported_s = -math.inf
 
     def look(self, now_s: float, late_s: float) -> None:
         """Warn if the host is to blame for the watchdog waking up `late_s` seconds late."""
-        host_cpu_s = self._host_cpu()
-        share = (host_cpu_s - self._host_cpu_s) / max(now_s - self._looked_s, 1e-9)
+        host_cpu_s, interval_s = self._host_cpu(), now_s - self._looked_s
+        # A host that used next to no CPU time is innocent: the whole process was waiting.
+        is_starved = late_s >= sys.getswitchinterval() / 2 and host_cpu_s - self._host_cpu_s >= interval_s / 10
         self._looked_s, self._host_cpu_s = now_s, host_cpu_s
-        if late_s < sys.getswitchinterval() / 2 or share < 0.1:  # with less, the process was not running at all
-            self._free_s = now_s
-        elif late_s > HELD_S:
+        self._busy_s = min(BUSY_S, max(0.0, self._busy_s + (interval_s if is_starved else -interval_s)))
+        if is_starved and late_s > HELD_S:
             if now_s - self._held_reported_s >= HELD_REPORT_INTERVAL_S:
                 self._held_reported_s = now_s
                 logger.warning(
@@ -52,7 +53,7 @@ class GilWatch:
                     late_s,
                     self._running_threads(),
                 )
-        elif now_s - self._free_s >= BUSY_S and now_s - self._busy_reported_s >= BUSY_REPORT_INTERVAL_S:
+        elif self._busy_s == BUSY_S and now_s - self._busy_reported_s >= BUSY_REPORT_INTERVAL_S:
             self._busy_reported_s = now_s
             logger.warning(
                 "other threads have kept the GIL busy for {:g} s, which delays this member's calls; move CPU-bound "

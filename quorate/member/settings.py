@@ -101,7 +101,7 @@ def _as_text(name: str, value: object) -> str:
     if name in LISTS and isinstance(value, Mapping):
         return ",".join(f"{id}={address}" for id, address in value.items())
     if name in (*LISTS, "statsd-metrics") and isinstance(value, list | tuple | set | frozenset):
-        return ",".join(map(str, value))
+        return ",".join(str(item) for item in value)
     bound = "a string, a list or a dict" if name in LISTS else "a string, a number, a bool or a path"
     raise InvalidSetting(name, type(value), bound, _KEYWORD)
 
