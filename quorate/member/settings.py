@@ -22,6 +22,7 @@ DEFAULTS = {
     # Survives a host that holds the GIL for 1.5 s, and still replaces a silent leader within a call's default 5 s.
     "election-timeout-ms": "2000",
 }
+HEARTBEAT_INTERVAL_MS = "150"  # goes with that timeout; heartbeats are most of an idle member's CPU time
 _KEYWORD = "keyword"
 _KEYWORDS = sorted({"config", SECRET, *(option.attribute for option in OPTIONS)} - {"machine", "log_format"})
 _OWN_KEYWORDS = ("wait_ready", "start_timeout", "registry")  # of `Member` itself; listed only for suggestions
@@ -49,6 +50,8 @@ def settings_from(machine: Callable[[], Any] | None, keywords: Mapping[str, Any]
                 given[name] = Given(text, _KEYWORD)
             elif source == DEFAULT:
                 given[name] = Given(DEFAULTS.get(name, text), DEFAULT)
+        if given["election-timeout-ms"].source == given["heartbeat-interval-ms"].source == DEFAULT:
+            given["heartbeat-interval-ms"] = Given(HEARTBEAT_INTERVAL_MS, DEFAULT)
         _check_machine(machine, given["machine"])
         settings = settle(given)
         if given["listen"].source == DEFAULT:

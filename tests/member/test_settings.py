@@ -24,6 +24,11 @@ def test_member_listens_only_at_its_own_address_by_default():
     assert found.election_timeout_ms == found.config.election_timeout_ms == 2000
 
 
+def test_default_heartbeat_interval_suits_a_short_election_timeout():
+    assert settings().config.heartbeat_interval_ms == 150
+    assert settings(election_timeout_ms=300).config.heartbeat_interval_ms == 100
+
+
 def test_daemons_keep_their_defaults():
     found = settle(gather({"name": "n1", "data-dir": "data"}, {}))
     assert (found.listen.port, found.client_listen.port, found.http.port) == (7101, 7201, 7301)
