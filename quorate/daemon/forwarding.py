@@ -18,7 +18,7 @@ from raft.machines.session_commands import CLOSING_LEVEL
 from transport_zmq.errors import InvalidAddress
 from transport_zmq.peers.transport import PeerTransport
 from transport_zmq.server.client_port import ClientPort
-from transport_zmq.sockets.address import Address
+from transport_zmq.sockets.address import Address, is_board
 from transport_zmq.sockets.client_listener import FULL, SENT
 from transport_zmq.sockets.network import Network
 from transport_zmq.wire.calls import CALLS, RESULTS, Part
@@ -264,4 +264,4 @@ def _peer_address(transport: PeerTransport, member: str) -> Address:
 
 
 def _is_loopback(address: str) -> bool:
-    return Address.parse(address).is_loopback
+    return not is_board(address) and Address.parse(address).is_loopback

@@ -143,11 +143,9 @@ class BlockingCall(Call, GeventFuture[Any]):
 
     def wait(self, timeout: float) -> bool:
         """Wait for the outcome in any thread; return False on timeout."""
-        if self._is_set:
-            return True
         timeout = min(timeout, MAX_WAIT_S)
         if background.waits_by_gevent() and may_switch():
-            return self._wait(timeout)
+            return self._is_set or self._wait(timeout)
         lock: NativeLock = new_lock()
         lock.acquire()
         vars(self).setdefault("_locks", []).append(lock)  # atomic, since several threads may wait

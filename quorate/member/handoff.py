@@ -85,11 +85,12 @@ class Handoff:
     def abandon(self, call: Call) -> RaftError:
         """Stop a call that its caller no longer waits for, and return the error that says what may have happened."""
         call.is_abandoned = True
+        call.timeout = 0.0  # if its first attempt fails, the session makes only one more
         is_withdrawn = self._withdraw(call)
         if call.greenlet is not None:
             background.spawn(partial(call.greenlet.kill, block=False))
         if is_withdrawn or call.is_read:
-            return Unavailable("there was no answer", call.timeout, {}, BLOCKED)
+            return Unavailable("there was no answer", call.deadline.timeout_s, {}, BLOCKED)
         return OutcomeUnknown(BLOCKED)
 
     def close(self) -> None:

@@ -127,7 +127,7 @@ def test_write_at_any_member_is_applied_there_when_it_returns(start):
     for count in range(1, 31):
         member = members[count % 3]
         assert member.calls.add(count, timeout=T) == count
-        assert applied(member)[-1] == count
+        assert member.local.all()[-1] == count
 
 
 @pytest.mark.contract("H3")
@@ -200,7 +200,7 @@ def test_committed_write_waits_until_the_replica_has_caught_up(start, recovery):
             assert not write.done()
 
         assert write.result(T) == 2
-    assert applied(follower)[:2] == [0, 1]
+    assert follower.local.all()[:2] == [0, 1]
 
 
 @pytest.mark.contract("H3")
@@ -229,6 +229,13 @@ def test_two_of_three_new_members_serve_at_the_base_feature_level(tmp_path):
     with running(create(tmp_path, 3, Tally)[:2]) as members:
         assert [member.calls.add(0, timeout=T) for member in members] == [1, 2]
         assert [runtime_of(member).actor.feature_level for member in members] == [1, 1]
+
+
+def test_witness_forwards_reads_as_well_as_writes(start):
+    *_, witness = start(3, Tally, witnesses=["n3"])
+
+    assert witness.calls.add(7, timeout=T) == 1
+    assert witness.calls.all(timeout=T) == [7]
 
 
 def test_results_are_copies_and_may_exceed_the_frame_size_of_the_peers(start):
@@ -296,6 +303,25 @@ def test_concurrent_tasks_cross_to_the_background_thread_without_greenlets(tmp_p
             counts = await asyncio.gather(*(member.calls.add(value, timeout=T) for value in range(500)))
 
             assert (sorted(counts), spawned) == (list(range(2, 502)), [])
+
+    asyncio.run(main())
+
+
+def test_cancelled_wait_for_a_change_leaves_the_watch_usable(tmp_path):
+    async def main():
+        async with async_running(create(tmp_path, 1, Tally, AsyncMember)) as (member,):
+            port = runtime_of(member).clients
+            async with await member.watch("k", timeout=T) as watch:
+                waiting = asyncio.create_task(watch.next())
+                await async_until(lambda: port.watches, "is the watch pending")
+                waiting.cancel()
+                await member.put("k", "v", T)
+                assert (await watch.next(T)).value == b"v"
+
+                waiting = asyncio.create_task(watch.next())
+                await async_until(lambda: port.watches, "is the watch pending again")
+            assert await waiting is None
+            await async_until(lambda: not port.watches, "has closing cancelled the watch")
 
     asyncio.run(main())
 
