@@ -70,6 +70,7 @@ def fixed_roles(members):
         for node in nodes:
             node.config.election_timeout_ms = FOREVER_MS
             if node.leading is None:
+                node.role.timeout_ms = FOREVER_MS
                 node.role.restart_timer(node.now)
         return True
 
