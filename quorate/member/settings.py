@@ -94,7 +94,7 @@ def _as_text(name: str, value: object) -> str:
             raise InvalidSetting(
                 name, type(value), "a string or a list of strings; for a file, use secret-file", _KEYWORD
             )
-        return "\n".join(secrets)
+        return "\n".join(map(str, secrets))
     if value is False and name in BY_NAME and OFF in (BY_NAME[name].default, DEFAULTS.get(name)):
         return OFF
     if isinstance(value, str | int | float):

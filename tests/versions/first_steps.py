@@ -1,4 +1,4 @@
-"""The first steps of a user: daemons with keys, metrics and traces, an embedded cluster, an example, a simulation.
+"""The first steps of a user: daemons with keys, metrics and traces, a local cluster, an example, a simulation.
 
 `tests/versions/run` runs it with the oldest and the newest versions of everything that Quorate needs. It prints the
 digests of the simulation and of generated typed machines, which must not depend on them.
