@@ -149,7 +149,7 @@ class BlockingCall(Call, GeventFuture[Any]):
         lock: NativeLock = new_lock()
         lock.acquire()
         vars(self).setdefault("_locks", []).append(lock)  # atomic, since several threads may wait
-        return self._is_set or lock.acquire(timeout=timeout)  # type: ignore[redundant-expr]  # another thread sets it
+        return self._is_set or lock.acquire(timeout=timeout)
 
 
 class _AsyncioRunner(_HandoffRunner):
