@@ -11,6 +11,7 @@ from raft.errors import ReadFailed
 from raft.leader import Leader
 from raft.members.eligibility import Eligibility
 from raft.messages import HeartbeatEcho, TimeoutNow, VoteReply
+from transport_sim.checks.tenures import TenureChecker
 from transport_sim.scenario import Scenario
 from transport_sim.world.checker_state import InvariantError
 
@@ -173,6 +174,7 @@ def test_leader_paused_beyond_its_lease_serves_no_stale_read(seed):
 def test_reads_would_be_stale_without_the_lease_expiry_check(monkeypatch):
     monkeypatch.setattr(Leader, "lease_holds", lambda self, now: True)
     monkeypatch.setattr(Leader, "quorum_heard_ms", lambda self, now: now)
+    monkeypatch.setattr(TenureChecker, "turn_ended", lambda self, host: None)  # it would notice that first (H7)
     with pytest.raises(InvariantError, match=f"L2: {STALE}"):
         lease_over_a_pause(1)
 
