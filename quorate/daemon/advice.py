@@ -14,6 +14,7 @@ MOVED = AWAY  # alias for an old name
 ONE_AWAY = "start it, or check its network and its log"
 SLOW = "check its disk and its log"
 NO_LEADER = "all other members are reachable, but no candidate wins a majority; check their logs"
+SAME_SECRET = "give every member the same secret"
 REPLACED = (
     "if the others were restored or recovered, set this directory aside, and start with the one that `quorate "
     f"restore` created for this member, or {ADD_AGAIN}; if they have lost their disks and bootstrapped a new "

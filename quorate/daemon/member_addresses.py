@@ -23,7 +23,7 @@ from raft.membership import Configuration
 from transport_zmq.peers.transport import PeerTransport
 from transport_zmq.sockets.address import unknown_names
 
-from .advice import AWAY, LOST, NO_LEADER, REPLACED
+from .advice import AWAY, LOST, NO_LEADER, REPLACED, SAME_SECRET
 from .settings import Settings
 
 CHECKS_PER_TIMEOUT = 4  # maximum number of checks per election timeout
@@ -109,6 +109,7 @@ class MemberAddresses:
         if not missing:
             return ""
         advice = LOST if any(map(self.book.is_replaced, configuration.members)) else AWAY
+        advice = SAME_SECRET if any(map(self._transport.has_other_secret, voters)) else advice
         advice = REPLACED if self._transport.elsewhere else advice
         return f"{', '.join(missing)}; {advice}"
 
@@ -124,6 +125,8 @@ class MemberAddresses:
         if not where:
             return "has no known address"
         if not self._transport.connected.get(id):
+            if self._transport.has_other_secret(id):
+                return f"hangs up at {where}, so it probably has another secret or none"
             unknown = unknown_names(self._transport.unresolved(id))
             return f"cannot be reached at {where}{unknown and f' ({unknown})'}"
         return "" if self.book.has_heard(id) and not self._is_silent(id) else f"does not answer at {where}"

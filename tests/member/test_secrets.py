@@ -79,8 +79,12 @@ def test_member_with_another_secret_cannot_join_and_no_secret_is_shown(replicas,
     n1.wait_until_ready(T)
     n2.put("k", "v", T)
 
-    with pytest.raises(MemberNotReady):
-        n3.wait_until_ready(0.5)
+    def why_not_ready():
+        with pytest.raises(MemberNotReady) as caught:
+            n3.wait_until_ready(0)
+        return str(caught.value)
+
+    until(lambda: "another secret" in (why := why_not_ready()) and "give every member the same secret" in why)
     dump = n1.cluster.debug_dump(T)[0].value.decode()
     assert json.loads(dump)["status"]["encrypted"] is True
     assert OLD[20:30] not in f"{dump} {logged} {n2!r} {vars(n2)} {runtime_of(n2).settings}"

@@ -7,6 +7,8 @@ from .mutation import Mutation, in_core
 HTTP = "tests/transport_zmq/daemon/test_http.py"
 INBOUND = "tests/transport_zmq/test_inbound.py"
 LATE = "tests/raft/test_late_turns.py"
+SECRET = "tests/transport_zmq/test_secret.py"
+REVOCATIONS = "tests/actors/test_revocations.py"
 DECODING = "tests/transport_zmq/test_bounded_decoding.py"
 
 
@@ -115,5 +117,26 @@ CONNECTIONS = (
             ),
         ),
         DECODING,
+    ),
+    in_network(
+        "a credential is accepted without comparing its key with the connection's",
+        "transport_zmq/security/tokens",
+        "if hmac.compare_digest(KeyPair(z85.encode(_key(secret, name, role))).public, key):",
+        "if True:",
+        SECRET,
+    ),
+    in_network(
+        "a token's key does not depend on its role",
+        "transport_zmq/security/tokens",
+        'f"token {role} {name}"',
+        'f"token admin {name}"',
+        SECRET,
+    ),
+    in_core(
+        "a token command takes effect below feature level 5",
+        "machines/sessions",
+        " and self._level_at(entry.index) >= revocations.REVOCATION_LEVEL:",
+        ":",
+        REVOCATIONS,
     ),
 )

@@ -85,6 +85,11 @@ class Peer:
         return links[0] if len(links) == 1 else next((link for link in links if link.answered_by), None)
 
     @property
+    def has_other_key(self) -> bool:
+        """Whether the peer is listening, but seems to have none of the expected keys."""
+        return any(link.channel.has_other_key for link in self._used.values())
+
+    @property
     def unresolved(self) -> list[str]:
         """The peer's host names that do not resolve."""
         return [host for link in self._used.values() for host in link.channel.unresolved]

@@ -138,6 +138,11 @@ class PeerTransport:
         peer = (self._namesakes if member == self.member else self._peers).get(member)
         return "" if peer is None else peer.reached
 
+    def has_other_secret(self, member: str) -> bool:
+        """Return whether this member has a shared secret, and a peer that is listening does not seem to use it."""
+        peer, security = self._peers.get(member), self._network.security
+        return security is not None and security.secrets is not None and isinstance(peer, Peer) and peer.has_other_key
+
     def unresolved(self, member: str) -> list[str]:
         """Return a peer's host names that do not resolve."""
         peer = self._peers.get(member)

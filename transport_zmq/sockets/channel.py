@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from functools import partial
 from random import uniform
@@ -14,6 +15,7 @@ from .connection import Connection, Route
 
 FIRST_TIMEOUT_S = 1.0  # connect timeout before the next route is tried; doubles each time
 MAX_TIMEOUT_S = 8.0
+RECENT_S = 5.0  # longer than the pause between two handshakes with a peer that keeps hanging up
 RESOLVE_INTERVAL_S = 30.0  # interval between DNS lookups while connected, since the address may be reassigned
 
 
@@ -56,12 +58,18 @@ class Channel:
         self._closed = False
         self._failed_handshakes = 0  # since the last connect or timeout
         self._failed_keys: set[str | None] = set()  # since the last connect
+        self._failed_s = 0.0  # when a handshake last failed
         self._stop = loop.spawn(self._keep_connected)
 
     @property
     def connected(self) -> bool:
         """Whether the peer is connected, so that frames can be sent."""
         return self._connection is not None and self._connection.connected
+
+    @property
+    def has_other_key(self) -> bool:
+        """Whether the peer is listening, but has hung up on the handshake with each of its expected keys."""
+        return time.monotonic() - self._failed_s < RECENT_S and set(self._server_keys()) <= self._failed_keys
 
     @property
     def carries_bulk(self) -> bool:
@@ -127,8 +135,10 @@ class Channel:
 
     def _on_failed_handshake(self, key: str | None) -> None:
         self._failed_keys.add(key)
+        self._failed_s = time.monotonic()
         self._failed_handshakes += 1
-        if self._failed_handshakes < len(self._server_keys()):
+        keys = len(self._server_keys())
+        if keys > 1 and self._failed_handshakes < 2 * keys:  # twice, since a closing port also aborts handshakes
             self._changed.set()
 
     async def _has_moved(self) -> bool:
