@@ -284,12 +284,12 @@ class AsyncClusterAdmin:
                 return reply.value
             if reply.value != revocations.LEVEL_TOO_LOW:
                 raise ProposalRefused(str(reply.value))
-            await self._dispatcher.caller_loop.sleep(min(pause_s, deadline.left_s))
-            if deadline.left_s < 3 * pause_s:  # leave the last attempt time to finish
+            if deadline.left_s < 4 * pause_s:  # another attempt might not finish in time
                 raise ProposalRefused(
                     f"revoking tokens needs feature level {revocations.REVOCATION_LEVEL}; start all members, with "
                     "version 0.2 or later and without --feature-level"
                 )
+            await self._dispatcher.caller_loop.sleep(pause_s)
 
     async def _ask_each(
         self, kind: DaemonRequest, argument: str | None, timeout: float, all_members: bool
