@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from functools import partial
+from collections.abc import Callable
+from typing import Any
 
 from actors.errors import Unavailable
 from raft.driver.requests import STALE, Read
@@ -31,18 +32,28 @@ async def wait_for_store(requester: Requester, deadline: Deadline, too_old: tupl
         Unavailable: the feature level is still too low at the deadline, or no member answered.
     """
     pause = Pause(deadline)
-    attempts: dict[str, str] = {}
+    causes: list[str] = []  # noted as they arrive, because a last attempt that times out would hide them
+
+    def probe(reply: Callable[[Exception | None, Any], object]) -> Read:
+        def answered(error: Exception | None, result: Any) -> None:
+            if isinstance(error, too_old):
+                causes[:] = [f"it runs version 0.1, and {LEVEL_TOO_LOW}"]
+            elif LEVEL_TOO_LOW in str(error):
+                causes[:] = [str(error)]
+            reply(error, result)
+
+        return Read(StoreBytes(PROBE), STALE, answered)
+
     while True:
         try:
-            await requester.read(partial(Read, StoreBytes(PROBE), STALE), deadline)
+            await requester.read(probe, deadline)
             return
         except too_old:
-            attempts = {"a member": f"it runs version 0.1, and {LEVEL_TOO_LOW}"}
             await requester.loop.sleep(pause.take_s())
-        except Unavailable as error:
-            if any(LEVEL_TOO_LOW in answer for answer in error.attempts.values()):
-                attempts = error.attempts
-            elif not attempts:
+        except Unavailable:
+            if not causes:
                 raise
         if not deadline.left_s:
-            raise Unavailable("the key-value store was not enabled", deadline.timeout_s, attempts, _ADVICE)
+            raise Unavailable(
+                "the key-value store was not enabled", deadline.timeout_s, {"a member": causes[0]}, _ADVICE
+            )

@@ -13,7 +13,7 @@ def test_store_waits_for_the_last_member_of_a_new_cluster_and_then_works_at_ever
     with running(members[:2]):
         members[0].calls.set("dark", True, timeout=T)
         with pytest.raises(Unavailable, match=r"needs feature level 5.*start every member"):
-            members[0].put("early", "1", 1)
+            members[0].put("early", "1", 2)
 
         with running(members[2:]):
             watch = members[0].watch(prefix="from/", timeout=T)

@@ -31,7 +31,7 @@ def test_upgraded_member_gains_the_store(release, snapshot_entries, request, tmp
         for _ in range(30):
             client.propose(b"old", T)
         with pytest.raises(Unavailable, match=r"runs version 0\.1.*version 0\.2"):
-            client.put("early", "1", 1)
+            client.put("early", "1", 3)
 
         for count in (31, 32):
             assert member.stop() == 0
