@@ -56,9 +56,10 @@ def snapshots(cluster: LocalCluster) -> list[int]:
     return [cluster.machine(member).snapshots for member in cluster.members]
 
 
-def rss_bytes() -> int:
-    """Return the resident set size of this process."""
-    return int(STATM.read_text(encoding="ascii").split()[1]) * os.sysconf("SC_PAGE_SIZE")
+def rss_bytes(pid: int | None = None) -> int:
+    """Return the resident set size of a process, by default this one."""
+    statm = STATM if pid is None else Path(f"/proc/{pid}/statm")
+    return int(statm.read_text(encoding="ascii").split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
 def processor_s(pid: int) -> float:

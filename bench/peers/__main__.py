@@ -24,13 +24,14 @@ from quorate.cli.path_type import PathType
 from quorate.daemon.local_daemons import signals_as_exceptions
 from raft.errors import RaftError
 
-from . import etcd, floor, pysyncobj, quorate, report
+from . import embedded, etcd, floor, pysyncobj, quorate, report
 from .comparison import Show, Speeds, in_turns
-from .system import VALUE_BYTES, Growth, Load, System, home
+from .system import VALUE_BYTES, Footprint, Growth, Load, System, home
 
-PARTS = ("writes", "reads", "unsynced", "failover", "idle", "growth")
+PARTS = ("writes", "reads", "unsynced", "failover", "idle", "embedded", "growth")
 FAILED, INTERRUPTED = 1, 130
 QUORATE, ETCD, PYSYNCOBJ = "Quorate", "etcd", "PySyncObj"
+MEMBER, LOCAL, CLIENT = "Member", "member.local", "Client"
 GROWING = 512  # writes in flight while a cluster grows
 FEWEST_KEYS = 20_000  # a tenth of them is timed, which must be several times the writes in flight
 SLOWEST_RATE = 500  # a slower cluster counts as stuck
@@ -57,14 +58,32 @@ class Peers:
 
     def unsynced(self, loads: list[Load], seconds: float) -> list[Speeds]:
         """Compare Quorate with the faster configuration of PySyncObj; neither syncs."""
-        settings: dict[str, dict[str, Any]] = {"at once": pysyncobj.AT_ONCE, "in batches": pysyncobj.IN_BATCHES}
-        systems = [System(QUORATE, partial(quorate.start, "--sync", "never"))]
-        if pysyncobj.is_installed():
-            systems += [
-                System(f"{PYSYNCOBJ} {name}", partial(pysyncobj.start, each)) for name, each in settings.items()
-            ]
+        systems = [System(QUORATE, partial(quorate.start, "--sync", "never")), *_pysyncobj()]
         found = in_turns(systems, loads, self._rounds, seconds, self._show)
-        return [_with_best(each) for each in found]
+        return [_beside_best(QUORATE, each) for each in found]
+
+    def embedded_unsynced(self, loads: list[Load], seconds: float) -> dict[str, list[Speeds]]:
+        """Compare each class of embedded member with the faster configuration of PySyncObj; none of them syncs."""
+        systems = [System(name, partial(embedded.start, name, sync="never")) for name in embedded.CLASSES]
+        found = in_turns([*systems, *_pysyncobj()], loads, self._rounds, seconds, self._show)
+        return {name: [_beside_best(name, each) for each in found] for name in embedded.CLASSES}
+
+    def embedded_synced(self, seconds: float) -> tuple[Speeds, Speeds, list[list[Footprint]]]:
+        """Measure `Member` with default settings: single writes beside etcd, single reads, and idle members."""
+        writes = Speeds(Load(1, reads=False), {MEMBER: []} | ({ETCD: []} if self._client else {}))
+        reads = Speeds(Load(1, reads=True), {LOCAL: [], CLIENT: []})
+        footprints = []
+        for number in range(self._rounds):
+            self._show(f"{MEMBER}, synced, round {number + 1} of {self._rounds}")
+            with embedded.start(MEMBER, serves_clients=True) as members:
+                footprints.append(members.idle(IDLE_TIMES * seconds))
+                reads.found[LOCAL].append(members.measure(reads.load, seconds))
+                reads.found[CLIENT].append(members.measure_client(reads.load, seconds))
+                writes.found[MEMBER].append(members.measure(writes.load, seconds))
+            if self._client:
+                with etcd.start(self._client) as cluster:
+                    writes.found[ETCD].append(cluster.measure(writes.load, seconds))
+        return writes, reads, footprints
 
     def pauses_ms(self) -> dict[str, list[float]]:
         """Measure how long writes pause after `kill -9` of the leader."""
@@ -79,7 +98,7 @@ class Peers:
 
     def idle(self, seconds: float) -> dict[str, list[list[float]]]:
         """Measure each member's CPU usage without clients."""
-        return self._in_turns("idle", lambda cluster: cluster.idle(seconds))
+        return self._in_turns("idle", lambda cluster: sorted(cluster.idle(seconds)))
 
     def growth(self, keys: int) -> dict[str, list[Growth]]:
         timeout_s = 60 + keys / SLOWEST_RATE
@@ -99,11 +118,18 @@ class Peers:
         return found
 
 
-def _with_best(speeds: Speeds) -> Speeds:
-    """Keep only the fastest configuration of PySyncObj."""
-    first, *settings = speeds.found
+def _pysyncobj() -> list[System]:
+    """Return the configurations of PySyncObj, if it is installed."""
+    settings: dict[str, dict[str, Any]] = {"at once": pysyncobj.AT_ONCE, "in batches": pysyncobj.IN_BATCHES}
+    systems = [System(f"{PYSYNCOBJ} {name}", partial(pysyncobj.start, each)) for name, each in settings.items()]
+    return systems if pysyncobj.is_installed() else []
+
+
+def _beside_best(name: str, speeds: Speeds) -> Speeds:
+    """Keep only the system `name` and the fastest configuration of PySyncObj."""
+    settings = [each for each in speeds.found if each.startswith(PYSYNCOBJ)]
     best = {PYSYNCOBJ: speeds.found[max(settings, key=speeds.rate)]} if settings else {}
-    return Speeds(speeds.load, {first: speeds.found[first], **best})
+    return Speeds(speeds.load, {name: speeds.found[name], **best})
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
@@ -132,8 +158,8 @@ def main(
 ) -> None:
     """Compare Quorate with etcd and PySyncObj in interleaved runs.
 
-    Each system runs as three processes, with a client in a process of its own. Only ratios within one run are
-    meaningful: absolute numbers depend on the machine.
+    Each system runs as three processes. The load comes from a client process or, for a library, from the leader's
+    process. Only ratios within one run are meaningful: absolute numbers depend on the machine.
 
     \b
       writes    synced writes, compared with etcd and with the same writes without consensus
@@ -141,6 +167,7 @@ def main(
       unsynced  writes that are not synced, compared with PySyncObj
       failover  the pause in writes after `kill -9` of the leader, compared with etcd
       idle      the CPU usage of idle members, compared with etcd
+      embedded  members inside a program: writes at the leader, local reads, and the cost of an idle member
       growth    a million new keys, compared with etcd; minutes for each round, so only when named
 
     \b
@@ -198,10 +225,23 @@ def _measure(
     if "idle" in parts:
         percents = peers.idle(IDLE_TIMES * seconds)
         yield "idle", percents, report.of_idle(percents)
+    if "embedded" in parts:
+        yield from _measure_embedded(peers, outstanding, seconds)
     if "growth" in parts:
         grown = peers.growth(keys)
         objects = {name: [each._asdict() for each in rounds] for name, rounds in grown.items()}
         yield "growth", objects, report.of_growth(keys, grown)
+
+
+def _measure_embedded(peers: Peers, outstanding: list[int], seconds: float) -> Iterator[tuple[str, Any, Iterator[str]]]:
+    by_class = peers.embedded_unsynced([Load(depth, reads=False) for depth in outstanding], seconds)
+    objects = {name: [each.as_object() for each in speeds] for name, speeds in by_class.items()}
+    yield "embedded_unsynced", objects, report.of_classes("unsynced writes", by_class)
+    writes, reads, footprints = peers.embedded_synced(seconds)
+    yield "embedded_writes", writes.as_object(), report.of_speeds("writes", [writes])
+    yield "embedded_reads", reads.as_object(), report.of_local_reads(reads)
+    rounds = [[each._asdict() for each in members] for members in footprints]
+    yield "embedded_idle", rounds, report.of_footprints(footprints)
 
 
 if __name__ == "__main__":

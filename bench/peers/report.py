@@ -8,7 +8,7 @@ from statistics import median
 from bench.chart import bars
 
 from .comparison import Speeds
-from .system import Growth
+from .system import Footprint, Growth
 
 FLOOR = "floor"
 
@@ -46,6 +46,30 @@ def of_speeds(title: str, speeds: list[Speeds]) -> Iterator[str]:
     for each in speeds:
         yield from ("", f"{title} per second, {each.load.outstanding} in flight:")
         yield from bars({name: each.rate(name) for name in each.found})
+
+
+def of_classes(title: str, by_class: dict[str, list[Speeds]]) -> Iterator[str]:
+    """Return the table and bars of `of_speeds` for each class of embedded member."""
+    for number, speeds in enumerate(by_class.values()):
+        if number:
+            yield ""
+        yield from of_speeds(title, speeds)
+
+
+def of_local_reads(reads: Speeds) -> Iterator[str]:
+    """Return a table of the latency of local reads and of a client's reads."""
+    local, client = reads.found
+    latencies = [f"{1000 * reads.p50_ms(name):,.1f} µs" for name in (local, client)]
+    row = ["p50", *latencies, f"**1/{1 / reads.p50_ratio(client):.0f}**"]
+    yield from table(("a single read", local, client, f"{local} : {client}"), [row])
+
+
+def of_footprints(rounds: list[list[Footprint]]) -> Iterator[str]:
+    """Return a table of what idle embedded members add to their hosts, given every member's footprint in each round."""
+    memory = [median(pick(each.rss_mb for each in members) for members in rounds) for pick in (min, max)]
+    cpu = [median(pick(each.cpu_percent for each in members) for members in rounds) for pick in (min, max)]
+    rows = [["memory", *(f"{mb:.1f} MB" for mb in memory)], ["share of a core", *(f"{each:.2f} %" for each in cpu)]]
+    yield from table(("an idle member adds", "least", "most"), rows)
 
 
 def of_pauses(pauses_ms: dict[str, list[float]]) -> Iterator[str]:

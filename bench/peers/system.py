@@ -61,6 +61,13 @@ class Growth(NamedTuple):
     peak_mb: float
 
 
+class Footprint(NamedTuple):
+    """What an idle embedded member adds to its host: resident memory in MB, and CPU usage in percent of a core."""
+
+    rss_mb: float
+    cpu_percent: float
+
+
 @contextmanager
 def home() -> Iterator[Path]:
     """Yield a temporary directory."""
@@ -98,8 +105,8 @@ def growth(answer: dict[str, float], pids: list[int]) -> Growth:
 
 
 def idle_percent(pids: list[int], seconds: float) -> list[float]:
-    """Return each idle member's CPU usage in percent of a core, in ascending order."""
+    """Return each idle member's CPU usage in percent of a core."""
     gevent.sleep(seconds * WARM_UP_PART)
     before_s = [processor_s(pid) for pid in pids]
     gevent.sleep(seconds)
-    return sorted(100 * (processor_s(pid) - used_s) / seconds for pid, used_s in zip(pids, before_s, strict=True))
+    return [100 * (processor_s(pid) - used_s) / seconds for pid, used_s in zip(pids, before_s, strict=True)]

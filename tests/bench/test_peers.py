@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from bench.peers import etcd, pysyncobj
+from bench.peers import embedded, etcd, pysyncobj
 from bench.peers.comparison import Speeds
-from bench.peers.report import of_speeds
-from bench.peers.system import Load
+from bench.peers.report import of_footprints, of_local_reads, of_speeds
+from bench.peers.system import Footprint, Load
 from quorate.cli.bench.run import Measured
 from tests.patience import run
 from tests.transport_zmq.daemon.daemons import until
@@ -40,6 +40,26 @@ def test_each_installed_system_is_measured_in_each_benchmark():
     assert all(len(pauses_ms) == 1 and pauses_ms[0] > 0 for pauses_ms in found["failover"].values())
     assert all(grown["last_rate"] > 0 and grown["peak_mb"] > 1 for (grown,) in found["growth"].values())
     assert all(len(percents) == 3 and min(percents) > 0 for (percents,) in found["idle"].values())
+
+
+def test_embedded_members_are_measured_beside_each_installed_system():
+    ran = run([*PEERS, *QUICK, "--outstanding", "1,8", "--seconds", "0.5", "--json", "embedded"], 120, os.environ, ROOT)
+
+    assert ran.returncode == 0, ran.stderr
+    found = json.loads(ran.stdout)
+    library = {"PySyncObj"} if pysyncobj.is_installed() else set()
+    expected = [
+        *((depth, {name} | library) for name in embedded.CLASSES for depth in found["embedded_unsynced"][name]),
+        (found["embedded_writes"], {"Member"} | ({"etcd"} if etcd.is_installed() else set())),
+        (found["embedded_reads"], {"member.local", "Client"}),
+    ]
+    assert [depth["outstanding"] for depth, _ in expected] == [1, 8, 1, 8, 1, 1]
+    for depth, systems in expected:
+        assert depth["systems"].keys() == systems
+        assert all(each["operations_per_second"] > 0 and not each["failed"] for each in depth["systems"].values())
+    (footprints,) = found["embedded_idle"]
+    assert len(footprints) == 3
+    assert all(each["rss_mb"] > 1 and each["cpu_percent"] > 0 for each in footprints)
 
 
 def test_missing_system_is_skipped_with_install_instructions(tmp_path):
@@ -101,3 +121,24 @@ def test_reported_ratios_are_medians_of_per_round_ratios():
     assert (speeds.rate_ratio("etcd"), speeds.p50_ratio("etcd")) == (2, 2)
     row = list(of_speeds("writes", [speeds]))[2]
     assert row == "| 1 | 100/s | 4.0 ms | 8.0 ms | 50/s | 4.0 ms | 8.0 ms | **2.00** | 2.00 | 50 % |"
+
+
+def test_local_reads_are_reported_as_a_fraction_of_a_clients_latency():
+    found = {"member.local": [Measured(1, 1e5, 0.01, 0.02, {})], "Client": [Measured(1, 800, 1.2, 3, {})]}
+
+    *_, row = of_local_reads(Speeds(Load(1, reads=True), found))
+
+    assert row == "| p50 | 10.0 µs | 1,200.0 µs | **1/120** |"
+
+
+def test_footprints_are_medians_of_each_rounds_extremes():
+    rounds = [
+        [Footprint(30, 1.0), Footprint(31, 0.5)],
+        [Footprint(32, 0.6), Footprint(90, 1.2)],
+        [Footprint(33, 9.0), Footprint(29, 0.7)],
+    ]
+
+    assert list(of_footprints(rounds))[2:] == [
+        "| memory | 30.0 MB | 33.0 MB |",
+        "| share of a core | 0.60 % | 1.20 % |",
+    ]

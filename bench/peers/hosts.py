@@ -1,0 +1,84 @@
+"""Drives a library's members. Each runs in a host process, which answers lines of JSON on its standard input."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import gevent
+from gevent.socket import wait_read
+
+from quorate.cli.bench.histogram import Histogram
+from quorate.cli.bench.run import BenchmarkFailed, Measured
+
+from .system import TIMEOUT_S, Load, measured
+
+Host = subprocess.Popen[bytes]
+
+
+class Hosts:
+    """The host processes of one cluster of the system `name`. A host answers the request `[]` with its status."""
+
+    def __init__(self, name: str, processes: list[Host]) -> None:
+        self._name = name
+        self._processes = processes
+
+    @property
+    def pids(self) -> list[int]:
+        return [host.pid for host in self._processes]
+
+    def measure(self, load: Load, seconds: float, request: list[Any]) -> Measured:
+        """Have the leader's host generate a load."""
+        found = self._ask(self.leader(), request, seconds + TIMEOUT_S)
+        return measured(load, Histogram(found["buckets"]), seconds, found["failed"])
+
+    def leader(self) -> Host:
+        """Wait until all members are ready and one of them leads, and return its host."""
+        until_s = time.monotonic() + TIMEOUT_S
+        while time.monotonic() < until_s:
+            statuses = [(host, self._ask(host, [], TIMEOUT_S)) for host in self._processes]
+            leaders = [host for host, status in statuses if status["leads"]]
+            if len(leaders) == 1 and all(status["ready"] for _, status in statuses):
+                return leaders[0]
+            gevent.sleep(0.02)
+        raise BenchmarkFailed(f"{self._name} has no leader")
+
+    def _ask(self, host: Host, request: list[Any], timeout_s: float) -> Any:
+        assert host.stdin is not None
+        assert host.stdout is not None
+        failed = BenchmarkFailed(f"a member of {self._name} has failed")
+        try:
+            host.stdin.write(json.dumps(request).encode() + b"\n")
+            host.stdin.flush()
+        except BrokenPipeError:
+            raise failed from None
+        wait_read(host.stdout.fileno(), timeout_s, BenchmarkFailed(f"a member of {self._name} does not respond"))
+        if not (line := host.stdout.readline()):
+            raise failed
+        return json.loads(line)
+
+
+@contextmanager
+def start(name: str, module: str, settings: list[Any], folder: Path) -> Iterator[Hosts]:
+    """Run `module` once with each of the `settings`, for the duration of the `with` block. Logs go to `folder`."""
+    processes: list[Host] = []
+    try:
+        for number, each in enumerate(settings):
+            command = [sys.executable, "-m", module, json.dumps(each)]
+            with open(folder / f"member-{number}.log", "wb") as log:
+                processes.append(
+                    subprocess.Popen(
+                        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, start_new_session=True
+                    )
+                )
+        yield Hosts(name, processes)
+    finally:
+        for host in processes:
+            host.kill()
+            host.communicate()
