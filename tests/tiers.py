@@ -33,6 +33,7 @@ PATHS = {
     "terraform": LONG,
     "faults/test_faults.py": LONG,
     "upgrade": LONG,
+    "faults/test_service.py": LONG,
     "patroni": LONG,
     "transport_sim/test_many_seeds.py": LONG,
     "faults/test_moving.py": LONG,
