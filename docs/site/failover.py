@@ -1,16 +1,15 @@
 """Draws docs/failover.svg, the picture in the README: `python docs/site/failover.py`.
 
-It simulates the README's own `Tickets` machine with one seed after another, until a leader crashes and the
+It simulates a `Tickets` machine with one seed after another, until a leader crashes and the
 failover fits the picture. Every bar, message and result comes from that run's trace (see docs/trace.md).
 """
 
-import re
 from collections.abc import Iterator
 from html import escape
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from quorate import Simulation
+from quorate import Machine, Simulation, command
 
 Event = dict[str, Any]
 
@@ -22,6 +21,18 @@ LANES = {"client": 62, "n1": 116, "n2": 162, "n3": 208}
 AXIS = 238
 ROLES = {"leader": "#0b7a5c", "candidate": "#e69f00", "follower": "#cfd8e0", "down": "#f6cfcb"}
 MESSAGES = {"Append": "#0969da", "PreVoteRequest": "#b26a00", "VoteRequest": "#b26a00"}
+
+
+class Tickets(Machine):
+    """Sells numbered tickets."""
+
+    owners: list[str]
+
+    @command
+    def buy(self, name: str) -> int:
+        """Return the number of the next ticket."""
+        self.owners.append(name)
+        return len(self.owners)
 
 
 class Failover(NamedTuple):
@@ -44,13 +55,10 @@ class Failover(NamedTuple):
 
 
 def simulate(seed: int) -> list[Event]:
-    """Run the README's machine with one client and crashes as the only fault; return the trace without its header."""
-    readme = (DOCS.parent / "README.md").read_text(encoding="utf-8")
-    module: dict[str, Any] = {"__name__": "tickets"}
-    exec(re.findall(r"```python\n(# tickets\.py\n.*?)```", readme, re.DOTALL)[0], module)
+    """Run `Tickets` with one client and crashes as the only fault; return the trace without its header."""
 
     def customer(client: Any) -> Iterator[Any]:
-        tickets = module["Tickets"].on(client)
+        tickets = Tickets.on(client)
         while True:
             yield tickets.buy(client.name)
             yield client.sleep(0.08)
@@ -63,7 +71,7 @@ def simulate(seed: int) -> list[Event]:
         seconds=5,
         trace=trace.append,
         climate="hostile",  # frequent crashes
-        machine=module["Tickets"],
+        machine=Tickets,
         clients=[customer],
         second_process=False,
     ).run().check()

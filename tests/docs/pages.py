@@ -29,6 +29,7 @@ RUN = ("sh", "python", "toml", "ini", "text")
 FENCE = re.compile(r"^```([\w-]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 NAMED = re.compile(r"# ([\w-]+\.(?:py|toml))\n")
 PLACE = re.compile(r"(?:127\.0\.0\.1|0\.0\.0\.0|db(\d)\.example):(7[123]0)(\d|\$)")
+WEB_PORT = re.compile(r"(?:(?<=127\.0\.0\.1:)|(?<=--port ))800(?=\d|\$)")  # of a service that embeds a member
 MAY_FAIL = re.compile(r"^(.*\S) +# exit code (\d+)", re.MULTILINE)
 MARK = "@@ block "
 QUICK = {"QUORATE_ELECTION_TIMEOUT_MS": "300", "QUORATE_HEARTBEAT_INTERVAL_MS": "50", "COLUMNS": "80"}
@@ -57,13 +58,16 @@ class Ports:
         self._known = {}
 
     def __call__(self, text):
-        return PLACE.sub(self._replaced, text)
+        return WEB_PORT.sub(lambda found: str(self._ten(found[0])), PLACE.sub(self._replaced, text))
 
     def _replaced(self, found):
         host, ten, last = found.groups()
+        return f"127.0.0.1:{self._ten(ten)}{host or last}"  # db2.example:7101 is 127.0.0.1:7102 here
+
+    def _ten(self, ten):
         if ten not in self._known:
             self._known[ten] = free_ten(self._known.values())
-        return f"127.0.0.1:{self._known[ten]}{host or last}"  # db2.example:7101 is 127.0.0.1:7102 here
+        return self._known[ten]
 
 
 def free_ten(taken):
@@ -114,7 +118,9 @@ PROGRAMS = {
     "python3": 'test "$*" = "-m venv .venv" && mkdir -p .venv/bin && : > .venv/bin/activate',
     "make": 'exec /usr/bin/env -u MAKEFLAGS {make} -C "$PYTHONPATH" "$@" BOARDS="$PWD/build/boards"',
     "mpremote": 'exec "{python}" -m tests.docs.mpremote "$@"',
-    "pip": 'test "$*" = "install ." || test "$*" = "install mpremote" || test "$*" = "uninstall --yes quorate"',
+    "pip": 'case "$*" in "install ." | "install . fastapi uvicorn" | "install mpremote" | "uninstall --yes quorate") ;;'
+    " *) exit 1 ;; esac",
+    "uvicorn": 'exec "{python}" -m uvicorn "$@"',
     "maelstrom": 'exec "./$5" --help',  # its Java is not here; the script that it would start is
     "settle": 'exec "{python}" -m tests.docs.settle "$@"',
 }

@@ -8,7 +8,7 @@ ONE = "quorate serve --name n1 --data-dir d1 --peers n1=127.0.0.1:7101 2> n1.log
 CLUSTER = {"clients.md": ONE, "command-line.md": ONE, "metrics.md": ONE, "recipes.md": ONE}
 """Pages that assume a running cluster, and the command that starts one."""
 
-EMBEDDED = {"member.md": "unset QUORATE_LISTEN QUORATE_CLIENT_LISTEN QUORATE_HTTP\n"}
+EMBEDDED = dict.fromkeys(("README.md", "member.md"), "unset QUORATE_LISTEN QUORATE_CLIENT_LISTEN QUORATE_HTTP\n")
 """Pages with embedded members, which must not inherit the addresses that stand in for a daemon's defaults."""
 
 OTHERS = {
