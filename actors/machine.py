@@ -112,8 +112,9 @@ def is_store(machine: object) -> bool:
     """Whether a machine is the key-value store, a subclass, or a wrapper that clients accept under the store's name."""
     if isinstance(machine, KeyValue):
         return True
-    is_typed = hasattr(machine, "__quorate__")
-    return not is_typed and KeyValue.name in (declared_name(machine), type(machine).__name__)
+    # The name is not enough: a user's own `KeyValue` would get the store's commands, and might raise on every member.
+    could_wrap = hasattr(machine, "encode_result") and not hasattr(machine, "__quorate__")
+    return could_wrap and KeyValue.name in (declared_name(machine), type(machine).__name__)
 
 
 def takes_snapshots(machine: StateMachine) -> TypeGuard[SnapshotMachine]:

@@ -17,7 +17,7 @@ from actors.client.session_client import SessionClient, Startable, Started
 from actors.client.stale_read import StaleRead
 from actors.client.store_level import wait_for_store
 from actors.errors import NodeStopped, ResultNotKept, UnknownNode
-from actors.machine import declared_name
+from actors.machine import declared_name, is_store
 from actors.runtime.loop import Loop, TimedOut
 from actors.tracing.client import ClientTracing
 from raft.changes import Change
@@ -390,8 +390,9 @@ class LinkedCore(Generic[L]):
         """Whether a member's state machine is the store. Release 0.1 does not say, so its names decide."""
         if about.is_store is not None:
             return about.is_store
-        is_subclass = isinstance(self._machine, KeyValue) and self._runs_own_machine(about)
-        return is_subclass or KeyValue.name in (about.machine_name, about.machine)
+        if self._machine is not None and self._runs_own_machine(about):
+            return is_store(self._machine)
+        return KeyValue.name in (about.machine_name, about.machine)
 
     def _runs_own_machine(self, about: About) -> bool:
         same_name = bool(about.machine_name) and about.machine_name == declared_name(self._machine)

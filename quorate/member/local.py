@@ -130,8 +130,8 @@ class _Get(LocalQuery):
         return kv_commands.get(as_bytes("key", key))
 
     def answer(self, node: NodeActor, request: bytes) -> Any:
-        assert node.store is not None
-        return node.store.read(request).value
+        store = node.machine if node.store is None else node.store  # the machine may be a wrapper of the store
+        return store.read(request).value
 
     def decode(self, node: NodeActor, answer: bytes | None) -> bytes | None:
         return answer

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate import Lock, Unavailable
+from quorate import KeyValue, Lock, Unavailable
 from tests.member.members import Flags, T, create, running
 
 
@@ -24,3 +24,28 @@ def test_store_waits_for_the_last_member_of_a_new_cluster_and_then_works_at_ever
 
             assert [watch.next(T).key for _ in members] == [b"from/0", b"from/1", b"from/2"]
             assert (members[1].get("early", T), members[2].calls.all(timeout=T)) == (None, {"dark": True})
+
+
+@pytest.mark.contract("C12")
+def test_unrelated_machine_that_is_called_key_value_never_gets_the_commands_of_the_store(start):
+    commands = []
+    (member,) = start(1, type("KeyValue", (), {"apply": lambda self, command: commands.append(command)}))
+
+    member.put("a", "1", T)
+    member.propose(b"own", T)
+
+    assert (member.get("a", T), commands) == (b"1", [b"own"])
+
+
+def test_wrapped_store_has_local_reads(start):
+    class Wrapper:
+        def __init__(self):
+            self._store = KeyValue()
+
+        def __getattr__(self, name):
+            return getattr(self._store, name)
+
+    (member,) = start(1, Wrapper)
+    member.put("a", "1", T)
+
+    assert member.local_store.get("a") == b"1"
