@@ -7,6 +7,8 @@ from contextlib import ExitStack
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
 
+import gevent
+
 from actors.runtime import background
 from actors.runtime.loop import run
 from quorate.client.admin import ClusterAdmin
@@ -126,7 +128,7 @@ class Member(BaseMember, KeyValueCalls):
         with self._lifecycle.starting():
             self._gate.inner = None
             try:
-                background.call(self._launch)
+                _call_to_the_end(self._launch)
                 runtime = self._lifecycle.running()
                 self._gate.inner = member_dispatcher(runtime, self._machine)
                 self._changes.start()
@@ -155,3 +157,27 @@ class Member(BaseMember, KeyValueCalls):
             steps.callback(self._gate.close)
             steps.callback(self._changes.stop)
             self._jobs.stop()
+
+
+def _call_to_the_end(function: Callable[[], object]) -> None:
+    """Like `background.call`, but an interrupted caller waits for the function, so that it can undo its work."""
+    greenlets: list[Any] = []
+    errors: list[BaseException] = []
+
+    def work() -> None:
+        try:
+            function()
+        except BaseException as error:  # gevent would print it
+            errors.append(error)
+
+    def begin() -> None:
+        greenlets.append(gevent.spawn(work))
+        gevent.joinall(greenlets)
+
+    try:
+        background.call(begin)
+    except BaseException:
+        background.call(lambda: gevent.joinall(greenlets))
+        raise
+    if errors:
+        raise errors.pop()

@@ -6,10 +6,13 @@ import json
 import os
 import pickle
 import socket
+import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from actors.runtime import background
 from quorate import (
     AlreadyRunning,
     AsyncLock,
@@ -224,3 +227,30 @@ def test_cancelled_start_releases_the_member(tmp_path, after_s):
 
     asyncio.run(main())
     assert "is closed" in member.why_not_ready
+
+
+def test_interrupted_start_releases_the_member(tmp_path, monkeypatch):
+    (member,) = create(tmp_path, 1)
+    launching, new_alarm = threading.Event(), background.new_alarm
+
+    class InterruptedAlarm:
+        def wait(self, timeout):
+            monkeypatch.setattr(background, "new_alarm", new_alarm)
+            assert launching.wait(T)
+            raise KeyboardInterrupt
+
+        def ring(self):
+            pass
+
+    def launch_slowly(runtime):
+        launching.set()
+        time.sleep(0.1)  # does not yield to the loop, so it cannot be killed
+
+    member._lifecycle.on_start.append(launch_slowly)
+    monkeypatch.setattr(background, "new_alarm", InterruptedAlarm)
+    with pytest.raises(KeyboardInterrupt):
+        member.start()
+
+    assert "is closed" in member.why_not_ready
+    with running([member]):
+        pass
