@@ -68,9 +68,12 @@ class Security:
     def keys_for(self, server_key: str) -> KeyPair:
         """Return the key pair for connecting to a server: if possible, one from the secret that the server uses.
 
-        Such a connection outlives any step of a rotation in which the server keeps its key.
+        Such a connection outlives any step of a rotation in which the server keeps its key. A token that is older
+        than the server's secret uses a key that the members still accept, since it may also hold a retired one.
         """
-        return self._derived.get(server_key) or self.keys
+        accepted = [] if self.token is None else self.token.server_keys
+        derived = self._derived
+        return next((derived[key] for key in (server_key, *accepted) if key in derived), self.keys)
 
     def keys_of_member(self, member: str) -> list[str]:
         """Return the public keys that a member may present."""
