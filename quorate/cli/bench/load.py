@@ -2,13 +2,14 @@
 
 It is started as `python -m quorate.cli.bench.load SETTINGS`, where SETTINGS is a JSON object with the fields of
 `Settings`. It reports that it is ready, waits for a line on standard input, runs, and prints its measurements, all as
-lines of JSON.
+lines of JSON. Its token, if any, is in `QUORATE_TOKEN`.
 """
 
 from __future__ import annotations
 
 import gc
 import json
+import os
 import sys
 import time
 from dataclasses import dataclass
@@ -20,6 +21,7 @@ from gevent.event import Event
 
 from actors.runtime.gevent_actor import GeventFuture
 from quorate.client.client import Client
+from quorate.client.environment import TOKEN
 from raft.errors import RaftError
 
 from .histogram import Histogram
@@ -113,7 +115,7 @@ class _Load:
 
 def run(settings: Settings) -> dict[str, Any]:
     """Run a client process, and return its measurements."""
-    with Client(settings.endpoints) as client:
+    with Client(settings.endpoints, token=os.environ.get(TOKEN)) as client:
         load = _Load(client, settings)
         if settings.reads:
             load.fill()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -18,8 +19,10 @@ import gevent
 from gevent.socket import wait_read
 
 from quorate.client.client import Client
+from quorate.client.environment import TOKEN
 from quorate.daemon.local_daemons import three
 from raft.errors import RaftError
+from transport_zmq.security.tokens import Token
 
 from .histogram import Histogram
 from .load import TIMEOUT_S, WARM_UP_PART, Settings
@@ -85,6 +88,7 @@ def measure(
     value_bytes: int = 128,
     reads: bool = False,
     progress: Callable[[float], object] = lambda part: None,
+    token: Token | None = None,
 ) -> Measured:
     """Measure throughput and latency at one level of concurrency.
 
@@ -95,13 +99,14 @@ def measure(
         seconds: duration of the measurement, excluding the warm-up.
         reads: whether to measure linearizable reads instead of writes.
         progress: called with the completed fraction, 0 to 1.
+        token: the clients' token, for a cluster with a shared secret.
 
     Raises:
         BenchmarkFailed: a client process failed, or no request was answered.
     """
     shares = [outstanding // clients + (i < outstanding % clients) for i in range(clients)]
     processes = [
-        _begin(Settings(endpoints, f"{outstanding}-{i}", share, seconds, value_bytes, reads))
+        _begin(Settings(endpoints, f"{outstanding}-{i}", share, seconds, value_bytes, reads), token)
         for i, share in enumerate(shares)
         if share
     ]
@@ -131,11 +136,15 @@ def measure(
     return Measured(outstanding, round(rate, 1), round(p50_s * 1000, 3), round(p99_s * 1000, 3), failures)
 
 
-def _begin(settings: Settings) -> subprocess.Popen[bytes]:
+def _begin(settings: Settings, token: Token | None) -> subprocess.Popen[bytes]:
+    variables = {name: value for name, value in os.environ.items() if name != TOKEN}
+    if token is not None:
+        variables[TOKEN] = token.encode()  # other users of the host can see the arguments
     return subprocess.Popen(
         [sys.executable, "-P", "-m", "quorate.cli.bench.load", json.dumps(asdict(settings))],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
+        env=variables,
         start_new_session=True,
     )
 

@@ -68,6 +68,13 @@ def with_client_options(function: Callable[..., Any]) -> Callable[..., Any]:
     return function
 
 
+def with_token_options(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Add only the options that `given_token` reads to a command."""
+    for option in reversed(_TOKEN_OPTIONS):
+        function = option(function)
+    return function
+
+
 @contextmanager
 def connected(
     endpoints: str, key_file: Path | None, server_key: tuple[str, ...], as_json: bool, **settings: Any
@@ -83,7 +90,7 @@ def connected(
         settings["discover"] = False
     try:
         if key_file is None or has_token_flag:
-            settings["token"] = _token()
+            settings["token"] = given_token()
         else:
             settings.update(keys=KeyPair.load(key_file), server_keys=server_key)
         with kind(endpoints, **settings) as client:
@@ -102,7 +109,9 @@ def _has_token_flag() -> bool:
     return bool(given) and given != ["key_file"]
 
 
-def _token() -> Token | None:
+def given_token() -> Token | None:
+    """Return the token from --token-file, --secret-file or the environment; None if there is none."""
+    _has_token_flag()  # rejects conflicting flags
     meta = click.get_current_context().meta
     if meta.get(TOKEN_FILE) is not None:
         return Token.load(meta[TOKEN_FILE])
@@ -231,14 +240,7 @@ def _exit_code(error: Exception) -> int:
     return REFUSED
 
 
-_OPTIONS = (
-    click.option(
-        "--endpoints",
-        default=environment.endpoints,
-        metavar="HOST:PORT,...",
-        help="Client addresses of one or more members; the rest are discovered.  [QUORATE_ENDPOINTS]"
-        f"  [default: {environment.DEFAULT_ENDPOINTS}]",
-    ),
+_TOKEN_OPTIONS = (
     click.option(
         "--token-file",
         type=PathType(),
@@ -256,6 +258,17 @@ _OPTIONS = (
         help="File with the members' secret, which acts as an admin token.  [QUORATE_SECRET_FILE, or the secret in "
         "QUORATE_SECRET]",
     ),
+)
+
+_OPTIONS = (
+    click.option(
+        "--endpoints",
+        default=environment.endpoints,
+        metavar="HOST:PORT,...",
+        help="Client addresses of one or more members; the rest are discovered.  [QUORATE_ENDPOINTS]"
+        f"  [default: {environment.DEFAULT_ENDPOINTS}]",
+    ),
+    *_TOKEN_OPTIONS,
     click.option(
         "--key-file",
         default=environment.key_file,

@@ -19,10 +19,11 @@ from quorate.cli.console import plain_console
 from quorate.cli.number_range import NumberRange
 from quorate.cli.path_type import PathType
 from quorate.daemon.local_daemons import signals_as_exceptions
-from transport_zmq.errors import InvalidAddress
+from transport_zmq.errors import InvalidAddress, TransportError
+from transport_zmq.security.tokens import Token
 from transport_zmq.sockets.address import Address
 
-from .asking import NO, complain
+from .asking import NO, complain, fail, given_token, with_token_options
 
 MAX_PIPELINE_DEPTH = 100_000
 _COLUMNS = ("outstanding", "operations/s", "p50 ms", "p99 ms", "failed")
@@ -51,8 +52,9 @@ def depths(context: click.Context, option: click.Parameter, text: str) -> list[i
 @click.option("--clients", type=click.IntRange(1, 64), default=1, show_default=True, metavar="N",
               help="Number of client processes that share the requests.")  # fmt: skip
 @click.option("--endpoints", metavar="HOST:PORT,...",
-              help="Measure a running cluster without keys, instead of three daemons on this machine. "
+              help="Measure a running cluster, with a token or without keys, instead of three local daemons. "
                    "This writes to it, under keys prefixed with the --outstanding value.")  # fmt: skip
+@with_token_options
 @click.option("--dir", "folder", type=PathType(exists=True, file_okay=False), metavar="DIR",
               help="Directory for the daemons' data, on the disk to measure.  "
                    "[default: the temporary directory]")  # fmt: skip
@@ -90,7 +92,7 @@ def command(
         with Progress(TextColumn("{task.description}"), BarColumn(), TimeRemainingColumn(),
                       console=console, transient=True, disable=not console.is_terminal) as progress:  # fmt: skip
 
-            def measure_all(where: str) -> None:
+            def measure_all(where: str, token: Token | None = None) -> None:
                 for depth in outstanding:
                     task = progress.add_task(f"{depth} outstanding", total=1.0)
                     found.append(
@@ -101,16 +103,19 @@ def command(
                             seconds=seconds,
                             value_bytes=value_bytes,
                             reads=reads,
+                            token=token,
                             progress=partial(_show, progress, task),
                         )
                     )
 
             if endpoints is not None:
                 _check(endpoints)
-                measure_all(endpoints)
+                measure_all(endpoints, given_token())
             else:
                 with cluster(folder) as where:
                     measure_all(where)
+    except TransportError as error:  # the token or the secret cannot be used
+        fail(error, as_json)
     except BenchmarkFailed as error:
         if as_json:
             click.echo(json.dumps({"ok": False, "error": type(error).__name__, "message": str(error)}))
