@@ -187,7 +187,8 @@ class NotAdmitted(Unauthorized):
     def no_keys(cls, node: str) -> NotAdmitted:
         """Return the error for a client without keys whose node requires them."""
         why = "it accepts only clients with keys; give --key-file and --server-key (in Python: keys, server_keys)"
-        return cls(node, "", f"{why}, or a token with --token-file or QUORATE_TOKEN (in Python: token)")
+        token = "in Python: token=, because a client with endpoints does not read QUORATE_TOKEN"
+        return cls(node, "", f"{why}, or a token with --token-file or QUORATE_TOKEN ({token})")
 
     @classmethod
     def token(cls, node: str, key: str) -> NotAdmitted:
@@ -200,7 +201,8 @@ class NotAdmitted(Unauthorized):
         """Return the error for a node that does not have the key that the client's token expects."""
         why = (
             "it does not use the secret that this client's token comes from; check the endpoints, and get a new token "
-            "from quorate token create if the secret was rotated"
+            "from quorate token create if the secret was rotated; if the cluster has no secret, pass no token, and "
+            "unset QUORATE_TOKEN, QUORATE_SECRET and QUORATE_SECRET_FILE"
         )
         return cls(node, "", why)
 

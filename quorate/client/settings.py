@@ -13,7 +13,7 @@ from actors.paths import with_home
 from actors.tracing.client import ClientTracing
 from raft.errors import InvalidConfig, QuorateError
 from transport_zmq.errors import KeyFileError
-from transport_zmq.security.keys import KeyPair, is_key
+from transport_zmq.security.keys import KeyPair, has_secret_or_token, is_key
 from transport_zmq.security.tokens import Token
 from transport_zmq.sockets.address import Address
 
@@ -119,6 +119,8 @@ def _server_keys(server_keys: object, endpoints: int, keys: KeyPair | None, keys
     given: list[Any] = (server_keys.split() or [""]) if isinstance(server_keys, str) else list(server_keys)
     if keys is None and not given:
         return []
+    if has_secret_or_token(str(given)):
+        raise InvalidConfig("server_keys", "***", "the nodes' public keys, not a secret or token itself; see `token`")
     if keys is None or len(given) not in (1, endpoints):
         client_key = "`keys`" if keys_variable is None else f"`keys` or {keys_variable}"
         raise InvalidConfig(

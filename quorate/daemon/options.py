@@ -21,7 +21,7 @@ from raft.features import BASE_LEVEL, FEATURE_LEVEL
 from raft.membership import MAX_ADDRESS_LENGTH, MAX_ID_LENGTH, MAX_MEMBERS
 from transport_zmq.errors import InvalidAddress
 from transport_zmq.security.board_keys import KEY as BOARD_KEY
-from transport_zmq.security.keys import is_key
+from transport_zmq.security.keys import has_secret_or_token, is_key
 from transport_zmq.security.secret import is_misplaced
 from transport_zmq.sockets.address import BOARD, Address, is_board
 
@@ -97,6 +97,8 @@ def path(text: str) -> Path:
         raise Unreadable(
             "the path of the key file, not the key itself (that key is now exposed, so create a new one)", "***"
         )
+    if has_secret_or_token(text):
+        raise Unreadable("a path, not a secret or token itself", "***")
     if not text or "\0" in text:
         raise Unreadable("a path", text)
     found = with_home(text)

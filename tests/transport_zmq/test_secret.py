@@ -18,7 +18,8 @@ from quorate.daemon.errors import SettingsError
 from quorate.daemon.keys import WatchedFile
 from quorate.daemon.settings import gather, settle
 from transport_zmq.security import tokens
-from transport_zmq.security.secret import TOKEN_PREFIX, Secrets, armor, generate, hkdf
+from transport_zmq.security.keys import TOKEN_PREFIX, KeyPair
+from transport_zmq.security.secret import Secrets, armor, generate, hkdf
 from transport_zmq.security.tokens import Token, TokenVerifier
 
 pytestmark = pytest.mark.contract("A7")
@@ -253,6 +254,16 @@ def test_value_in_place_of_its_path_is_not_repeated(command, value):
 
     assert result.exit_code == 2
     assert "itself" in result.output and value[-12:] not in result.output
+
+
+@pytest.mark.parametrize("value", [OLD, GOLDEN_TOKEN], ids=["secret", "token"])
+def test_value_in_place_of_a_key_is_not_repeated(value):
+    for keys, server_keys in ((value, GOLDEN_MEMBER_KEY), (None, value), (KeyPair.generate(), [value])):
+        with pytest.raises((KeyFileError, InvalidConfig), match="not a secret or token itself") as caught:
+            settings_from("127.0.0.1:1", None, keys, server_keys, None)
+        assert value[-12:] not in f"{caught.value} {vars(caught.value)}"
+    result = CliRunner().invoke(cli, ["config", "show", "--key-file", value])
+    assert "itself" in result.output and value[-12:] not in re.sub(r"[\s│]", "", result.output)
 
 
 @pytest.mark.parametrize("variable", ["QUORATE_SECRET", "QUORATE_SECRET_FILE", "QUORATE_TOKEN"])

@@ -3,14 +3,16 @@
 import asyncio
 import os
 import pickle
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
+import gevent.socket
 import pytest
 import zmq
 from click.testing import CliRunner
 
 from actors.runtime import background
-from quorate import AsyncClient, Client, NotAdmitted, OutcomeUnknown, Unauthorized, Unavailable
+from quorate import AsyncClient, Client, Lock, NotAdmitted, OutcomeUnknown, Unauthorized, Unavailable
 from quorate.cli.commands.asking import _PlainClient
 from quorate.cli.main import cli
 from tests.transport_zmq.keyring import Keyring
@@ -22,8 +24,10 @@ from transport_zmq.security.allow_list import AllowList
 from transport_zmq.security.keys import KeyPair
 from transport_zmq.security.secret import Secrets, generate
 from transport_zmq.security.tokens import Token, TokenGrant
-from transport_zmq.sockets import channel, listener
+from transport_zmq.sockets import channel, listener, tcp
+from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.client_connection import MAX_ABORTED_HANDSHAKES
+from transport_zmq.sockets.inbound import FIRST_MESSAGE_BYTES
 from transport_zmq.sockets.security import Security
 from transport_zmq.wire.client_codec import HELLO, REQUESTS, RowPacker, frame_of
 
@@ -134,7 +138,13 @@ def test_token_with_an_edited_role_is_refused(node, closing):
 
 def test_client_is_told_that_its_token_is_for_another_secret_or_missing(node, closing):
     assert_is_locked_out(closing(Client(node.port.address, token=token(secrets=NEW))), "does not use the secret")
-    assert_is_locked_out(closing(Client(node.port.address)), "QUORATE_TOKEN")
+    assert_is_locked_out(closing(Client(node.port.address)), "with endpoints does not read QUORATE_TOKEN")
+
+
+def test_client_with_a_stray_token_is_told_to_unset_it(tmp_path, closing):
+    plain = cluster(closing, tmp_path, ids=("n1",))[0]
+
+    assert_is_locked_out(closing(Client(plain.port.address, token=token())), "unset QUORATE_TOKEN")
 
 
 def test_request_without_a_credential_is_neither_parsed_nor_answered(node, closing):
@@ -154,6 +164,22 @@ def test_connection_without_a_credential_is_closed_after_a_while(tmp_path, closi
     closing(Stranger(node.port.address, KeyPair.generate(), MEMBER_KEY, zmq.DEALER))
 
     wait_until(lambda: node.statistics.handshakes >= 2)  # it reconnects each time
+
+
+@pytest.mark.skipif(not tcp.REPORTS, reason="the kernel does not report how much a connection has sent")
+def test_connection_without_a_credential_is_closed_if_it_sends_too_much(tmp_path, closing, monkeypatch):
+    for name in ("HANDSHAKE_MS", "SILENCE_MS", "CREDENTIAL_S"):
+        monkeypatch.setattr(listener, name, 1_000_000)
+    node = cluster(closing, tmp_path, ids=("n1",), ring=SecretFiles(tmp_path))[0]
+    greeting = b"\xff" + bytes(8) + b"\x7f\x03\x01" + b"CURVE".ljust(52, b"\0")
+    unfinished = b"\x06" + (4 * FIRST_MESSAGE_BYTES).to_bytes(8, "big") + bytes(FIRST_MESSAGE_BYTES)
+    stranger = closing(gevent.socket.create_connection(Address.parse(node.port.address), T))
+
+    stranger.sendall(greeting + unfinished)
+
+    refused(node, UNKNOWN_KEY)
+    client = closing(Client(node.port.address, token=token()))
+    client.put("k", bytes(4 * FIRST_MESSAGE_BYTES), T)  # the limit ends with the credential
 
 
 def test_admin_token_cannot_connect_to_the_peer_port(node, closing):
@@ -195,6 +221,20 @@ def test_command_line_takes_a_token_or_the_secret(node, tmp_path):
     assert run("put k v", QUORATE_TOKEN=token()[:-9]) == 2
 
 
+def test_bench_passes_a_token_to_its_clients_but_not_in_their_arguments(node, closing, monkeypatch):
+    popen, arguments = subprocess.Popen, []
+    monkeypatch.setattr(
+        subprocess, "Popen", lambda command, **options: arguments.append(command) or popen(command, **options)
+    )
+    secret_file = str(node.network.security.secrets.path)
+    command = ["bench", "--endpoints", node.port.address, "--outstanding", "1", "--secret-file", secret_file]
+
+    CliRunner().invoke(cli, [*command, "--seconds", "0.1"])  # the exit code depends on the machine's speed
+
+    assert closing(Client(node.port.address, token=token())).get("warm", T) == b""
+    assert arguments and "quorate_" not in " ".join(arguments[0][1:])
+
+
 @pytest.mark.contract("A8")
 def test_rotation_keeps_the_cluster_and_running_clients_working(trio, closing):
     running = closing(Client(endpoints_of(trio), token=token(), discover=False))
@@ -219,6 +259,47 @@ def test_rotation_keeps_the_cluster_and_running_clients_working(trio, closing):
     assert_is_locked_out(running)
     assert closing(Client(endpoints_of(trio), token=reissued)).get("k", T) == b"v"
     assert_is_locked_out(closing(Client(endpoints_of(trio), token=token())), "does not use the secret")
+
+
+@pytest.mark.contract("A8")
+def test_token_from_one_rotation_works_until_the_next_one_retires_its_secret(node, closing):
+    newest = generate()
+    set_secrets(node, OLD, NEW)
+    set_secrets(node, NEW, newest)
+    client = closing(Client(node.port.address, token=token(secrets=[OLD, NEW])))
+    client.put("k", "v", T)
+
+    set_secrets(node, newest, NEW)
+
+    client.put("k", "w", T)
+    set_secrets(node, newest)
+    assert_is_locked_out(client)
+
+
+@pytest.mark.contract("A8")
+def test_watches_and_locks_last_until_the_secret_is_retired(node, closing):
+    set_secrets(node, OLD, NEW)
+    client = closing(Client(node.port.address, token=token()))
+    lock, seen = Lock(client, "report", ttl=10 * T), []
+    assert lock.acquire(timeout=T)
+
+    def watch():
+        with pytest.raises(NotAdmitted):
+            for event in client.watch("k"):
+                seen.append(event.value)
+
+    watcher = gevent.spawn(watch)
+    wait_until(lambda: client.put("k", "before", T) or seen)
+
+    set_secrets(node, NEW, OLD)
+
+    client.put("k", "after", T)
+    wait_until(lambda: b"after" in seen)
+    assert not lock.lost
+    assert not Lock(client, "report").acquire(timeout=0)
+    lock.release()
+    set_secrets(node, NEW)
+    watcher.get(timeout=T)
 
 
 @pytest.mark.contract("A8")

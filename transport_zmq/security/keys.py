@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import stat
 from pathlib import Path
 
@@ -11,6 +12,8 @@ import zmq
 from actors.text_files import NotText, decoded
 from transport_zmq.errors import KeyFileError, KeyFileExposed
 
+SECRET_PREFIX = "quorate_secret_"
+TOKEN_PREFIX = "quorate_token_"
 KEY_LENGTH = 40
 MAX_FILE_BYTES = 4096
 
@@ -46,6 +49,8 @@ class KeyPair:
             KeyFileExposed: other users can read the file.
             KeyFileError: the file cannot be read, or has no key.
         """
+        if has_secret_or_token(str(path)) and not os.path.lexists(path):
+            raise KeyFileError("***", "expected the path of a key file, not a secret or token itself")
         secret = _key_in(read_secret(path, MAX_FILE_BYTES))
         if secret is None:
             raise KeyFileError(path, "the file contains no secret key (40 Z85 characters); create a new key")
@@ -80,6 +85,11 @@ class KeyPair:
 
     def __reduce__(self) -> str:
         raise TypeError("a secret key must not be pickled or copied")
+
+
+def has_secret_or_token(text: str) -> bool:
+    """Return whether a string contains a generated secret or a token, which no message may repeat."""
+    return re.search(f"({SECRET_PREFIX}|{TOKEN_PREFIX})[a-z2-7]{{32}}", text) is not None
 
 
 def is_key_file(path: Path) -> bool:

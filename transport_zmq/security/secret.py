@@ -22,10 +22,8 @@ from actors.text_files import NotText, decoded
 from raft.errors import InvalidConfig
 from transport_zmq.errors import InvalidSecret, KeyFileError
 
-from .keys import KeyPair, read_secret
+from .keys import SECRET_PREFIX, TOKEN_PREFIX, KeyPair, has_secret_or_token, read_secret
 
-SECRET_PREFIX = "quorate_secret_"
-TOKEN_PREFIX = "quorate_token_"
 KEY_BYTES = 32
 CHECKSUM_BYTES = 4
 MIN_LENGTH = 32
@@ -152,7 +150,7 @@ class Secrets:
         """Read the file again. On failure, keep the current secrets and raise the errors of `load`."""
         if self.path is None:
             return
-        if self.path.exists() and not self.path.is_file():
+        if os.path.exists(self.path) and not os.path.isfile(self.path):
             raise KeyFileError(self.path, "not a regular file, so it cannot be reloaded")  # a pipe would block
         secrets = _parse(read_text(self.path), str(self.path))
         if not any(secret.member_keys.public in self.member_keys for secret in secrets):
@@ -183,9 +181,9 @@ def is_misplaced(text: str) -> bool:
     """Whether a string that should be a path is probably a secret or a token, which no message may repeat."""
     if os.path.lexists(text):
         return False
-    entries = entries_in(text)
-    has_prefix = any(each.startswith((SECRET_PREFIX, TOKEN_PREFIX)) and len(each) > 2 * KEY_BYTES for each in entries)
-    return has_prefix or any(re.fullmatch(r"[\w+-]+|[\w+/-]+=+", each) and not _flaw(each) for each in entries)
+    return has_secret_or_token(text) or any(
+        re.fullmatch(r"[\w+-]+|[\w+/-]+=+", each) and not _flaw(each) for each in entries_in(text)
+    )
 
 
 def _parse(text: object, source: str) -> list[Secret]:
@@ -208,7 +206,7 @@ def _parse(text: object, source: str) -> list[Secret]:
 def _flaw(text: str) -> str:
     """Return why a string cannot be a secret, or "".
 
-    Anyone who can connect to a member can test guesses offline, and HKDF is fast, so a password would not last.
+    Anyone with a token or a recorded handshake can test guesses offline, and HKDF is fast: a password would not last.
     """
     if text.startswith(TOKEN_PREFIX):
         return "is a token, which only clients can use; members need the output of `quorate secret generate`"

@@ -38,19 +38,8 @@ from raft.machines.revocations import MAX_NAME_LENGTH, check_name, is_token_name
 from transport_zmq.errors import InvalidToken
 
 from .allow_list import ADMIN, CLIENT, Grant
-from .keys import KeyPair
-from .secret import (
-    KEY_BYTES,
-    MAX_SECRETS,
-    SECRET_PREFIX,
-    TOKEN_PREFIX,
-    Secret,
-    Secrets,
-    armor,
-    entries_in,
-    read_text,
-    unarmor,
-)
+from .keys import SECRET_PREFIX, TOKEN_PREFIX, KeyPair
+from .secret import KEY_BYTES, MAX_SECRETS, Secret, Secrets, armor, entries_in, read_text, unarmor
 
 FORMAT = 1
 TOKEN_ROLES = (CLIENT, ADMIN)  # the position is the role's code
