@@ -23,7 +23,7 @@ def command() -> None:
 
     \b
       1. List OLD,NEW.
-      2. Create the tokens again, and give them to the clients.
+      2. Create the tokens again, and restart the clients with them.
       3. List NEW,OLD.
       4. List only NEW. The old tokens stop working.
     """

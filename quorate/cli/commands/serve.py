@@ -48,8 +48,8 @@ def command(maelstrom: bool, **flags: Any) -> None:
     variable, and a variable the file. quorate config show prints the settings and where each comes from.
 
     The first SIGTERM or Ctrl-C shuts down cleanly: the member hands over leadership, answers pending requests and syncs
-    its data. A second signal exits immediately. Key files are reloaded when they change, and on SIGHUP. systemd is
-    notified when the member can serve (Type=notify).
+    its data. A second signal exits immediately. The secret file, the allow-list and the board keys are reloaded
+    when they change, and on SIGHUP. systemd is notified when the member can serve (Type=notify).
 
     \b
     Exit codes:
