@@ -14,7 +14,8 @@ from contextlib import asynccontextmanager, suppress
 from fastapi import FastAPI, Request
 from fastapi.responses import JSONResponse
 
-from quorate import AsyncMember, Machine, NotAppliedHere, OutcomeUnknown, Unavailable, command, query
+from actors.supervision.state_lock import BUSY
+from quorate import AsyncMember, Machine, NotAppliedHere, OutcomeUnknown, ReadFailed, Unavailable, command, query
 
 TICK_S = 0.05
 
@@ -106,6 +107,10 @@ async def call(name: str, request: Request):
         return JSONResponse(str(error), 503)
     except (OutcomeUnknown, NotAppliedHere) as error:
         return JSONResponse(str(error), 504)
-    return JSONResponse(
-        {"result": result, "local": member.local.get(arguments["key"]) if "value" in arguments else None}
-    )
+    try:
+        local = member.local.get(arguments["key"]) if "value" in arguments else None
+    except ReadFailed as error:
+        if BUSY not in str(error):
+            raise
+        return JSONResponse(str(error), 504)  # the process was paused while this read waited for the state's lock
+    return JSONResponse({"result": result, "local": local})
