@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -136,9 +136,11 @@ class ThreadRunner(_HandoffRunner):
 class BlockingCall(Call, GeventFuture[Any]):
     """A call that is also the future for its result."""
 
+    _locks: Sequence[NativeLock] = ()  # one for each waiting thread; most calls of a pipeline have none
+
     def finish(self, error: Exception | None, result: Any) -> None:
         self.answer(error, result)
-        for lock in tuple(vars(self).get("_locks", ())):
+        for lock in self._locks:
             lock.release()
 
     def wait(self, timeout: float) -> bool:
