@@ -11,6 +11,7 @@ import math
 import sys
 import time
 from collections import deque
+from functools import partial
 from typing import Any
 
 from gevent import get_hub
@@ -56,7 +57,8 @@ class LoopWatch:
         self._before_waiting.start(self._waits)
         self._after_waiting: Any = loop.check(ref=False, priority=loop.MAXPRI)
         self._after_waiting.start(self._runs)
-        start_thread(self._look)  # a native thread, even if the host has monkey-patched `threading`
+        # A native thread, even if the host has monkey-patched `threading`. It may start late, so read the clocks here.
+        start_thread(partial(self._look, time.monotonic(), time.process_time()))
 
     def blocks(self) -> list[dict[str, Any]]:
         """Return the recent event loop stalls as JSON objects, oldest first: end time, duration and stack."""
@@ -113,9 +115,8 @@ class LoopWatch:
 
     # Called in the watcher thread
 
-    def _look(self) -> None:
+    def _look(self, looked_s: float, worked_s: float) -> None:
         hanging_s = 0.0  # start time of the last block reported while still in progress
-        looked_s, worked_s = time.monotonic(), time.process_time()
         while not self._over.wait(interval_s := self.interval_s(looked_s)):
             stood_s, looked_s = time.monotonic() - looked_s, time.monotonic()
             used_s, worked_s = time.process_time() - worked_s, time.process_time()
