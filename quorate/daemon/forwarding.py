@@ -140,6 +140,12 @@ class MemberConnection(NodeConnection):
         # Members share their limits, and all that accept calls can close sessions, so there is no need for a hello.
         self._assumed = About(member, None, 0, 0, forwarding.port.frame_bytes, None, {}, {}, CLOSING_LEVEL)
 
+    @property
+    def problem(self) -> str | None:
+        # A member never avoids itself: if its read times out, it is the leader that has not answered.
+        is_own = self.member == self._forwarding.member
+        return None if is_own and self.about is not None else super().problem
+
     def refresh(self) -> None:
         """Follow the state of the underlying connection. Requests that were sent on an earlier one fail."""
         route = 0 if self._forwarding.is_closed else self._carrier.route

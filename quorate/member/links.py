@@ -71,7 +71,8 @@ class MemberLinks(Links):
             future.answer(ClientClosed(), None)
             return future
         message = request(future.answer)
-        if isinstance(message, _FOR_LEADER) and member not in (self._own, self._actor.leader):
+        is_other_follower = member not in (self._own, self._actor.leader)
+        if isinstance(message, _FOR_LEADER) and is_other_follower and self._forwarding.transport.connected.get(member):
             future.answer(NotLeader(self._actor.leader), None)  # no need to ask it
         else:
             self._forwarding.connection(member).ask(message)

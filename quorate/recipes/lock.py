@@ -26,8 +26,8 @@ class _Held(QueueHolder):
     def acquire(self, timeout: float | None = None) -> bool:
         """Wait to become the holder. On timeout, leave the queue and return False.
 
-        Without a timeout this waits indefinitely, even while the cluster is unavailable. With a timeout of 0 it does
-        not wait for other holders, and gives the cluster 5 seconds to respond.
+        Without a timeout this waits indefinitely, even while the cluster is unavailable, which it logs once. With a
+        timeout of 0 it does not wait for other holders, and gives the cluster 5 seconds to respond.
 
         Raises:
             AlreadyHeld: this thread has already acquired this object. Other threads wait until it is released.

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
 from actors.errors import Compacted, LeaseExpired, Unavailable
+from actors.log import logger
 from quorate.client.held_keys import is_unchanged
 from quorate.client.kv_calls import AsyncKeyValueCalls
 from quorate.client.kv_types import Item
@@ -97,6 +98,7 @@ class WaitQueue:
         if not await self._callers.enter(caller, waiting):
             return False
         self._begun_s = now_s()
+        has_warned = False
         try:
             while self._hold is None:
                 try:
@@ -106,9 +108,12 @@ class WaitQueue:
                         self._hold = _Hold(self.keepalive, self._token)
                 except (LeaseExpired, PlaceLost):
                     await self._give_up(0.0)  # and rejoin at the back of the queue
-                except (Unavailable, OutcomeUnknown):
+                except (Unavailable, OutcomeUnknown) as error:
                     if waiting is not None and self._keepalive is None:
                         raise  # this client never joined the queue
+                    if waiting is None and not has_warned:
+                        has_warned = True
+                        logger.warning("still waiting for {!r}, and retrying without a timeout: {}", self.name, error)
                 if waiting is not None and self._hold is None and not waiting.left_s:
                     await self._give_up(seconds_of(requests))  # an entry left behind would fail the next try-lock
                     return False

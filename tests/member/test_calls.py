@@ -23,6 +23,7 @@ from quorate import (
     command,
     query,
 )
+from quorate.client import node_connection
 from raft.machines import kv_commands
 from raft.messages import Append, SnapshotChunk
 from tests.member.members import T, async_running, async_until, create, leader_of, running, runtime_of, until
@@ -381,3 +382,30 @@ def test_closing_fails_a_pending_write(start, monkeypatch):
 
         with pytest.raises(OutcomeUnknown, match="closed"):
             write.result(T)
+
+
+def test_member_still_answers_itself_after_its_read_has_timed_out(start, monkeypatch):
+    _, follower, _ = fixed_roles(start(3))
+    follower.put("k", "v", T)
+    monkeypatch.setattr(node_connection, "AVOID_S", FOREVER_MS / 1000)
+    monkeypatch.setattr(transport_of(follower), "send", lambda messages: None)  # it never learns a read index
+    with monkeypatch.context() as patch:
+        patch.setattr(node_connection, "ANSWER_S", 0.05)
+        with suppress(Unavailable):  # unless the leader serves it in time
+            follower.get("k", 2)
+
+    (own,) = follower.status(T)
+
+    assert own.problem is None
+
+
+def test_write_without_a_majority_names_the_members_that_are_down(start):
+    survivor, *others = start(3)
+    for member in others:
+        member.close()
+    until(lambda: runtime_of(survivor).actor.leader is None and not any(transport_of(survivor).connected.values()))
+
+    with pytest.raises(Unavailable, match="is a majority of the members up") as caught:
+        survivor.put("k", "v", 1)
+
+    assert [name for name, answer in caught.value.attempts.items() if "not reached" in answer] == ["n2", "n3"]

@@ -1,9 +1,12 @@
 """The store and its recipes beside an embedded member's state machine."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from quorate import KeyValue, Lock, Unavailable
-from tests.member.members import Flags, T, create, running
+from quorate.recipes import wait_queue
+from tests.member.members import Flags, T, create, running, until
 
 
 @pytest.mark.contract("C12")
@@ -49,3 +52,26 @@ def test_wrapped_store_has_local_reads(start):
     member.put("a", "1", T)
 
     assert member.local_store.get("a") == b"1"
+
+
+def test_lock_without_a_timeout_warns_once_while_the_store_is_not_enabled(tmp_path, logged, monkeypatch):
+    attempts = []
+
+    def seconds_of(deadline):
+        attempts.append(deadline)
+        return 0.2 if len(attempts) in (2, 3) else 2.0
+
+    def warnings():
+        return [line for line in logged if line.startswith("WARNING still waiting for b'report'")]
+
+    monkeypatch.setattr(wait_queue, "seconds_of", seconds_of)
+    members = create(tmp_path, 3, Flags)
+    with ThreadPoolExecutor(1) as pool, running(members[:2]):
+        acquired = pool.submit(Lock(members[0], "report", ttl=T).acquire)
+        until(lambda: len(attempts) > 3, "has the lock retried")
+
+        with running(members[2:]):
+            assert acquired.result(T)
+
+    (warning,) = warnings()
+    assert "start every member" in warning
