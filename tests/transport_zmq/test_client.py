@@ -476,11 +476,11 @@ def test_invalid_arguments_are_rejected(client, connect):
     with pytest.raises(InvalidCommand):
         client.propose("text")
     with pytest.raises(EntryTooLarge):
-        client.propose(bytes(CONFIG.max_entry_bytes))
+        client.propose(bytes(CONFIG.max_entry_bytes), T)
     with pytest.raises(EntryTooLarge):
-        client.propose(bytes(2 * CONFIG.max_entry_bytes))
-    client.put("k", bytes(1 << 20))
-    assert client.get("k") == bytes(1 << 20)
+        client.propose(bytes(2 * CONFIG.max_entry_bytes), T)
+    client.put("k", bytes(1 << 20), T)
+    assert client.get("k", T) == bytes(1 << 20)
 
 
 @pytest.mark.contract("C2")

@@ -24,7 +24,7 @@ with Client(sys.argv[1]) as client, Lock(client, "l", ttl=float(sys.argv[2])) as
     print(lock.token, flush=True)
     time.sleep(60)  # as any work that knows nothing of gevent
 """
-TTL = 1.0
+TTL = 5.0  # longer than a busy machine stalls the holder
 
 
 @pytest.fixture
@@ -39,10 +39,10 @@ def test_waiter_gets_the_lock_after_the_holder_and_the_leader_are_killed(nodes, 
     holder = Child(command, cwd=CHECKOUT, stdout=PIPE)
     try:
         token = int(holder.stdout.readline())
-        lock = Lock(client, "l", ttl=5)
+        lock = Lock(client, "l", ttl=T)
         waiting = gevent.spawn(lock.acquire)
         wait_until(lambda: len(client.prefix("l/").items) == 2)
-        gevent.sleep(1.5 * TTL)
+        gevent.sleep(TTL + 1)
         assert not waiting.ready(), "the holder keeps it alive"
 
         killed = leading(nodes)

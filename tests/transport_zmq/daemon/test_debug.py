@@ -18,14 +18,14 @@ def debug(daemon, *arguments):
 def test_log_level_changes_at_run_time_and_dump_contains_no_user_data(tmp_path, closing):
     daemon = ready(closing(bootstrapper(tmp_path, "--log-format", "json")).start())
     client = closing(Client(daemon.client_address))
-    client.put("secret1", "secret2", timeout=T)
+    client.put("confidential1", "confidential2", timeout=T)
 
     assert debug(daemon, "log-level") == (0, f"{daemon.client_address} logs at level info\n")
     assert debug(daemon, "log-level", "trace") == (0, f"{daemon.client_address} logs at level trace\n")
-    client.put("secret1", "secret3", timeout=T)
+    client.put("confidential1", "confidential3", timeout=T)
     code, printed = debug(daemon, "dump")
     assert debug(daemon, "log-level", "warning", "--json")[0] == 0
-    client.put("secret1", "secret4", timeout=T)
+    client.put("confidential1", "confidential4", timeout=T)
 
     assert code == 0
     (found,) = json.loads(printed)["nodes"]
@@ -35,7 +35,7 @@ def test_log_level_changes_at_run_time_and_dump_contains_no_user_data(tmp_path, 
     assert found["raft"]["timers_ms"]["role"] is not None
     assert found["events"][0]["event"] == "RoleChanged"
     assert "Applied" in {event["event"] for event in found["events"]}
-    assert "secret" not in printed
+    assert "confidential" not in printed
 
     daemon.stop()
     lines = [json.loads(text) for text in daemon.told.splitlines()]
@@ -44,7 +44,7 @@ def test_log_level_changes_at_run_time_and_dump_contains_no_user_data(tmp_path, 
     assert ["Applied" in each for each in events] == [False, True]
     assert {line["level"] for line in lines[changes[1] + 1 :]} <= {"warning", "error"}
     assert {"node", "term", "role", "index"} <= set(lines[-1])
-    assert "secret" not in daemon.told
+    assert "confidential" not in daemon.told
 
 
 def test_dump_of_unreachable_daemon_exits_1(tmp_path, closing):
