@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import codecs
+import io
 import re
+from collections.abc import Iterator
+from itertools import count
+from typing import Any
 
 from raft.errors import PortableError
 
@@ -30,6 +34,32 @@ def decoded(content: bytes) -> str:
     if "\0" in text:
         raise NotText("it contains NUL bytes, so it is corrupt or is UTF-16 without a BOM; save it as UTF-8")
     return _MARKS.sub("", text.replace("\r\n", "\n").replace("\r", "\n"))
+
+
+def numbered_lines(stream: Any, max_length: int) -> Iterator[tuple[int, str]]:
+    """Like `decoded` for a binary stream, which it closes: yield each line's number and text, without its ending.
+
+    Raises:
+        NotText: a line cannot be decoded, or has more than `max_length` characters.
+    """
+    buffered = io.BufferedReader(stream)
+    is_utf16 = buffered.peek(2).startswith(_UTF16)
+    encoding, errors = ("UTF-16", "surrogatepass") if is_utf16 else ("UTF-8", "surrogateescape")
+    with io.TextIOWrapper(buffered, encoding, errors) as text:
+        for number in count(1):
+            try:
+                line = text.readline(max_length + 1)
+                line.encode()  # a strict decoder would fail while reading ahead, at an earlier line
+            except UnicodeError:
+                raise NotText(f"line {number} is not valid {encoding}; save the file as UTF-8") from None
+            if not line:
+                return
+            line = line.removesuffix("\n")
+            if "\0" in line:
+                raise NotText(f"line {number} has NUL bytes, as in UTF-16 without a BOM; save the file as UTF-8")
+            if len(line) > max_length:
+                raise NotText(f"line {number} has more than {max_length:,} characters")
+            yield number, line.lstrip(_MARK)
 
 
 def without_mark(line: bytes) -> bytes:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib
 import importlib.util
 import io
+import keyword
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -25,9 +26,11 @@ COMMANDS = {
     "config": "Show the settings of a daemon.",
     "debug": "Inspect running daemons and change their log level.",
     "delete": "Delete KEY, or all keys with a prefix.",
+    "export": "Write keys and values as JSON lines.",
     "get": "Print the value of KEY.",
+    "import": "Store the keys and values of a JSON lines file.",
     "keys": "Create keys and manage the allow-list.",
-    "lease": "List, inspect and revoke leases.",
+    "lease": "Grant, renew, inspect and revoke leases.",
     "member": "Show and change the members of a cluster.",
     "put": "Store VALUE under KEY.",
     "quota": "Show the size of the store, and set its quota.",
@@ -129,7 +132,7 @@ class _Subcommands(click.Group):
 
     def __init__(self, package: str, summaries: dict[str, str], **settings: Any) -> None:
         super().__init__(**settings)
-        self._modules = {name: f"{package}.{name}" for name in summaries}
+        self._modules = {name: f"{package}.{name}" + ("_" if keyword.iskeyword(name) else "") for name in summaries}
         self._summaries = summaries
 
     def list_commands(self, ctx: click.Context) -> list[str]:

@@ -13,13 +13,12 @@ from actors.arguments import as_bytes
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
 from actors.client.stale_read import StaleRead
-from actors.errors import LeaseExpired
 from actors.runtime.default_loop import GEVENT
 from actors.runtime.loop import Loop, run
 from raft.driver.requests import LEASE, LINEARIZABLE
 from raft.errors import InvalidConfig
 from raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions
-from raft.machines.kv import DONE, NO_LEASE, Result
+from raft.machines.kv import DONE, Result
 from raft.machines.kv_commands import OutOfBounds
 
 from . import kv_operations
@@ -579,9 +578,7 @@ class AsyncKeyValueCalls:
 
     async def keep_alive(self, lease: int | BaseLease, timeout: float = 5.0) -> None:
         """Renew a lease for its full time to live. Raises `LeaseExpired` if it has expired or never existed."""
-        result = await self._command(kv_leases.keep_alive(lease_id(lease)), timeout)
-        if result.outcome == NO_LEASE:
-            raise LeaseExpired(result.value)
+        await kv_operations.renew(self, lease_id(lease), timeout)
 
     async def revoke(self, lease: int | BaseLease, timeout: float = 5.0) -> bool:
         """Revoke a lease and delete its keys. Return whether it still existed."""

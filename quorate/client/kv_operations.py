@@ -9,6 +9,7 @@ from actors.client.deadline import Deadline
 from actors.errors import CommandRefused, LeaseExpired
 from raft.errors import NoEffect, OutcomeUnknown, ProposalRefused
 from raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
+from raft.machines.kv import NO_LEASE
 from raft.machines.kv_commands import COUNTING_LEVEL, DELETE_RANGE, SET_QUOTA, OutOfBounds
 
 from .kv_results import is_unsupported
@@ -102,6 +103,14 @@ async def _read_and_delete_batch(
 async def usage(calls: AsyncKeyValueCalls, timeout: float) -> StoreUsage:
     """Return the size of the store and its quota."""
     return StoreUsage(*await _new_query(calls, kv_commands.usage(), "report its usage", timeout))
+
+
+async def renew(calls: AsyncKeyValueCalls, lease: int, timeout: float) -> float:
+    """Renew a lease and return its TTL in seconds, or raise `LeaseExpired`."""
+    result = await calls._command(kv_leases.keep_alive(lease), timeout)
+    if result.outcome == NO_LEASE:
+        raise LeaseExpired(result.value)
+    return float(result.value[1] / 1000)
 
 
 async def lease_info(calls: AsyncKeyValueCalls, lease: int, timeout: float) -> LeaseInfo:

@@ -2,8 +2,11 @@
 
 import re
 
+import gevent
 import pytest
 
+from actors.errors import Unavailable
+from quorate.cli.commands import lease as lease_module
 from quorate.cli.commands.sizes import parse_size
 from tests.transport_zmq.served import cluster, endpoints_of
 from tests.transport_zmq.test_client_commands import Shell
@@ -61,6 +64,64 @@ def test_leases_are_listed_shown_and_revoked(shell):
     assert shell.json("lease", "show", str(id), code=1) == {"ok": True, "lease": id, "found": False}
     assert shell("lease", "revoke", str(id), code=1).startswith(f"there is no lease {id}")
     assert "not a valid integer" in shell("lease", "show", "seven", code=2)
+
+
+def test_put_attaches_a_key_to_a_granted_lease(shell):
+    id = shell("lease", "grant", "3600").strip()
+
+    assert shell("put", "a", "1", "--lease", id) == "ok\n"
+    assert shell.json("put", "b", "1", "--lease", id)["lease"] == int(id)
+    assert shell.json("lease", "show", id)["keys"] == [{"key": "a"}, {"key": "b"}]
+    assert shell.json("lease", "keep-alive", id, "--once") == {"ok": True, "lease": 1, "found": True, "ttl_s": 3600}
+    assert "either --ttl or --lease" in shell("put", "a", "1", "--lease", id, "--ttl", "5", code=2)
+    assert "0.1 to 31536000 seconds" in shell("lease", "grant", "nan", code=2)
+
+    shell("lease", "revoke", id)
+    assert shell("put", "a", "2", "--lease", id, code=1).startswith(f"not stored: there is no lease {id}")
+    assert shell("lease", "keep-alive", id, code=1).startswith(f"there is no lease {id}")
+    shell("get", "--prefix", "", code=1)
+
+
+def test_keep_alive_outlasts_a_failed_renewal_and_exits_when_the_lease_ends(shell, monkeypatch):
+    id = shell.json("lease", "grant", "3600")["lease"]
+    renew, pauses = lease_module._renew, []
+
+    def renew_with_faults(client, id, timeout):
+        if len(pauses) == 2:
+            raise Unavailable("no leader", timeout, {})
+        if len(pauses) == 4:
+            client.revoke(id, timeout)
+        return renew(client, id, timeout)
+
+    monkeypatch.setattr(lease_module, "pause", pauses.append)
+    monkeypatch.setattr(lease_module, "_renew", renew_with_faults)
+
+    assert shell("lease", "keep-alive", str(id), code=1).startswith(f"renewed lease {id} for 3600.0 s\nthere is no")
+    assert len(pauses) == 4
+    assert max(pauses) <= lease_module.MAX_INTERVAL_S
+
+
+def test_keep_alive_gives_up_after_a_ttl_without_a_renewal(shell, monkeypatch):
+    ttls = [0.1]
+
+    def renew_once(client, id, timeout):
+        if not ttls:
+            raise Unavailable("no leader", timeout, {})
+        return ttls.pop()
+
+    monkeypatch.setattr(lease_module, "_renew", renew_once)
+
+    with gevent.Timeout(60):
+        assert "lease 7 may have expired" in shell("lease", "keep-alive", "7", code=3)
+
+
+def test_get_with_keys_only_leaves_out_the_values(shell):
+    revision = shell.json("put", "job/a\nb", "secret")["revision"]
+
+    assert shell("get", "--prefix", "--keys-only", "job/") == "job/a\\nb\n"
+    items = shell.json("get", "--prefix", "--keys-only", "job/")["items"]
+    assert items == [{"key": "job/a\nb", "revision": revision, "lease": None}]
+    assert "needs --prefix" in shell("get", "--keys-only", "job/", code=2)
 
 
 def test_full_store_refuses_writes_and_names_the_remedy(shell):

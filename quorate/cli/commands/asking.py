@@ -26,6 +26,8 @@ from quorate.client import environment
 from quorate.client.client import Client
 from quorate.client.client_core import ClientCore
 from quorate.client.dispatch import Dispatcher, Runner
+from quorate.client.kv_json import as_key as as_key
+from quorate.client.kv_json import as_value as as_value
 from raft.errors import InvalidConfig, OutcomeUnknown, RaftError
 from raft.machines.kv_commands import OutOfBounds
 from raft.storage.errors import StorageError
@@ -173,15 +175,15 @@ def pause(seconds: float) -> None:
     gevent.sleep(seconds)
 
 
-def fail(error: Exception, as_json: bool) -> NoReturn:
-    """Print an error in one line, and exit with its exit code."""
+def fail(error: Exception, as_json: bool, **details: Any) -> NoReturn:
+    """Print an error in one line, and exit with its exit code. `details` are further fields of the JSON object."""
     text = str(error)
     if isinstance(error, OSError):
         text = f"{error.filename}: {error.strerror}" if error.filename else str(error.strerror)
     elif isinstance(error, StoreFull):
         text += ". Use `quorate delete --prefix KEY` or `quorate quota set SIZE`"
     if as_json:
-        click.echo(json.dumps({"ok": False, "error": type(error).__name__, "message": text}))
+        click.echo(json.dumps({"ok": False, "error": type(error).__name__, "message": text, **details}))
     else:
         complain(text)
     sys.exit(_exit_code(error))
@@ -195,24 +197,6 @@ def complain(problem: object) -> None:
 def tell(as_json: bool, answer: dict[str, Any], text: str) -> None:
     """Print a result, as a JSON object or as a line of text."""
     click.echo(json.dumps({"ok": True, **answer}) if as_json else one_line(text))
-
-
-def as_value(value: bytes | None) -> dict[str, Any]:
-    """Return the JSON field for a value: "value" if it is text, otherwise "base64"."""
-    if value is None:
-        return {"value": None}
-    try:
-        return {"value": value.decode()}
-    except UnicodeDecodeError:
-        return {"base64": base64.b64encode(value).decode()}
-
-
-def as_key(key: bytes, name: str = "key") -> dict[str, Any]:
-    """Return the JSON field for a key: "key" if it is text, otherwise "key_base64"."""
-    try:
-        return {name: key.decode()}
-    except UnicodeDecodeError:
-        return {f"{name}_base64": base64.b64encode(key).decode()}
 
 
 def as_line(data: bytes) -> str:

@@ -36,7 +36,7 @@ def backup_input(name: str) -> Path | BinaryIO:
 def backup_output(name: str) -> Iterator[Path | BinaryIO]:
     """Yield the path of a backup to write, or standard output for "-"; everything printed then goes to stderr."""
     if name != "-":
-        if _is_stdout(name):  # with --force, the backup would replace a link such as /dev/stdout
+        if is_stdout(name):  # with --force, the backup would replace a link such as /dev/stdout
             end(UNUSABLE, f"{name} is standard output; give - as the file to write the backup there")
         yield Path(name)
         return
@@ -48,7 +48,8 @@ def backup_output(name: str) -> Iterator[Path | BinaryIO]:
         yield stream
 
 
-def _is_stdout(name: str) -> bool:
+def is_stdout(name: str) -> bool:
+    """Whether a path leads to the same file as standard output."""
     try:
         return sys.stdout is not None and os.path.samestat(os.stat(name), os.fstat(sys.stdout.fileno()))
     except (OSError, ValueError):  # there is no such file, or stdout has no descriptor

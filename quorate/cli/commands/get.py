@@ -10,6 +10,7 @@ import click
 from actors.text import lines
 from quorate.cli.path_type import PathType
 from quorate.client.client import Client
+from quorate.client.kv_json import as_item
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 
 from .asking import NO, USAGE, as_key, as_line, as_value, asks, complain, tell, with_key
@@ -29,6 +30,7 @@ STDOUT = "-"
 )
 @click.option("--node", metavar="ID", help="Node to ask, with --consistency stale.  [default: any]")
 @click.option("--prefix", is_flag=True, help="Print all keys that begin with KEY; an empty KEY matches every key.")
+@click.option("--keys-only", is_flag=True, help="With --prefix, leave out the values.")
 @click.option(
     "--raw", is_flag=True, help="Print the exact bytes of the value, without a trailing newline, even to a terminal."
 )
@@ -48,6 +50,7 @@ def command(
     consistency: str,
     node: str | None,
     prefix: bool,
+    keys_only: bool,
     raw: bool,
     output: str | None,
 ) -> None:
@@ -64,6 +67,7 @@ def command(
       quorate get color
       quorate get logo -o logo.png
       quorate get --prefix config/
+      quorate get --prefix --keys-only config/
 
     \b
     Exit codes:
@@ -76,8 +80,10 @@ def command(
     if (raw or output is not None) and (prefix or as_json):
         flag = "--raw" if raw else "-o"
         raise click.UsageError(f"{flag} prints the value of a single key; remove --prefix and --json")
+    if keys_only and not prefix:
+        raise click.UsageError("--keys-only needs --prefix")
     if prefix:
-        _print_all(client, timeout, as_json, key, consistency)
+        _print_all(client, timeout, as_json, key, consistency, keys_only)
         return
     more: dict[str, Any] = {}
     if consistency == STALE:
@@ -111,7 +117,7 @@ def _write(output: str, value: bytes) -> None:
         sys.exit(USAGE)
 
 
-def _print_all(client: Client, timeout: float, as_json: bool, prefix: bytes, consistency: str) -> None:
+def _print_all(client: Client, timeout: float, as_json: bool, prefix: bytes, consistency: str, keys_only: bool) -> None:
     if consistency == STALE:
         raise click.UsageError("--prefix cannot read stale values; use --consistency linearizable or lease")
     scan = client.scan(prefix, timeout=timeout, consistency=consistency)
@@ -121,9 +127,9 @@ def _print_all(client: Client, timeout: float, as_json: bool, prefix: bytes, con
     for item in scan:
         is_empty = False
         if as_json:
-            found.append(
-                {**as_key(item.key), **as_value(item.value), "revision": item.revision, "lease": item.lease or None}
-            )
+            found.append(as_item(item, keys_only=keys_only))
+        elif keys_only:
+            out.write(f"{as_line(item.key)}\n")
         else:
             out.write(f"{as_line(item.key)} {as_line(item.value)}\n")
     out.flush()

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import sys
+
 import click
 
+from actors.errors import LeaseExpired
 from quorate.client.client import Client
 
-from .asking import as_key, asks, read_value, tell, with_key
+from .asking import NO, as_key, asks, read_value, tell, with_key
+from .lease import LEASE_ID, missing
 
 
 @click.command("put")
@@ -14,8 +18,11 @@ from .asking import as_key, asks, read_value, tell, with_key
 @click.argument("value")
 @click.option("--ttl", type=float, metavar="SECONDS",
               help="Delete the key after this time, 0.1 to 31536000 seconds.  [default: never]")  # fmt: skip
+@click.option("--lease", type=LEASE_ID, metavar="ID", help="Delete the key when this lease ends; see quorate lease.")
 @asks
-def command(client: Client, timeout: float, as_json: bool, key: bytes, value: str, ttl: float | None) -> None:
+def command(
+    client: Client, timeout: float, as_json: bool, key: bytes, value: str, ttl: float | None, lease: int | None
+) -> None:
     """Store VALUE under KEY.
 
     If VALUE is -, it is read from standard input. The write takes effect exactly once, even if it is sent again.
@@ -29,16 +36,23 @@ def command(client: Client, timeout: float, as_json: bool, key: bytes, value: st
     \b
     Exit codes:
       0  stored
+      1  there is no such lease; nothing was changed
       2  usage error
       3  timed out; nothing was changed
       4  outcome unknown: it may have been stored, or may still be
       5  refused, for example by a full store; a retry would be refused too
     """
+    if ttl is not None and lease is not None:
+        raise click.UsageError("give either --ttl or --lease; a lease has its own TTL")
     data = read_value(value)
-    if not as_json:
+    if not as_json and lease is None:
         client.put(key, data, timeout, ttl=ttl)
         click.echo("ok")
         return
-    item = client.put_item(key, data, timeout, ttl=ttl)
-    lease = {"lease": item.lease} if item.lease else {}
-    tell(as_json, {**as_key(key), "revision": item.revision, **lease}, "")
+    try:
+        item = client.put_item(key, data, timeout, ttl=ttl, lease=lease or 0)
+    except LeaseExpired:
+        tell(as_json, {**as_key(key), "lease": lease, "stored": False}, f"not stored: {missing(lease or 0)}")
+        sys.exit(NO)
+    attached = {"lease": item.lease} if item.lease else {}
+    tell(as_json, {**as_key(key), "revision": item.revision, **attached}, "ok")
