@@ -22,6 +22,7 @@ COMMANDS = {
     "backup": "Back up a cluster, or one member, to a file.",
     "bench": "Measure the speed of a cluster.",
     "boards": "Create the configuration files for a cluster of boards.",
+    "call": "Call a command or query of a typed machine.",
     "cas": "Store VALUE under KEY if it holds what you expect.",
     "config": "Show the settings of a daemon.",
     "debug": "Inspect running daemons and change their log level.",

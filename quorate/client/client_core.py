@@ -81,6 +81,12 @@ class EndpointStatus:
     problem: str | None
 
 
+class AnyMachine:
+    """The `machine` of a client that works with any cluster. It returns the machine's results still encoded."""
+
+    decode_result = bytes
+
+
 class LinkedCore(Generic[L]):
     """Implements `dispatch.Core` over links to the members.
 
@@ -400,7 +406,7 @@ class LinkedCore(Generic[L]):
 
     async def _check_machine(self, deadline: Deadline) -> None:
         about = await self.links.about(deadline)
-        if self._machine is not None and not self._runs_own_machine(about):
+        if not isinstance(self._machine, AnyMachine | None) and not self._runs_own_machine(about):
             raise WrongMachine(str(about.machine), type(self._machine).__name__)
         self._is_checked = True
 

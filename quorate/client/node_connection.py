@@ -92,6 +92,7 @@ class About:
         commit_index: its commit index, which shows how recent `members` is.
         is_store: whether its state machine is the key-value store; None if it runs 0.1.
         shared_keys: the members' public key under each secret that the node accepts; empty without a shared secret.
+        is_typed: whether its state machine is a typed machine, which can describe itself; None if it runs 0.1.
     """
 
     member: str
@@ -109,6 +110,7 @@ class About:
     commit_index: int = 0
     is_store: bool | None = None
     shared_keys: Sequence[str] = ()
+    is_typed: bool | None = None
 
     @classmethod
     def of(cls, told: dict[str, Any]) -> About:

@@ -20,19 +20,11 @@ from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
 from .errors import InvalidMachine
 from .kinds import Composite, Kind, reachable
 from .records import Field, Models, Named, Record, Tuples, TypedDicts
-from .scalars import CONVERTED, Choice, Member, Plain
+from .scalars import CONVERTED, PLAIN_TYPES, Choice, Member, Plain
 from .type_names import written
 
 NONE = type(None)
 
-_PLAIN: dict[Any, tuple[type, ...]] = {
-    NONE: (NONE,),
-    bool: (bool,),
-    int: (int, bool),
-    float: (float, int, bool),
-    str: (str,),
-    bytes: (bytes,),
-}
 _UNIONS = (Union, types.UnionType)
 _MANY = (list, set, frozenset, deque)
 _DICTS = (dict, OrderedDict, defaultdict, Counter)
@@ -232,8 +224,8 @@ class Kinds:
         return OneOf(text, [Mapping(each.__name__, each, first, item) for each in _DICTS], dict)
 
     def _class(self, cls: Any, text: str) -> Kind:
-        if cls in _PLAIN:
-            return Plain(text, _PLAIN[cls], (lambda: None) if cls is NONE else cls)
+        if cls in PLAIN_TYPES:
+            return Plain(text, [cls], (lambda: None) if cls is NONE else cls)
         if cls in CONVERTED:
             return CONVERTED[cls]
         if issubclass(cls, Flag):
@@ -257,9 +249,10 @@ class Kinds:
 
 
 def _union(text: str, kinds: list[Kind], or_none: bool) -> Kind:
-    if all(kind.types for kind in kinds):
-        plain = frozenset((NONE,) if or_none else ()).union(*[kind.types for kind in kinds])
-        return Plain(text, plain, (lambda: None) if or_none else None)
+    plain = [kind for kind in kinds if isinstance(kind, Plain)]
+    if len(plain) == len(kinds):
+        declared = [cls for kind in plain for cls in kind.declared] + [NONE] * or_none
+        return Plain(text, declared, (lambda: None) if or_none else None)
     kind = kinds[0] if len(kinds) == 1 else OneOf(text, kinds)
     return OrNone(text, kind) if or_none else kind
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overl
 
 from .alarms import MAX_ALARMS, Alarm
 from .containers import PLAIN
+from .description import DESCRIBE, description_of
 from .packing import pack
 from .records import initial
 from .replica import Hooks, Replica
@@ -215,6 +216,8 @@ class Machine:
 
     def read(self, query: bytes) -> bytes:
         """Answer an encoded query."""
+        if query == DESCRIBE:
+            return description_of(type(self), self._inside.version)
         return self._inside.answer(self, self._typed.queries, query)
 
     def watcher(self, query: bytes) -> Callable[[], bytes | None]:

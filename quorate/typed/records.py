@@ -17,7 +17,7 @@ from .kinds import Composite, Kind, each
 
 MAX_SEEN = 256  # cached combinations of valid field types
 
-_UNSET = ""  # the key under which a model lists its unset fields
+UNSET = ""  # the key under which a model lists its unset fields
 _new = object.__new__
 _set = object.__setattr__  # works for frozen classes, too
 
@@ -263,7 +263,7 @@ class Models(Record):
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
         written = super().write_inline(taken[0], encoding)
         if unset := sorted(written.keys() - taken[1]):
-            written[_UNSET] = unset
+            written[UNSET] = unset
         return written
 
     def fill(self, value: Any, plain: Any, encoding: Encoding) -> None:
@@ -271,7 +271,7 @@ class Models(Record):
         if type(plain) is not dict:
             raise Misfit(self.text, plain)
         draft, given = _Draft(), dict(plain)
-        unset = given.pop(_UNSET, [])
+        unset = given.pop(UNSET, [])
         if type(unset) is not list or not {str}.issuperset(map(type, unset)):
             raise Misfit(self.text, plain)
         super().fill(draft, given, encoding)

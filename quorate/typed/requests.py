@@ -72,6 +72,7 @@ class Declared:
 
     def __init__(self, machine: Any, function: Any, mark: Mark, kinds: Kinds) -> None:
         self.name: str = function.__name__
+        self.doc: str = function.__doc__ or ""
         self.mark = mark
         self.machine_name = machine.__name__
         self.place = place = f"{machine.__name__}.{self.name}"
@@ -121,7 +122,7 @@ class Declared:
         return call
 
     def _head_for(self, needs: int, names: Iterable[str]) -> bytes:
-        return f"0{needs} {self.name}({','.join(names)})".encode()
+        return head_of(needs, self.name, names)
 
     # For callers
 
@@ -201,7 +202,7 @@ class Declared:
         """
         plain = unpack(data)
         if type(plain) is Refusal:
-            raise self._error(plain)
+            raise error_of(plain, self.place, self.mark.is_command)
         if type(plain) in self.result.types:
             return plain
         try:
@@ -213,7 +214,8 @@ class Declared:
         except Exception:  # each type raises its own kinds of exception
             problem = f"this client cannot read it: the result must be {self.result.text}"
         machine = self._machine
-        raise self._without_result(
+        raise without_result(
+            self.mark.is_command,
             problem,
             f"the client has version {machine.version} of {machine.__name__}, but needs the same class as the members",
         )
@@ -222,24 +224,33 @@ class Declared:
         """Like `answer`, but pass None through; it means that a wait timed out."""
         return None if data is None else self.answer(data)
 
-    def _error(self, refusal: Refusal) -> Exception:
-        details = refusal.details
-        if refusal.code == REFUSED:
-            return refusal_from(*details)
-        if refusal.code == TOO_EARLY:
-            return NeedsVersion(self.place, *details)
-        if refusal.code == UNFIT and RAISED in details[1:]:
-            return CommandFailed(self.place)
-        if refusal.code == UNFIT:
-            return self._without_result(details[0], "correct the annotation of the result, or the method")
-        return UnknownCommand(self.place, *details)
 
-    def _without_result(self, problem: str, advice: str) -> Exception:
-        if self.mark.is_command:
-            return ResultNotKept(problem, advice)
-        from transport_zmq.errors import NotAnswerable
+def head_of(needs: int, name: str, arguments: Iterable[str]) -> bytes:
+    """Return the part of a request that precedes the values."""
+    return f"0{needs} {name}({','.join(arguments)})".encode()
 
-        return NotAnswerable(f"{problem}; {advice}")
+
+def error_of(refusal: Refusal, place: str, is_command: bool) -> Exception:
+    """Return the error that the caller of a command or query gets instead of a result."""
+    details = refusal.details
+    if refusal.code == REFUSED:
+        return refusal_from(*details)
+    if refusal.code == TOO_EARLY:
+        return NeedsVersion(place, *details)
+    if refusal.code == UNFIT and RAISED in details[1:]:
+        return CommandFailed(place)
+    if refusal.code == UNFIT:
+        return without_result(is_command, details[0], "correct the annotation of the result, or the method")
+    return UnknownCommand(place, *details)
+
+
+def without_result(is_command: bool, problem: str, advice: str) -> Exception:
+    """Return the error for a call that ran, but whose result cannot be returned."""
+    if is_command:
+        return ResultNotKept(problem, advice)
+    from transport_zmq.errors import NotAnswerable
+
+    return NotAnswerable(f"{problem}; {advice}")
 
 
 class Rejected(PortableError):

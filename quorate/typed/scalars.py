@@ -15,19 +15,33 @@ from .kinds import Kind
 
 MAX_DECIMAL_DIGITS = 4000  # also limits the exponent: int(Decimal("1e999999999")) takes minutes
 
+PLAIN_TYPES: dict[type, tuple[type, ...]] = {
+    type(None): (type(None),),
+    bool: (bool,),
+    int: (int, bool),
+    float: (float, int, bool),
+    str: (str,),
+    bytes: (bytes,),
+}
+
 _MICROSECOND = timedelta(microseconds=1)
 # Excludes time zone keys whose meaning depends on the host.
 _ZONE_KEY = re.compile(r"(?!localtime$|posix|right/)[\w+-]{1,32}(/[\w+-]{1,32}){0,3}", re.ASCII)
 
 
 class Plain(Kind):
-    """The serializer for values that msgpack supports natively."""
+    """The serializer for values that msgpack supports natively.
+
+    Attributes:
+        declared: the annotated types. `types` adds the narrower ones that they accept, such as int for float.
+    """
 
     is_immutable = True
 
-    def __init__(self, text: str, types: Iterable[type], empty: Callable[[], Any] | None = None) -> None:
+    def __init__(self, text: str, declared: Iterable[type], empty: Callable[[], Any] | None = None) -> None:
         super().__init__(text, empty)
-        self.types = frozenset(types)
+        self.declared = tuple(declared)
+        self.types = frozenset(each for cls in self.declared for each in PLAIN_TYPES[cls])
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
         if type(taken) not in self.types:
@@ -50,12 +64,12 @@ class Converted(Kind):
         empty: Callable[[], Any] | None = None,
     ) -> None:
         super().__init__(cls.__name__, empty)
-        self._class = cls
+        self.cls = cls
         self._write = write
         self._read = read
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
-        if type(taken) is not self._class:
+        if type(taken) is not self.cls:
             raise Misfit(self.text, taken)
         return self._write(taken)
 
@@ -150,7 +164,8 @@ class Choice(Kind):
 
     def __init__(self, text: str, values: Iterable[Any]) -> None:
         super().__init__(text)
-        self._values = {(type(value), value) for value in values}
+        self.values = list(values)
+        self._values = {(type(value), value) for value in self.values}
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
         if taken.__hash__ is None or (type(taken), taken) not in self._values:

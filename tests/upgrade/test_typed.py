@@ -1,5 +1,6 @@
 """A cluster with a typed machine goes from e54d83b to today's release, and then to another Python, member by member."""
 
+import json
 import os
 import shutil
 from pathlib import Path
@@ -10,6 +11,7 @@ from quorate import LocalCluster, restore
 from raft.features import FEATURE_LEVEL
 from tests.actors.clusters import T
 from tests.transport_zmq.daemon.daemons import leader_of, trio, until
+from tests.transport_zmq.test_client_commands import Shell
 from tests.upgrade.programs import TODAYS
 from tests.upgrade.typed_program import Catalog
 
@@ -54,3 +56,24 @@ def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, previous, t
     restore(tmp_path / "backup", tmp_path / "restored", {"n1": ""})
     with LocalCluster(machine=Catalog, directory=tmp_path / "restored") as cluster:
         assert Catalog.on(cluster).size(timeout=T) == 30
+
+
+def test_call_finds_the_one_member_that_can_describe_the_machine(previous, tmp_path, closing):
+    shutil.copy(PROGRAM, tmp_path)
+    members = [closing(member) for member in trio(tmp_path, ("--machine", "typed_program:Catalog"))]
+    shell = Shell("--endpoints", ",".join(member.client_address for member in members), "--timeout", "60")
+    for member in members:
+        member.start(**{**previous.place, "folder": tmp_path})
+    until(lambda: all(member.is_ready for member in members), "are all members ready")
+    assert "upgrade at least one member" in shell("call", code=5)
+
+    leader = until(lambda: leader_of(members))
+    follower = next(member for member in members if member is not leader)
+    assert follower.stop() == 0
+    follower.start(**{**TODAYS.place, "folder": tmp_path})
+    until(lambda: follower.is_ready, "is the upgraded member ready")
+
+    item = {"value": {"a": "on", "b": None}, "price": "1.50", "added": "2026-07-01T00:00:00+02:00"}
+    assert shell.json("call", "add", "lamp", json.dumps(item))["result"] == item
+    assert shell.json("call", "add", "lamp", json.dumps(item), code=5)["error"] == "Taken"
+    assert shell("call", "size") == "1\n"

@@ -76,6 +76,7 @@ def greeting(
         "machine": None if machine is None else type(machine).__name__,
         "machine_name": declared_name(machine),
         "is_store": is_store(machine),
+        "is_typed": hasattr(machine, "__quorate__"),
         "window": limits.window,
         "timeout_ms": limits.timeout_ms,
         "frame_bytes": frame_bytes,

@@ -1,0 +1,156 @@
+"""Describes a machine's commands, queries and types as plain data, for callers that do not have its class.
+
+A description covers one version of the machine. Members describe the active version, so they agree during a rolling
+upgrade. Each type is a dict, whose "type" is one of:
+
+    None, bool, int, float, str, bytes, Any, datetime, date, timedelta, UUID, Decimal
+    choice     an enum or a `Literal`, with its encoded `values`
+    list       a collection `of` one type; `is_set` if it has no order
+    tuple      `of` a list of types
+    dict       with a `key` type, `of` a value type
+    optional   None, or a value `of` another type
+    union      `of` a dict of types by name; `is_tagged` if encoded values carry that name
+    record     refers to one of the description's records by `name`, which allows recursion
+
+A record's field and a call's argument have a `name` and a `type`. They may be omitted unless `is_required`, and may
+have an encoded `default`.
+"""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from enum import Flag
+from functools import lru_cache, partial
+from itertools import count
+from typing import TYPE_CHECKING, Any
+
+from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
+from .encoding import REQUEST_2, Misfit
+from .kinds import Kind
+from .packing import pack_state
+from .records import Field, Models, Named, TypedDicts
+from .scalars import Choice, Converted, Member, Plain
+from .type_names import written
+
+if TYPE_CHECKING:
+    from .machine import Machine
+    from .requests import Declared
+
+DESCRIBE = b"describe"
+"""The query that a typed machine answers with its description. It names no version, so release 0.1 rejects it."""
+
+FORMAT = 1
+
+Type = dict[str, Any]
+
+
+@lru_cache(maxsize=16)
+def description_of(machine: type[Machine], version: int) -> bytes:
+    """Return the answer to `DESCRIBE`."""
+    describer = Describer(version)
+    calls = {name: describer.call(each) for name, each in machine._typed.calls.items() if each.mark.since <= version}
+    return pack_state(
+        {
+            "format": FORMAT,
+            "name": machine.name,
+            "doc": _doc(machine),
+            "version": version,
+            "newest": machine.version,
+            "calls": calls,
+            "records": describer.records,
+        }
+    )
+
+
+class Describer:
+    """Describes types as they are in one version of a machine.
+
+    Attributes:
+        records: the records that the described types refer to, by a unique name.
+    """
+
+    def __init__(self, version: int) -> None:
+        self.records: dict[str, dict[str, Any]] = {}
+        self._version = version
+        self._names: dict[Named, str] = {}
+
+    def call(self, declared: Declared) -> dict[str, Any]:
+        """Describe a command or a query."""
+        return {
+            "is_command": declared.mark.is_command,
+            "doc": inspect.cleandoc(declared.doc),
+            "arguments": [
+                self._field(each.name, each.kind, None if each.is_required else partial(getattr, each, "default"))
+                for each in declared.parameters
+                if each.since <= self._version
+            ],
+            "result": self.type(declared.result),
+        }
+
+    def type(self, kind: Kind) -> Type:
+        """Describe the values of a `Kind`."""
+        match kind:
+            case Plain():
+                return _plain([written(cls) for cls in kind.declared])
+            case Member() if issubclass(kind.cls, Flag):
+                return {"type": "int"}
+            case Member():
+                return {"type": "choice", "name": kind.text, "values": list(kind.cls.__members__)}  # type: ignore[attr-defined]
+            case Choice():
+                return {"type": "choice", "values": kind.values}
+            case Converted():
+                return {"type": kind.text}
+            case Natural():
+                return {"type": "Any"}
+            case Items():
+                return {"type": "list", "of": self.type(kind.inner[0]), "is_set": kind.classes[0] in (set, frozenset)}
+            case Row():
+                return {"type": "tuple", "of": [self.type(each) for each in kind.inner]}
+            case Mapping():
+                return {"type": "dict", "key": self.type(kind.inner[0]), "of": self.type(kind.inner[1])}
+            case OrNone():
+                return {"type": "optional", "of": self.type(kind.inner[0])}
+            case OneOf():
+                return {"type": "union", "of": {each.text: self.type(each) for each in kind.inner}, "is_tagged": True}
+        assert isinstance(kind, Named), kind
+        return {"type": "record", "name": self._names.get(kind) or self._add_record(kind)}
+
+    def _add_record(self, kind: Named) -> str:
+        base = ascii_name(kind.text)
+        name = next(each for n in count(1) if (each := base if n == 1 else f"{base}{n}") not in self.records)
+        self._names[kind] = name
+        record = self.records[name] = {"doc": _doc(kind.classes[0]), "is_model": isinstance(kind, Models)}
+        record["fields"] = [self._record_field(kind, each) for each in kind.fields if each.since <= self._version]
+        return name
+
+    def _record_field(self, record: Named, field: Field) -> dict[str, Any]:
+        if isinstance(record, TypedDicts):
+            return {"name": field.name, "type": self.type(field.kind), "is_required": field.default is None}
+        return self._field(field.name, field.kind, field.default if field.is_optional else None)
+
+    def _field(self, name: str, kind: Kind, default: Callable[[], Any] | None) -> dict[str, Any]:
+        field = {"name": name, "type": self.type(kind), "is_required": True}
+        if default is not None:
+            with suppress(Misfit):  # nothing checks a record's defaults, and `name: str = None` is common
+                field.update(default=kind.encode(default(), REQUEST_2), is_required=False)
+        return field
+
+
+def ascii_name(name: str) -> str:
+    """Return a name with only the characters that OpenAPI allows in the name of a schema."""
+    return re.sub(r"\W", "_", name, flags=re.ASCII)
+
+
+def _plain(names: list[str]) -> Type:
+    others = {name: {"type": name} for name in names if name != "None"} or {"None": {"type": "None"}}
+    described = {"type": "union", "of": others, "is_tagged": False} if len(others) > 1 else next(iter(others.values()))
+    return {"type": "optional", "of": described} if len(set(names)) > len(others) else described
+
+
+def _doc(cls: type) -> str:
+    """Return a class's own docstring, unless it is the signature that dataclasses and named tuples generate."""
+    doc = cls.__doc__ or ""
+    return "" if cls is dict or doc.startswith(f"{cls.__name__}(") else inspect.cleandoc(doc)

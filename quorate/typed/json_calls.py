@@ -1,0 +1,158 @@
+"""Calls a typed machine with JSON arguments and results, from the description that its members give.
+
+The client must have been created with `machine=AnyMachine`.
+"""
+
+from __future__ import annotations
+
+from difflib import get_close_matches
+from typing import TYPE_CHECKING, Any, cast
+
+from actors.client.deadline import Deadline
+from raft.driver.requests import LINEARIZABLE, STALE
+from transport_zmq.errors import NotAnswerable, WrongMachine
+
+from .answers import REFUSED
+from .description import DESCRIBE, FORMAT
+from .encoding import LEVEL, Misfit
+from .errors import Refused, UnknownCommand, WrongArgument
+from .json_values import JsonTypes
+from .packing import Refusal, pack, unpack, unpacker
+from .requests import error_of, head_of, without_result
+
+if TYPE_CHECKING:
+    from quorate.client.client_core import ClientCore
+    from quorate.client.kv_calls import AsyncKeyValueCalls
+
+_NOT_TYPED = "the cluster runs {}, which is not a typed machine, so it has no commands or queries to call"
+_TOO_NEW = "the members describe {} in a later format; upgrade this client"
+_TOO_OLD = (
+    "no reachable member describes {}; that needs a typed machine and Quorate 0.2, so upgrade at least one member that "
+    "is not a witness"
+)
+
+
+class DescribedMachine:
+    """A typed machine, as its description shows it.
+
+    Attributes:
+        version: the active version, which is the one described.
+        calls: the description of each command and query, by name.
+    """
+
+    def __init__(self, description: dict[str, Any]) -> None:
+        if description["format"] != FORMAT:
+            raise _not_described(_TOO_NEW, description["name"])
+        self.name: str = description["name"]
+        self.doc: str = description["doc"]
+        self.version: int = description["version"]
+        self.calls: dict[str, dict[str, Any]] = description["calls"]
+        self.types = JsonTypes(description["records"])
+        self._newest: int = description["newest"]
+
+    def find(self, name: str) -> dict[str, Any]:
+        """Return the description of a command or query, or raise `UnknownCommand`."""
+        if name in self.calls:
+            return self.calls[name]
+        problem = f"{self.name} has no command or query {name[:100]!r}"
+        if self._newest > self.version:
+            problem += f" in version {self.version}; version {self._newest} takes effect once every member runs it"
+        near = get_close_matches(name[:100], self.calls, n=1)
+        raise UnknownCommand.received(problem + (f"; did you mean {near[0]!r}?" if near else ""), {"argument": ""})
+
+    def request(self, name: str, arguments: Any) -> bytes:
+        """Encode a call, given a JSON object of arguments.
+
+        Raises:
+            UnknownCommand, WrongArgument: the name or the arguments are wrong.
+        """
+        declared = self.find(name)["arguments"]
+        try:
+            values = self.types.read_fields(declared, arguments)
+            names = [each["name"] for each in declared]
+            return head_of(self.version, name, names) + pack([values[each] for each in names])
+        except Misfit as misfit:
+            problem = misfit.describe("").removeprefix(".") if misfit.where else misfit.describe("the call")
+        except UnicodeEncodeError:
+            problem = "a string is not valid Unicode"
+        except (RecursionError, ValueError):  # msgpack has a nesting limit too
+            problem = "the arguments are nested too deeply"
+        raise WrongArgument(f"{self.name}.{name}: {problem}")
+
+    def result(self, name: str, answer: bytes) -> Any:
+        """Convert the answer to a call to JSON.
+
+        Raises the errors of `Declared.answer`, except that a machine's own subclass of `Refused` arrives as `Refused`;
+        `error_name` returns its name.
+        """
+        call, plain = self.calls[name], unpack(answer)
+        if type(plain) is Refusal:
+            if plain.code == REFUSED:
+                raise Refused.received(plain.details[1], {"class_name": plain.details[0]})
+            raise error_of(plain, f"{self.name}.{name}", call["is_command"])
+        try:
+            return self.types.write(call["result"], plain)
+        except Misfit as misfit:
+            problem = misfit.describe("the result")
+        except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
+            problem = "the result does not have the described type; do all members run the same class?"
+        raise without_result(call["is_command"], problem, "call it from Python instead")
+
+    async def call(
+        self, client: AsyncKeyValueCalls, name: str, arguments: Any, timeout: float, consistency: str = LINEARIZABLE
+    ) -> Any:
+        """Call a command or query, and return its result as JSON. `consistency` applies only to queries."""
+        request = self.request(name, arguments)
+        if self.calls[name]["is_command"]:
+            answer = await client.propose(request, timeout)
+        elif consistency == STALE:
+            answer = (await client.read_stale(request, timeout)).value
+        else:
+            answer = await client.read(request, timeout, consistency=consistency)
+        return self.result(name, answer)
+
+
+def error_name(error: Exception) -> str:
+    """Return the name of an error's class; for a refusal, that of the class that the machine raised."""
+    return getattr(error, "class_name", type(error).__name__)
+
+
+async def describe(client: AsyncKeyValueCalls, timeout: float, is_stale: bool = False) -> DescribedMachine:
+    """Ask the cluster to describe its machine.
+
+    The read is linearizable unless `is_stale`, because a member that is catching up still has an earlier version.
+
+    Raises:
+        WrongMachine: the machine is not typed, or all reachable members run release 0.1.
+        Unavailable: no member answered in time.
+    """
+    return await client._dispatcher.call(
+        lambda core, deadline: _describe(cast("ClientCore", core), deadline, is_stale), timeout, is_read=True
+    )
+
+
+async def _describe(core: ClientCore, deadline: Deadline, is_stale: bool) -> DescribedMachine:
+    async def ask(member: str | None) -> DescribedMachine | None:
+        try:
+            if is_stale:
+                answer = (await core.read_stale(DESCRIBE, deadline, member)).value
+            else:
+                answer = await core.read(DESCRIBE, deadline, LINEARIZABLE, member)
+            return DescribedMachine(next(unpacker([answer]), {}))
+        except (NotAnswerable, LookupError, TypeError, ValueError):
+            return None  # the member runs 0.1, or a machine of another kind
+
+    about = await core.links.about(deadline)
+    if about.is_typed is False:
+        raise _not_described(_NOT_TYPED, about.machine)
+    if about.is_typed and (found := await ask(None)):
+        return found
+    for each in await core.ask_each("status", None, Deadline(deadline.left_s / 2), True):
+        status = each.value or {}
+        if status.get("machine") and status["supported_level"] >= LEVEL and (found := await ask(status["id"])):
+            return found
+    raise _not_described(_TOO_OLD, about.machine)
+
+
+def _not_described(message: str, machine: str | None) -> Exception:
+    return WrongMachine.received(message.format(machine), {"machine": machine})
