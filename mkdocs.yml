@@ -74,6 +74,7 @@ nav:
       - member.md
       - clients.md
       - recipes.md
+      - gateway.md
       - embedded.md
       - typed-commands.md
       - simulate.md

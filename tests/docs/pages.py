@@ -2,8 +2,8 @@
 
 What a block is, its language says:
 
-    sh          is typed into the shell; daemons that it starts in the background are waited for, and a command
-                may end as a comment `# exit code N` behind it says
+    sh          is typed into the shell; daemons and gateways that it starts in the background are waited for, and
+                a command may end as a comment `# exit code N` behind it says
     python      is a program of its own; if it begins with `# NAME.py` it is saved under that name, for later blocks
     toml        is saved as settings of a daemon, and checked; `# NAME.toml` names it as above
     ini         is a unit of systemd, whose command line must be right
@@ -28,9 +28,10 @@ from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, free_ports
 RUN = ("sh", "python", "toml", "ini", "text")
 FENCE = re.compile(r"^```([\w-]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 NAMED = re.compile(r"# ([\w-]+\.(?:py|toml))\n")
-PLACE = re.compile(r"(?:127\.0\.0\.1|0\.0\.0\.0|db(\d)\.example):(7[123]0)(\d|\$)")
+PLACE = re.compile(r"(?:127\.0\.0\.1|0\.0\.0\.0|db(\d)\.example):(7[1234]0)(\d|\$)")
 WEB_PORT = re.compile(r"(?:(?<=127\.0\.0\.1:)|(?<=--port ))800(?=\d|\$)")  # of a service that embeds a member
 MAY_FAIL = re.compile(r"^(.*\S) +# exit code (\d+)", re.MULTILINE)
+SERVER = re.compile(r"quorate (serve|gateway)")
 MARK = "@@ block "
 QUICK = {"QUORATE_ELECTION_TIMEOUT_MS": "300", "QUORATE_HEARTBEAT_INTERVAL_MS": "50", "COLUMNS": "80"}
 SECONDS = 240
@@ -98,7 +99,7 @@ def script(page, ports, folder):
         lines.append(f"echo '{MARK}{number}'")
         if block.language == "sh":
             text = MAY_FAIL.sub(r"\1 || test $? = \2 #", text)
-            lines += [text, *(["settle $(jobs -p)"] if "quorate serve" in text else [])]
+            lines += [text, *(["settle $(jobs -p)"] if SERVER.search(text) else [])]
         elif block.language == "python":
             file.write_text(text, encoding="utf-8")
             lines += [] if named else [f"python {file.name}"]

@@ -1,6 +1,7 @@
-"""Waits until daemons can serve, or be added: `python -m tests.docs.settle PID...`."""
+"""Waits until daemons can serve or be added, and until gateways listen: `python -m tests.docs.settle PID...`."""
 
 import os
+import socket
 import sys
 import time
 import urllib.request
@@ -15,6 +16,10 @@ def answers(pid):
         command = Path(f"/proc/{pid}/cmdline").read_text(encoding="utf-8").split("\0")
     except OSError:
         return True
+    if "gateway" in command:
+        host, port = command[command.index("--listen") + 1].split(":")
+        with socket.socket() as probe:
+            return probe.connect_ex((host, int(port))) == 0
     if "serve" not in command:
         return not command[0].endswith("bash")  # which is about to become one
     http = command[command.index("--http") + 1] if "--http" in command else os.environ["QUORATE_HTTP"]
