@@ -59,6 +59,7 @@ PATHS = {
     "contract/test_boards.py": SYSTEM,
     "docs": SYSTEM,
     "faults": SYSTEM,
+    "gateway": SYSTEM,
     "helm": SYSTEM,
     "member": SYSTEM,
     "micro": SYSTEM,

@@ -22,6 +22,8 @@ LEVEL_PAUSE_S = 0.25  # between attempts to set the quota while the feature leve
 
 _NO_OP = kv_transactions.encode([], [], [])
 
+_LeasePage = tuple[list[LeaseInfo], tuple[int, bytes] | None]
+
 
 async def read_page(calls: AsyncKeyValueCalls, query: bytes, timeout: float, consistency: str) -> Page:
     """Answer a range query with a page whose revisions are safe to watch from and to compare."""
@@ -125,19 +127,32 @@ async def leases(
     calls: AsyncKeyValueCalls, timeout: float, first: int = 0, last: int = kv_transactions.MAX_NUMBER
 ) -> list[LeaseInfo]:
     """Return the leases with ids from `first` to `last`."""
+    found: dict[int, LeaseInfo] = {}
+    page, resume = await lease_page(calls, timeout, first, last)
+    while True:
+        for lease in page:
+            if lease.id in found:
+                found[lease.id].keys.extend(lease.keys)
+            else:
+                found[lease.id] = lease
+        if resume is None:
+            return list(found.values())
+        page, resume = await _read_leases(calls, kv_leases.listing(resume[0], last, resume[1]), timeout)
+
+
+async def lease_page(calls: AsyncKeyValueCalls, timeout: float, first: int, last: int) -> _LeasePage:
+    """Return the first page of `leases`, and the lease and key at which the next page starts, if there is one."""
     query = kv_leases.listing(first, last)
     deadline = Deadline(timeout)
     # On an idle cluster, log time is that of the last entry. If no entry can be committed, the times are upper bounds.
     with suppress(ProposalRefused, OutcomeUnknown):
         await calls._command(_NO_OP, timeout / 2)
-    found: dict[int, LeaseInfo] = {}
-    while True:
-        listed, resume = await _new_query(calls, query, "list leases", deadline.left_s)
-        for id, ttl_ms, remaining_ms, keys in listed:
-            found.setdefault(id, LeaseInfo(id, ttl_ms / 1000, remaining_ms / 1000, [])).keys.extend(keys)
-        if resume is None:
-            return list(found.values())
-        query, deadline = kv_leases.listing(resume[0], last, resume[1]), Deadline(timeout)
+    return await _read_leases(calls, query, deadline.left_s)
+
+
+async def _read_leases(calls: AsyncKeyValueCalls, query: bytes, timeout: float) -> _LeasePage:
+    listed, resume = await _new_query(calls, query, "list leases", timeout)
+    return [LeaseInfo(id, ttl_ms / 1000, left_ms / 1000, list(keys)) for id, ttl_ms, left_ms, keys in listed], resume
 
 
 async def _new_query(calls: AsyncKeyValueCalls, query: bytes, purpose: str, timeout: float) -> Any:

@@ -1,0 +1,31 @@
+"""Assembles the gateway's ASGI application."""
+
+from __future__ import annotations
+
+from fastapi import FastAPI
+
+from quorate.client.async_client import AsyncClient
+
+from . import health, keys, leases, locks, openapi, prefixes, problems, transactions, watches
+
+
+def create_app(client: AsyncClient, *, timeout: float = 5.0) -> FastAPI:
+    """Return the application, which must run on the client's event loop.
+
+    Args:
+        timeout: how long each call to the cluster may take, in seconds.
+    """
+    app = FastAPI(
+        openapi_url=None,  # also disables FastAPI's documentation pages, which load scripts from a CDN
+        redirect_slashes=False,  # a trailing slash is part of a key
+        exception_handlers=problems.HANDLERS,
+        responses=problems.documented(*problems.COMMON_STATUSES),
+        generate_unique_id_function=openapi.operation_id,
+        telemetry={"tracing": False, "metrics": False, "logs": False},
+    )
+    app.state.client = client
+    app.state.timeout = timeout
+    # Routes are tried in this order, so the busiest come first.
+    for module in (keys, prefixes, transactions, leases, locks, watches, health, openapi):
+        app.include_router(module.router)
+    return app

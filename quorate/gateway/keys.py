@@ -1,0 +1,172 @@
+"""Single keys. A value travels as the raw body, and the revision of its last change as the entity tag."""
+
+from __future__ import annotations
+
+import re
+from typing import Annotated, Any
+
+from fastapi import APIRouter, Header, Query, Request, Response
+
+from quorate.client.transactions import AsyncTransaction
+from raft.machines.kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES
+from raft.machines.kv_ranges import after_prefix
+from raft.machines.kv_transactions import MAX_NUMBER
+
+from .callers import Caller
+from .models import LeaseId, Ttl
+from .problems import Problem, documented, invalid
+from .routing import KeyInPath, StrictRoute, Timeout, path_bytes, timeout_of
+
+PATH = "/v1/kv/{key:rest}"
+MEDIA_TYPE = "application/octet-stream"
+
+# Anyone who can write a key chooses these bytes, so a browser must never run them in the gateway's origin.
+_INERT = {"X-Content-Type-Options": "nosniff", "Content-Security-Policy": "default-src 'none'; sandbox"}
+
+_TAG = r'(?:W/)?"[!#-~]*"'
+_ONE_TAG = rf"^(?:\*|{_TAG})$"
+_TAGS = rf"^(?:\*|{_TAG}(?: *, *{_TAG})*)$"
+_REVISION_TAG = re.compile(r'"([1-9][0-9]{0,18})"')
+
+_ETAG = {
+    "ETag": {
+        "description": "The revision of the key's last change, in quotes.",
+        "required": True,
+        "schema": {"type": "string"},
+    }
+}
+_LEASE = {"Quorate-Lease": {"description": "The key's lease, if it has one.", "schema": {"type": "integer"}}}
+_VALUE = {MEDIA_TYPE: {"schema": {"type": "string", "format": "binary"}}}
+_READ_RESPONSES: dict[int | str, dict[str, Any]] = {
+    200: {"description": "The value.", "headers": _ETAG | _LEASE, "content": _VALUE},
+    304: {"description": "The key has a revision that `If-None-Match` names.", "headers": _ETAG},
+    **documented(404, 412),
+}
+
+# A transaction can only require all of its conditions, so a write cannot accept a list of alternatives.
+IfMatch = Annotated[
+    str | None,
+    Header(
+        alias="If-Match",
+        description='Write only if the key has this revision, such as `"7"`; with `*`, only if it exists.',
+        json_schema_extra={"pattern": _ONE_TAG},
+    ),
+]
+IfNoneMatch = Annotated[
+    str | None,
+    Header(
+        alias="If-None-Match",
+        description="With `*`, write only if the key does not exist.",
+        json_schema_extra={"pattern": r"^\*$"},
+    ),
+]
+
+router = APIRouter(route_class=StrictRoute, tags=["keys"], default_response_class=Response)
+
+
+@router.put(
+    PATH,
+    status_code=204,
+    responses={204: {"description": "The value is stored.", "headers": _ETAG}, **documented(404, 412)},
+    openapi_extra={"requestBody": {"description": f"Up to {MAX_VALUE_BYTES} bytes.", "content": _VALUE}},
+)
+async def put_key(
+    request: Request,
+    client: Caller,
+    key: KeyInPath,
+    ttl: Annotated[Ttl | None, Query(description="Delete the key after this many seconds.")] = None,
+    lease: Annotated[LeaseId | None, Query(description="Delete the key with this lease. Not with `ttl`.")] = None,
+    if_match: IfMatch = None,
+    if_none_match: IfNoneMatch = None,
+) -> Response:
+    """Store the body under a key, whatever its content type. Without `ttl` or `lease`, the key no longer expires."""
+    name, value = path_bytes(request), await request.body()
+    if len(value) > MAX_VALUE_BYTES:
+        raise Problem(413, "too-large", f"the value is {len(value)} bytes; it must be at most {MAX_VALUE_BYTES}")
+    write = _conditional(client.txn(), name, if_match, if_none_match).put(name, value, lease=lease or 0, ttl=ttl)
+    outcome = await write.commit(await timeout_of(request))
+    if not outcome.succeeded:
+        raise _precondition_failed()
+    return Response(status_code=204, headers={"ETag": f'"{outcome.revision}"'})
+
+
+@router.head(PATH, name="head_key", responses=_READ_RESPONSES, description="Return the headers of a key's value.")
+@router.get(PATH, responses=_READ_RESPONSES)
+async def get_key(
+    request: Request,
+    client: Caller,
+    timeout: Timeout,
+    key: KeyInPath,
+    if_match: Annotated[str | None, Header(alias="If-Match", json_schema_extra={"pattern": _TAGS})] = None,
+    if_none_match: Annotated[str | None, Header(alias="If-None-Match", json_schema_extra={"pattern": _TAGS})] = None,
+) -> Response:
+    """Return the value of a key. The read is linearizable."""
+    name = path_bytes(request)
+    required, excluded = _tags("If-Match", if_match), _tags("If-None-Match", if_none_match)
+    end = name + b"\0" if len(name) < MAX_KEY_BYTES else after_prefix(name)
+    page = await client.range(name, end, limit=1, timeout=timeout)  # unlike `get`, this returns the revision
+    if not page.items:
+        raise _not_found()
+    (item,) = page.items
+    tag = f'"{item.revision}"'
+    if required and not required & {"*", tag}:
+        raise _precondition_failed()
+    headers = {"ETag": tag, "Cache-Control": "no-cache", **_INERT}
+    if excluded & {"*", tag, f"W/{tag}"}:
+        return Response(status_code=304, headers=headers)
+    if item.lease:
+        headers["Quorate-Lease"] = str(item.lease)
+    return Response(item.value, headers=headers, media_type=MEDIA_TYPE)
+
+
+@router.delete(PATH, status_code=204, response_description="The key is deleted.", responses=documented(404, 412))
+async def delete_key(
+    request: Request,
+    client: Caller,
+    timeout: Timeout,
+    key: KeyInPath,
+    if_match: IfMatch = None,
+    if_none_match: IfNoneMatch = None,
+) -> None:
+    """Delete a key."""
+    name = path_bytes(request)
+    outcome = await _conditional(client.txn(), name, if_match, if_none_match).delete(name).commit(timeout)
+    if not outcome.succeeded:
+        raise _precondition_failed()
+    if not outcome.results[0]:
+        raise _not_found()
+
+
+def _tags(header: str, value: str | None) -> set[str]:
+    """Return the entity tags in a header, or {"*"}."""
+    if value is None:
+        return set()
+    if not re.fullmatch(_TAGS, value):
+        raise invalid(f'{header} must be * or a revision in double quotes, such as "7"')
+    return set(re.findall(_TAG, value)) or {"*"}
+
+
+def _conditional(write: AsyncTransaction, key: bytes, if_match: str | None, if_none: str | None) -> AsyncTransaction:
+    """Add the preconditions of a request to its transaction."""
+    if if_match == "*":
+        write.if_present(key)
+    elif if_match is not None:
+        if not re.fullmatch(_TAG, if_match):
+            raise invalid('If-Match of a write must be * or one revision in double quotes, such as "7"')
+        revision = _REVISION_TAG.fullmatch(if_match)
+        if revision is None or int(revision[1]) > MAX_NUMBER:
+            raise _precondition_failed()  # no key has such a tag
+        write.if_revision(key, int(revision[1]))
+    if if_none == "*":
+        write.if_absent(key)
+    elif if_none is not None:
+        raise invalid("If-None-Match of a write must be *")
+    return write
+
+
+def _not_found() -> Problem:
+    return Problem(404, "key-not-found", "the key does not exist")
+
+
+def _precondition_failed() -> Problem:
+    return Problem(412, "precondition-failed", "the key does not satisfy If-Match or If-None-Match; read it again")

@@ -1,0 +1,207 @@
+"""Locks, in the queue format of `quorate.recipes.wait_queue`, so that they exclude a `Lock` with the same name.
+
+A caller's queue entry is named after its lease. The gateway therefore keeps no state, and a request that is repeated,
+at any gateway, finds the entry that the first one wrote.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from operator import attrgetter
+from typing import Annotated
+
+from fastapi import APIRouter, Path, Query, Request, Response
+from pydantic import BaseModel, Field
+
+from actors.client.deadline import Deadline
+from actors.errors import Compacted
+from quorate.client.async_client import AsyncClient
+from quorate.client.held_keys import is_unchanged
+from quorate.client.kv_types import Item
+from quorate.recipes.wait_queue import FALLBACK_POLL_S, is_place, place_of
+from raft.errors import NoEffect, OutcomeUnknown, Overloaded, TooManyReads
+
+from .callers import Caller
+from .models import Data, LeaseId, Revision, Strict, to_bytes, to_data
+from .problems import Problem, documented
+from .routing import StrictRoute, Timeout, path_bytes
+
+PATH = "/v1/locks/{name:rest}"
+MAX_NAME_BYTES = 1000
+MAX_WAIT_S = 3600
+
+NameInPath = Annotated[
+    str, Path(min_length=1, max_length=MAX_NAME_BYTES, description=f"1 to {MAX_NAME_BYTES} bytes, percent-encoded.")
+]
+
+router = APIRouter(route_class=StrictRoute, tags=["locks"])
+
+
+class LockRequest(Strict):
+    """Who asks for a lock."""
+
+    lease: LeaseId = Field(description="Identifies the holder, who must renew it, also while waiting.")
+    wait: float | None = Field(
+        None,
+        ge=0,
+        le=MAX_WAIT_S,
+        allow_inf_nan=False,
+        description="How many seconds to wait for other holders. By default, the request does not wait.",
+    )
+    owner: Data | None = Field(None, description="Describes the holder, for others to read.")
+
+
+class LockHolder(BaseModel):
+    """The holder of a lock. The lock is held for as long as `key` has the revision `token`."""
+
+    key: Data
+    token: Revision = Field(description="The fencing token, which increases with each new holder.")
+    lease: LeaseId
+    owner: Data
+
+    @classmethod
+    def of(cls, entry: Item) -> LockHolder:
+        return cls(key=to_data(entry.key), token=entry.revision, lease=entry.lease, owner=to_data(entry.value))
+
+
+@router.post(PATH, response_description="The lease holds the lock.", responses=documented(404, 415, 423))
+async def acquire_lock(
+    request: Request, client: Caller, timeout: Timeout, name: NameInPath, body: LockRequest
+) -> LockHolder:
+    """Acquire a lock for a lease. Waiters are served in order of arrival.
+
+    If `wait` runs out or the caller disconnects, the lease leaves the queue. Without a response, or with an unknown
+    outcome, it may be queued or hold the lock: repeat the request, release the lock, or revoke the lease.
+    """
+    prefix = _prefix(request)
+    waiting = Deadline(body.wait or 0)
+    key, owner = place_of(prefix, body.lease), to_bytes(body.owner or "")
+    joining = client.txn().if_absent(key).put(key, owner, lease=body.lease).otherwise().get(key)
+    (result,) = (await joining.commit(timeout)).results
+    entry = result if isinstance(result, Item) else Item(key, owner, result or 0, body.lease)
+    if not is_place(prefix, entry):
+        raise Problem(409, "refused", "another key has the name of this lease's queue entry; use another lease")
+    disconnected = asyncio.create_task(_disconnect(request))
+    try:
+        await _Waiter(client, timeout, prefix, entry, waiting, disconnected).wait()
+    except NoEffect as error:
+        raise OutcomeUnknown(f"the lease joined the lock's queue, and may hold the lock ({error})") from error
+    finally:
+        disconnected.cancel()
+    return LockHolder.of(entry)
+
+
+@router.get(PATH, response_description="The holder.", responses=documented(404))
+async def get_lock(request: Request, client: Caller, timeout: Timeout, name: NameInPath) -> LockHolder:
+    """Return the holder of a lock."""
+    queue, _ = await _read_queue(client, _prefix(request), timeout)
+    if not queue:
+        raise Problem(404, "lock-not-held", "nobody holds the lock")
+    return LockHolder.of(queue[0])
+
+
+@router.delete(
+    PATH,
+    status_code=204,
+    response_class=Response,
+    response_description="The lease no longer holds the lock or waits for it.",
+    responses=documented(404),
+)
+async def release_lock(
+    request: Request,
+    client: Caller,
+    timeout: Timeout,
+    name: NameInPath,
+    lease: Annotated[LeaseId, Query()],
+    token: Annotated[
+        Revision | None,
+        Query(description="Release only this acquisition, so that a delayed request cannot release a later one."),
+    ] = None,
+) -> None:
+    """Release a lock, or stop waiting for it. The lease stays alive."""
+    key = place_of(_prefix(request), lease)
+    release = client.txn() if token is None else client.txn().if_revision(key, token)
+    if (await release.delete(key).commit(timeout)).results != [True]:
+        raise Problem(404, "lock-not-held", "the lease does not hold the lock: it was released, or the lease has ended")
+
+
+class _Waiter:
+    """Waits until a queue entry is the first, or removes it."""
+
+    def __init__(
+        self,
+        client: AsyncClient,
+        timeout: float,
+        prefix: bytes,
+        entry: Item,
+        waiting: Deadline,
+        disconnected: asyncio.Task[None],
+    ) -> None:
+        self._client = client
+        self._timeout = timeout
+        self._prefix = prefix
+        self._entry = entry
+        self._waiting = waiting
+        self._disconnected = disconnected
+
+    async def wait(self) -> None:
+        """Return once the entry holds the lock. Raises a `Problem` only if the entry is no longer in the queue."""
+        entry = self._entry
+        while True:
+            queue, revision = await _read_queue(self._client, self._prefix, self._timeout)
+            ahead = [other for other in queue if other.revision < entry.revision]
+            # The pages of a long queue are not one snapshot, so the entry is checked after all of them.
+            if not await is_unchanged(self._client, entry.key, entry.revision, self._timeout):
+                detail = "the lease is no longer in the lock's queue: it has ended, or another request removed it"
+                raise Problem(409, "left-queue", detail)
+            if not ahead:
+                return
+            if self._waiting.left_s and not self._disconnected.done():
+                await self._watch({other.key for other in ahead}, revision)
+            elif await self._leave_behind(ahead[-1]):
+                raise Problem(423, "lock-held", "the lock has another holder; try again, or set a longer wait")
+
+    async def _leave_behind(self, predecessor: Item) -> bool:
+        """Remove the entry, provided that it has never held the lock.
+
+        The caller may have repeated its request at another gateway and been granted the lock there. Deleting the entry
+        then would admit a second holder.
+        """
+        entry = self._entry
+        leaving = self._client.txn().if_revision(entry.key, entry.revision)
+        leaving.if_revision(predecessor.key, predecessor.revision).delete(entry.key)
+        return (await leaving.commit(self._timeout)).succeeded
+
+    async def _watch(self, ahead: set[bytes], revision: int) -> None:
+        """Return when the keys ahead are gone, the entry has changed, or the caller no longer waits."""
+        watch = await self._client.watch(prefix=self._prefix, from_revision=revision + 1, timeout=self._timeout)
+        self._disconnected.add_done_callback(close := lambda _: watch.close())
+        try:
+            while ahead and self._waiting.left_s:
+                event = await watch.next(self._waiting.left_s)
+                if event is None or event.key == self._entry.key:
+                    return
+                ahead.discard(event.key)
+        except Compacted:
+            pass  # the queue is read again
+        except (Overloaded, TooManyReads):
+            await asyncio.sleep(min(FALLBACK_POLL_S, self._waiting.left_s))
+        finally:
+            self._disconnected.remove_done_callback(close)
+            watch.close()
+
+
+def _prefix(request: Request) -> bytes:
+    return path_bytes(request, MAX_NAME_BYTES) + b"/"
+
+
+async def _read_queue(client: AsyncClient, prefix: bytes, timeout: float) -> tuple[list[Item], int]:
+    """Return a lock's entries, the holder first, and the revision after which to watch for changes."""
+    scan = await client.scan(prefix, timeout=timeout)
+    entries = [item async for item in scan if is_place(prefix, item)]
+    return sorted(entries, key=attrgetter("revision")), scan.revision
+
+
+async def _disconnect(request: Request) -> None:
+    while (await request.receive())["type"] != "http.disconnect":
+        pass

@@ -1,0 +1,61 @@
+"""The OpenAPI document."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from fastapi import APIRouter, FastAPI, Request
+from fastapi.openapi.utils import get_openapi
+from fastapi.responses import JSONResponse
+from fastapi.routing import APIRoute
+from pydantic.alias_generators import to_camel
+from pydantic.json_schema import models_json_schema
+
+from .problems import ProblemDetails
+from .watches import WatchChange, WatchProgress
+
+DESCRIPTION = (
+    "Keys, transactions, leases, locks and watches of a Quorate cluster. Errors are problem details (RFC 9457), whose "
+    "member `effect` says whether the request changed anything."
+)
+
+router = APIRouter()
+
+
+@router.get("/openapi.json", include_in_schema=False)
+async def get_document(request: Request) -> JSONResponse:
+    """Return the OpenAPI document."""
+    return JSONResponse(document(request.app))
+
+
+def operation_id(route: APIRoute) -> str:
+    """Name an operation after its function. Generated clients use the name for a method."""
+    return to_camel(route.name)
+
+
+def document(app: FastAPI) -> dict[str, Any]:
+    """Return the document for the application's routes. It is cached, so do not modify it."""
+    if app.openapi_schema is None:
+        spec = get_openapi(title="Quorate", version="1", description=DESCRIPTION, routes=app.routes)
+        # FastAPI finds only the models of JSON responses.
+        _, others = models_json_schema(
+            [(model, "serialization") for model in (ProblemDetails, WatchChange, WatchProgress)],
+            ref_template="#/components/schemas/{model}",
+        )
+        spec["components"]["schemas"] = others["$defs"] | spec["components"]["schemas"]
+        for path in spec["paths"].values():
+            for method, operation in path.items():
+                _correct(method, operation)
+        app.openapi_schema = spec
+    return app.openapi_schema
+
+
+def _correct(method: str, operation: dict[str, Any]) -> None:
+    """Remove what FastAPI declares but HTTP cannot carry: null as a parameter, and a body in response to HEAD."""
+    for parameter in operation.get("parameters", ()):
+        schema = parameter["schema"]
+        if {"type": "null"} in schema.get("anyOf", ()):
+            schema |= schema.pop("anyOf")[0]
+    if method == "head":
+        for response in operation["responses"].values():
+            response.pop("content", None)

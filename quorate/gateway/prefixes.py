@@ -1,0 +1,79 @@
+"""Listing and deleting the keys with a prefix."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from fastapi import APIRouter, Query, Request
+from pydantic import BaseModel, Field
+
+from actors.errors import CommandRefused
+from quorate.client.kv_results import is_unsupported
+from raft.machines.kv_commands import COUNTING_LEVEL, DELETE_RANGE, MAX_KEY_BYTES
+from raft.machines.kv_ranges import MAX_LIMIT, after_prefix, delete_between
+
+from .callers import Caller
+from .models import Item, Revision
+from .routing import StrictRoute, Timeout, query_bytes
+
+router = APIRouter(route_class=StrictRoute, tags=["keys"])
+
+
+class KeyPage(BaseModel):
+    """Items in key order, all read at the same revision."""
+
+    items: list[Item]
+    revision: Revision = Field(description="The store's revision. A watch from the next one reports all later changes.")
+    next_cursor: str | None = Field(description="The `cursor` of the next page; null on the last page.")
+
+
+class Deletion(BaseModel):
+    """The result of deleting a prefix."""
+
+    deleted: int = Field(description="The number of deleted keys.")
+    more: bool = Field(description="Whether keys with the prefix remain. Send another request to delete them.")
+
+
+@router.get("/v1/kv", response_description="One page of keys.")
+async def list_keys(
+    request: Request,
+    client: Caller,
+    timeout: Timeout,
+    prefix: Annotated[str, Query(max_length=MAX_KEY_BYTES, description="By default, all keys are listed.")] = "",
+    limit: Annotated[int, Query(ge=1, le=MAX_LIMIT, description="A page also ends once it has 1 MiB.")] = MAX_LIMIT,
+    cursor: Annotated[
+        str,
+        Query(pattern="^([0-9a-f]{2})*$", max_length=2 * MAX_KEY_BYTES, description="The last page's `next_cursor`."),
+    ] = "",
+    keys_only: Annotated[bool, Query(description="Leave out the values.")] = False,
+) -> KeyPage:
+    """List the keys with a prefix. Each page is a linearizable read; later pages may reflect later writes."""
+    first = query_bytes(request, "prefix")
+    page = await client.range(max(first, bytes.fromhex(cursor)), after_prefix(first), limit=limit, timeout=timeout)
+    return KeyPage(
+        items=[Item.of(item, keys_only) for item in page.items],
+        revision=page.revision,
+        next_cursor=None if page.next_key is None else page.next_key.hex(),
+    )
+
+
+@router.delete("/v1/kv", response_description="The keys are deleted.")
+async def delete_prefix(
+    request: Request,
+    client: Caller,
+    timeout: Timeout,
+    prefix: Annotated[str, Query(min_length=1, max_length=MAX_KEY_BYTES)],
+) -> Deletion:
+    """Delete the first 1000 keys with a prefix, atomically."""
+    first = query_bytes(request, "prefix")
+    try:
+        # `client.delete_prefix` sends a command for each batch, but a request must take effect entirely or not at all.
+        count, next_key = (await client._command(delete_between(first, after_prefix(first)), timeout)).value
+    except CommandRefused as error:
+        if not is_unsupported(error, DELETE_RANGE):
+            raise
+        raise CommandRefused(
+            f"deleting a prefix needs feature level {COUNTING_LEVEL}; upgrade all members, or list the keys and delete "
+            "them in a transaction"
+        ) from None
+    return Deletion(deleted=count, more=next_key is not None)

@@ -1,0 +1,201 @@
+"""Errors as problem details (RFC 9457).
+
+Both the member `effect` and the status code say whether a failed request changed anything:
+
+    4xx, 503   none      it is safe to send the request again
+    502, 504   unknown   proxies use the same two codes when they lose a response
+    500        applied   the command was applied, but there is no result
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from http import HTTPStatus
+from typing import Any, Literal
+
+from fastapi import Request, Response
+from fastapi.exceptions import RequestValidationError
+from pydantic import BaseModel, Field
+from starlette.exceptions import HTTPException
+from starlette.requests import ClientDisconnect
+from starlette.routing import Match
+
+from quorate import errors
+from raft.errors import PortableError
+
+MEDIA_TYPE = "application/problem+json"
+TYPE_PREFIX = "urn:quorate:problem:"
+MAX_DETAIL_CHARS = 2000  # a detail may quote the request
+MAX_REPORTED_FIELDS = 5
+
+Effect = Literal["none", "unknown", "applied"]
+
+# The status and problem type of each error. The most specific class applies.
+TABLE: dict[type[Exception], tuple[int, str]] = {
+    errors.NoEffect: (503, "unavailable"),
+    errors.Overloaded: (503, "overloaded"),
+    errors.TooManyReads: (503, "overloaded"),
+    errors.ClientClosed: (503, "unavailable"),
+    errors.NotAdmitted: (401, "unauthenticated"),
+    errors.InvalidToken: (401, "unauthenticated"),
+    errors.Unauthorized: (403, "forbidden"),
+    errors.LeaseExpired: (404, "lease-not-found"),
+    errors.UnknownCommand: (404, "unknown-command"),
+    errors.Refused: (409, "refused"),
+    errors.CommandRefused: (409, "refused"),
+    errors.NotAnswerable: (409, "query-failed"),
+    errors.StoreFull: (409, "store-full"),
+    errors.TooManyLeases: (409, "too-many-leases"),
+    errors.Compacted: (410, "compacted"),
+    errors.EntryTooLarge: (413, "too-large"),
+    errors.UsageError: (422, "invalid-request"),
+    errors.OutcomeUnknown: (504, "outcome-unknown"),
+    errors.SessionExpired: (504, "session-expired"),
+    errors.TookEffect: (500, "result-unavailable"),
+    errors.CommandFailed: (500, "command-failed"),
+}
+
+_EFFECTS: dict[int, Effect] = {500: "applied", 502: "unknown", 504: "unknown"}
+_HEADERS = {401: {"WWW-Authenticate": "Bearer"}, 503: {"Retry-After": "1"}}
+_METHODS = ("DELETE", "GET", "HEAD", "POST", "PUT")
+
+_MEANINGS = {
+    400: "The request cannot be parsed.",
+    401: "The token is missing or was rejected.",
+    403: "The caller may not send this request.",
+    404: "The key, lease or lock does not exist.",
+    409: "The cluster refused the request in its current state.",
+    410: "The requested changes are no longer kept.",
+    412: "The condition in `If-Match` or `If-None-Match` does not hold.",
+    413: "The request is too large.",
+    415: "The body is not declared as JSON.",
+    422: "A parameter or the body is invalid.",
+    423: "The lock has another holder.",
+    500: "The command was applied, but there is no result. Do not repeat it.",
+    502: "The gateway failed. The request may have taken effect.",
+    503: "The cluster or the gateway is unavailable or overloaded. The request had no effect.",
+    504: "The cluster did not confirm the request. It may have taken effect, or may still do so.",
+}
+COMMON_STATUSES = (400, 401, 403, 409, 413, 422, 500, 502, 503, 504)  # of every route
+
+
+class ProblemDetails(BaseModel):
+    """An error, as defined by RFC 9457."""
+
+    type: str = Field(description="Identifies the kind of error.", examples=[f"{TYPE_PREFIX}key-not-found"])
+    title: str
+    status: int
+    detail: str = Field(description="The cause and the remedy, for people to read.")
+    effect: Effect = Field(description="Whether the request changed anything.")
+
+
+class Problem(PortableError):
+    """An error response. Routes raise it; middleware sends its `response()`.
+
+    Args:
+        status: also determines the member `effect`.
+        name: the last part of the problem type, such as "key-not-found".
+        members: extension members.
+    """
+
+    def __init__(
+        self, status: int, name: str, detail: str, headers: Mapping[str, str] | None = None, **members: Any
+    ) -> None:
+        super().__init__(detail)
+        self.status = status
+        self.name = name
+        self.headers = headers or {}
+        self.members = members
+
+    @classmethod
+    def of(cls, error: Exception) -> Problem:
+        """Return the problem that reports an exception."""
+        if isinstance(error, Problem):
+            return error
+        for kind in type(error).__mro__:
+            if kind in TABLE:
+                return cls(*TABLE[kind], str(error))
+        # The text of an unexpected exception may quote anything, so only the log gets it.
+        return cls(502, "internal-error", f"the gateway failed with {type(error).__name__}; see its log")
+
+    def json(self) -> str:
+        """Return the problem details as one line of ASCII."""
+        details = {
+            "type": TYPE_PREFIX + self.name,
+            "title": self.name.replace("-", " ").capitalize(),
+            "status": self.status,
+            "detail": str(self)[:MAX_DETAIL_CHARS].encode(errors="backslashreplace").decode(),
+            "effect": _EFFECTS.get(self.status, "none"),
+        }
+        return json.dumps(details | self.members)
+
+    def response(self) -> Response:
+        """Return the response, which is also an ASGI application."""
+        headers = {
+            "Cache-Control": "no-store",
+            "X-Content-Type-Options": "nosniff",
+            **_HEADERS.get(self.status, {}),
+            **self.headers,
+        }
+        return Response(self.json() + "\n", self.status, headers, MEDIA_TYPE)
+
+
+def invalid(detail: str) -> Problem:
+    """Return the problem for an invalid parameter or body."""
+    return Problem(422, "invalid-request", detail)
+
+
+def documented(*statuses: int) -> dict[int | str, dict[str, Any]]:
+    """Return the OpenAPI responses for problems with these status codes."""
+    content = {MEDIA_TYPE: {"schema": {"$ref": f"#/components/schemas/{ProblemDetails.__name__}"}}}
+    return {
+        status: {"description": _MEANINGS.get(status, HTTPStatus(status).phrase), "content": content}
+        for status in statuses
+    }
+
+
+async def _on_error(request: Request, error: Exception) -> Response:
+    return Problem.of(error).response()
+
+
+async def _on_disconnect(request: Request, error: ClientDisconnect) -> Response:
+    return Problem(400, "malformed-request", "the connection was closed before the body was complete").response()
+
+
+async def _on_invalid_request(request: Request, error: RequestValidationError) -> Response:
+    found: Sequence[Mapping[str, Any]] = error.errors()
+    if found[0]["type"] == "json_invalid":
+        detail = f"the body is not valid JSON: {found[0]['ctx']['error']} at character {found[0]['loc'][1]}"
+        return Problem(400, "malformed-request", detail).response()
+    fields = [f"{'.'.join(map(str, each['loc']))}: {each['msg']}" for each in found[:MAX_REPORTED_FIELDS]]
+    return invalid("; ".join(fields)).response()
+
+
+async def _on_http_error(request: Request, error: HTTPException) -> Response:
+    status = error.status_code
+    if status == 404:
+        return Problem(404, "route-not-found", "there is no such route; /openapi.json lists them all").response()
+    if status == 405:
+        # The router's own `Allow` names only the first route that has this path.
+        allowed = ", ".join(method for method in _METHODS if _has_route(request, method))
+        return Problem(405, "method-not-allowed", f"this route accepts only {allowed}", {"Allow": allowed}).response()
+    name = {400: "malformed-request", 413: "too-large"}.get(status, HTTPStatus(status).phrase.lower().replace(" ", "-"))
+    return Problem(status, name, error.detail, error.headers).response()
+
+
+def _has_route(request: Request, method: str) -> bool:
+    scope = {"type": "http", "method": method, "path": request.scope["path"], "headers": []}
+    return any(route.matches(scope)[0] is Match.FULL for route in request.app.routes)
+
+
+HANDLERS: dict[Any, Any] = {
+    Problem: _on_error,
+    errors.NoEffect: _on_error,
+    errors.OutcomeUnknown: _on_error,
+    errors.TookEffect: _on_error,
+    Exception: _on_error,  # Starlette raises the exception again afterwards, so that the server logs it
+    ClientDisconnect: _on_disconnect,
+    RequestValidationError: _on_invalid_request,
+    HTTPException: _on_http_error,
+}

@@ -1,0 +1,97 @@
+"""What all routes share: strict requests, and keys in URLs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine
+from typing import Annotated, Any
+from urllib.parse import parse_qsl, unquote_to_bytes
+
+from fastapi import Depends, Path, Request, Response
+from fastapi.routing import APIRoute
+from starlette.convertors import PathConvertor, register_url_convertor
+
+from raft.machines.kv_commands import MAX_KEY_BYTES
+
+from .problems import Problem, invalid
+
+
+class _Rest(PathConvertor):
+    regex = "(?s:.*)"  # unlike `path`, this matches line breaks, which a key may contain
+
+
+register_url_convertor("rest", _Rest())
+
+# Starlette replaces bytes that are not UTF-8, so these only declare a parameter. `path_bytes` returns its value.
+KeyInPath = Annotated[
+    str,
+    Path(
+        min_length=1,
+        max_length=MAX_KEY_BYTES,
+        description=f"1 to {MAX_KEY_BYTES} bytes, percent-encoded. It may contain slashes.",
+    ),
+]
+
+
+class StrictRoute(APIRoute):
+    """Rejects what FastAPI would ignore or misreport. A misspelled `ttl` would otherwise store a key forever."""
+
+    def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
+        handle = super().get_route_handler()
+        known = [parameter.alias for parameter in self.dependant.query_params]
+        headers = [parameter.alias.lower().encode() for parameter in self.dependant.header_params]
+        takes_json = self.body_field is not None
+
+        async def check_and_handle(request: Request) -> Response:
+            if request.scope["query_string"]:
+                _check_query(request, known)
+            if headers:
+                _check_headers(request, headers)
+            if takes_json:
+                _check_content_type(request)
+            return await handle(request)
+
+        return check_and_handle
+
+
+def _check_query(request: Request, known: list[str]) -> None:
+    for name in request.query_params:
+        if name not in known:
+            raise invalid(f"unknown query parameter {name!r}; this route takes {', '.join(known) or 'none'}")
+        if len(request.query_params.getlist(name)) > 1:
+            raise invalid(f"the query parameter {name} is given more than once")
+
+
+def _check_headers(request: Request, known: list[bytes]) -> None:
+    names = [name for name, _ in request.scope["headers"]]
+    for name in known:
+        if names.count(name) > 1:
+            raise invalid(f"the header {name.decode()} is given more than once")
+
+
+def _check_content_type(request: Request) -> None:
+    if request.headers.get("content-type", "").partition(";")[0].strip().lower() != "application/json":
+        detail = "the body must be JSON; send Content-Type: application/json, as curl --json does"
+        raise Problem(415, "unsupported-media-type", detail)
+
+
+def path_bytes(request: Request, max_bytes: int = MAX_KEY_BYTES) -> bytes:
+    """Return the exact bytes of the key or name in a path of the form /v1/COLLECTION/NAME."""
+    name = unquote_to_bytes(request.scope["raw_path"]).split(b"/", 3)[3]
+    if len(name) > max_bytes:
+        raise invalid(f"the key or name in the path is {len(name)} bytes; it must be at most {max_bytes}")
+    return name
+
+
+def query_bytes(request: Request, name: str) -> bytes:
+    """Return the exact bytes of a query parameter; empty if it is absent."""
+    parameters = dict(parse_qsl(request.scope["query_string"].decode("latin-1"), encoding="latin-1"))
+    return parameters.get(name, "").encode("latin-1")
+
+
+async def timeout_of(request: Request) -> float:
+    """Return how long each call to the cluster may take, in seconds."""
+    timeout: float = request.app.state.timeout
+    return timeout
+
+
+Timeout = Annotated[float, Depends(timeout_of)]

@@ -1,0 +1,182 @@
+"""Watches, as server-sent events.
+
+Every change has a revision of its own, also within a transaction, and that revision is the event's id. So
+`Last-Event-ID` is all that any gateway needs to resume a stream.
+
+The next changes are fetched only when the previous ones have been written to the socket. A slow reader thus costs one
+response from the cluster, and if it falls behind the store's history, its stream ends with `compacted`.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import AsyncIterator
+from typing import Annotated, Any, Literal
+
+from fastapi import APIRouter, Header, Query, Request, Response
+from fastapi.responses import StreamingResponse
+from fastapi.sse import format_sse_event
+from pydantic import BaseModel, Field
+from starlette.types import Receive, Scope, Send
+
+from actors.client.deadline import Deadline
+from quorate.client.async_client import AsyncClient
+from quorate.client.watches import AsyncWatch, Event
+from raft.errors import NoEffect
+from raft.machines.kv_commands import MAX_KEY_BYTES
+
+from .callers import Caller
+from .models import Data, Int64, Revision, to_data
+from .problems import Problem, documented
+from .routing import KeyInPath, StrictRoute, Timeout, path_bytes, query_bytes
+
+MEDIA_TYPE = "text/event-stream"
+HEARTBEAT_S = 10.0  # well below the idle timeouts of common proxies
+FIRST_ANSWER_S = 0.25  # how long the status line of a resumed watch waits for the cluster to report an error
+MAX_DURATION_S = 24 * 3600
+
+
+class WatchChange(BaseModel):
+    """The data of a `change` event."""
+
+    revision: Revision
+    change: Literal["put", "delete"]
+    key: Data
+    value: Data | None = Field(description="Null for a deletion.")
+    previous: Data | None = Field(description="Null if the key was absent, or `previous` was not requested.")
+    last: bool | None = Field(
+        description="Whether this is the watch's last change from one transaction; null below feature level 5."
+    )
+
+
+class WatchProgress(BaseModel):
+    """The data of a `progress` event."""
+
+    revision: Revision = Field(description="All changes up to this revision have been sent.")
+
+
+FromRevision = Annotated[
+    Annotated[Int64, Field(ge=1)] | None, Query(description="The first revision to report; by default the next change.")
+]
+LastEventId = Annotated[
+    Revision | None, Header(alias="Last-Event-ID", description="Resume after this event. Overrides `from_revision`.")
+]
+Previous = Annotated[bool, Query(description="Also report the value that each change replaced.")]
+Duration = Annotated[
+    float | None,
+    Query(ge=0, le=MAX_DURATION_S, allow_inf_nan=False, description="End the stream after this many seconds."),
+]
+
+_STREAM: dict[int | str, dict[str, Any]] = {
+    200: {
+        "description": "Server-sent events with JSON data. `change` carries a `WatchChange`. `progress` carries a "
+        f"`WatchProgress`; it comes first, and after every {HEARTBEAT_S:g} seconds without a change. `problem` carries "
+        "`ProblemDetails` and ends the stream.",
+        "content": {MEDIA_TYPE: {"schema": {"type": "string"}}},
+    },
+    **documented(410),
+}
+
+router = APIRouter(route_class=StrictRoute, tags=["watches"], default_response_class=Response, responses=_STREAM)
+
+
+@router.get("/v1/watch/{key:rest}")
+async def watch_key(
+    request: Request,
+    client: Caller,
+    timeout: Timeout,
+    key: KeyInPath,
+    from_revision: FromRevision = None,
+    previous: Previous = False,
+    duration: Duration = None,
+    last_event_id: LastEventId = None,
+) -> Response:
+    """Stream the changes to a key, in order and each once."""
+    start = from_revision if last_event_id is None else last_event_id + 1
+    return await _open(client, timeout, path_bytes(request), None, start, previous, duration)
+
+
+@router.get("/v1/watch")
+async def watch_prefix(
+    request: Request,
+    client: Caller,
+    timeout: Timeout,
+    prefix: Annotated[str, Query(max_length=MAX_KEY_BYTES, description="By default, all keys are watched.")] = "",
+    from_revision: FromRevision = None,
+    previous: Previous = False,
+    duration: Duration = None,
+    last_event_id: LastEventId = None,
+) -> Response:
+    """Stream the changes to the keys with a prefix, in order and each once."""
+    start = from_revision if last_event_id is None else last_event_id + 1
+    return await _open(client, timeout, None, query_bytes(request, "prefix"), start, previous, duration)
+
+
+async def _open(
+    client: AsyncClient,
+    timeout: float,
+    key: bytes | None,
+    prefix: bytes | None,
+    start: int | None,
+    previous: bool,
+    duration: float | None,
+) -> Response:
+    watch = await client.watch(key, prefix=prefix, from_revision=start, previous=previous, timeout=timeout)
+    try:
+        # An `EventSource` reconnects whenever a stream ends. Only an error status makes it give up.
+        first = None if start is None else await watch.next(FIRST_ANSWER_S)
+    except BaseException:
+        watch.close()
+        raise
+    return _EventStream(watch, _events(watch, first, duration))
+
+
+class _EventStream(StreamingResponse):
+    """Closes its watch however the response ends, even if the first event is never requested."""
+
+    def __init__(self, watch: AsyncWatch, events: AsyncIterator[bytes]) -> None:
+        headers = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff", "X-Accel-Buffering": "no"}
+        super().__init__(events, headers=headers, media_type=MEDIA_TYPE)
+        self._watch = watch
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        try:
+            await super().__call__(scope, receive, send)
+        finally:
+            self._watch.close()
+
+
+async def _events(watch: AsyncWatch, first: Event | None, duration: float | None) -> AsyncIterator[bytes]:
+    end = None if duration is None else Deadline(duration)
+    # Without an id from the start, a reader that reconnects before its first change would miss those in between.
+    yield _progress(watch.revision if first is None else first.revision)
+    if first is not None:
+        yield _change(first)
+    try:
+        while left_s := math.inf if end is None else end.left_s:
+            event = await watch.next(min(HEARTBEAT_S, left_s))
+            yield _progress(watch.revision) if event is None else _change(event)
+    except NoEffect as error:
+        yield format_sse_event(event="problem", data_str=Problem.of(error).json())
+
+
+def _progress(next_revision: int) -> bytes:
+    return _encode("progress", WatchProgress(revision=next_revision - 1))
+
+
+def _change(event: Event) -> bytes:
+    change = WatchChange(
+        revision=event.revision,
+        change="delete" if event.value is None else "put",
+        key=to_data(event.key),
+        value=None if event.value is None else to_data(event.value),
+        previous=None if event.previous is None else to_data(event.previous),
+        last=event.last,
+    )
+    return _encode("change", change)
+
+
+def _encode(name: str, data: WatchChange | WatchProgress) -> bytes:
+    # Escape everything but ASCII: some readers also split lines at U+2028 or U+0085, which a value could contain.
+    return format_sse_event(event=name, id=str(data.revision), data_str=json.dumps(data.model_dump()))
