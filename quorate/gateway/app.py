@@ -6,13 +6,14 @@ from fastapi import FastAPI
 
 from quorate.client.async_client import AsyncClient
 
-from . import health, keys, leases, locks, openapi, prefixes, problems, transactions, watches
+from . import calls, health, keys, leases, locks, openapi, prefixes, problems, transactions, watches
 
 
 def create_app(client: AsyncClient, *, timeout: float = 5.0) -> FastAPI:
     """Return the application, which must run on the client's event loop.
 
     Args:
+        client: created with `machine=AnyMachine`.
         timeout: how long each call to the cluster may take, in seconds.
     """
     app = FastAPI(
@@ -25,7 +26,8 @@ def create_app(client: AsyncClient, *, timeout: float = 5.0) -> FastAPI:
     )
     app.state.client = client
     app.state.timeout = timeout
+    app.state.descriptions = calls.Descriptions()
     # Routes are tried in this order, so the busiest come first.
-    for module in (keys, prefixes, transactions, leases, locks, watches, health, openapi):
+    for module in (keys, calls, prefixes, transactions, leases, locks, watches, health, openapi):
         app.include_router(module.router)
     return app

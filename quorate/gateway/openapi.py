@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
-from fastapi import APIRouter, FastAPI, Request
+from fastapi import APIRouter, FastAPI, Request, Response
 from fastapi.openapi.utils import get_openapi
-from fastapi.responses import JSONResponse
 from fastapi.routing import APIRoute
 from pydantic.alias_generators import to_camel
 from pydantic.json_schema import models_json_schema
 
+from .callers import Caller
+from .calls import with_calls
 from .problems import ProblemDetails
+from .routing import Timeout
 from .watches import WatchChange, WatchProgress
 
 DESCRIPTION = (
@@ -23,9 +26,11 @@ router = APIRouter()
 
 
 @router.get("/openapi.json", include_in_schema=False)
-async def get_document(request: Request) -> JSONResponse:
-    """Return the OpenAPI document."""
-    return JSONResponse(document(request.app))
+async def get_document(request: Request, client: Caller, timeout: Timeout) -> Response:
+    """Return the OpenAPI document, with the calls of the cluster's typed machine."""
+    spec = await with_calls(document(request.app), request.app.state.descriptions, client, timeout)
+    # `JSONResponse` would fail on a surrogate in a docstring or a default.
+    return Response(json.dumps(spec), media_type="application/json")
 
 
 def operation_id(route: APIRoute) -> str:

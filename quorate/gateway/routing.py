@@ -47,7 +47,7 @@ class StrictRoute(APIRoute):
             if headers:
                 _check_headers(request, headers)
             if takes_json:
-                _check_content_type(request)
+                check_content_type(request)
             return await handle(request)
 
         return check_and_handle
@@ -68,7 +68,8 @@ def _check_headers(request: Request, known: list[bytes]) -> None:
             raise invalid(f"the header {name.decode()} is given more than once")
 
 
-def _check_content_type(request: Request) -> None:
+def check_content_type(request: Request) -> None:
+    """Reject a body that is not declared as JSON."""
     if request.headers.get("content-type", "").partition(";")[0].strip().lower() != "application/json":
         detail = "the body must be JSON; send Content-Type: application/json, as curl --json does"
         raise Problem(415, "unsupported-media-type", detail)

@@ -14,7 +14,7 @@ from transport_zmq.errors import NotAnswerable, WrongMachine
 
 from .answers import REFUSED
 from .description import DESCRIBE, FORMAT
-from .encoding import LEVEL, Misfit
+from .encoding import LEVEL, Misfit, UnknownValue
 from .errors import Refused, UnknownCommand, WrongArgument
 from .json_values import JsonTypes
 from .packing import Refusal, pack, unpack, unpacker
@@ -85,24 +85,27 @@ class DescribedMachine:
         Raises the errors of `Declared.answer`, except that a machine's own subclass of `Refused` arrives as `Refused`;
         `error_name` returns its name.
         """
-        call, plain = self.calls[name], unpack(answer)
-        if type(plain) is Refusal:
+        call = self.calls[name]
+        try:
+            plain = unpack(answer)
+            if type(plain) is not Refusal:
+                return self.types.write(call["result"], plain)
+        except UnknownValue as unknown:
+            problem, advice = unknown.describe("the result"), "the machine was upgraded during the call"
+        except Misfit as misfit:
+            problem, advice = misfit.describe("the result"), "use a Python client for this call"
+        except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
+            problem, advice = "the result does not have the described type", "check that all members run the same class"
+        else:
             if plain.code == REFUSED:
                 raise Refused.received(plain.details[1], {"class_name": plain.details[0]})
             raise error_of(plain, f"{self.name}.{name}", call["is_command"])
-        try:
-            return self.types.write(call["result"], plain)
-        except Misfit as misfit:
-            problem = misfit.describe("the result")
-        except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
-            problem = "the result does not have the described type; do all members run the same class?"
-        raise without_result(call["is_command"], problem, "call it from Python instead")
+        raise without_result(call["is_command"], problem, advice)
 
-    async def call(
-        self, client: AsyncKeyValueCalls, name: str, arguments: Any, timeout: float, consistency: str = LINEARIZABLE
+    async def send(
+        self, client: AsyncKeyValueCalls, name: str, request: bytes, timeout: float, consistency: str
     ) -> Any:
-        """Call a command or query, and return its result as JSON. `consistency` applies only to queries."""
-        request = self.request(name, arguments)
+        """Send an encoded call, and return its result as JSON. `consistency` applies only to queries."""
         if self.calls[name]["is_command"]:
             answer = await client.propose(request, timeout)
         elif consistency == STALE:

@@ -10,6 +10,7 @@ import httpx
 import uvicorn
 
 from quorate import AsyncClient
+from quorate.client.client_core import AnyMachine
 from quorate.gateway.app import create_app
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
 
@@ -34,7 +35,7 @@ def served(endpoints, timeout=T):
     started = Future()
 
     async def serve(listener):
-        async with AsyncClient(endpoints, machine=None) as client:
+        async with AsyncClient(endpoints, machine=AnyMachine) as client:
             app = create_app(client, timeout=timeout)
             server = uvicorn.Server(uvicorn.Config(app, log_config=None, timeout_keep_alive=600))
             started.set_result(server)

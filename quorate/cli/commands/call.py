@@ -79,8 +79,8 @@ def command(
             _list(machine, as_json)
             return
         try:
-            given = _bind(machine, name, words) if arguments is None else given
-            result = run(machine.call(client._async, name, given, deadline.left_s, consistency))
+            request = machine.request(name, _bind(machine, name, words) if arguments is None else given)
+            result = run(machine.send(client._async, name, request, deadline.left_s, consistency))
         except (UnknownCommand, WrongArgument) as error:
             _fail(error, USAGE, as_json)
         except Refused as error:

@@ -1,0 +1,150 @@
+"""The commands and queries of a typed machine.
+
+One route serves them all, because the machine may be upgraded while the gateway runs. The OpenAPI document replaces
+that route with one typed operation for each call.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from typing import Annotated, Any, Literal, NoReturn
+from urllib.parse import quote
+
+from fastapi import APIRouter, Query, Request, Response
+
+from quorate.client.async_client import AsyncClient
+from quorate.errors import NoEffect, Refused, UnknownCommand, WrongArgument, WrongMachine
+from quorate.typed.description import ascii_name
+from quorate.typed.json_calls import DescribedMachine, describe, error_name
+from raft.driver.requests import LINEARIZABLE, STALE
+
+from .callers import Caller
+from .problems import Problem, documented, invalid
+from .routing import StrictRoute, Timeout, check_content_type
+
+PATH = "/v1/call/{name}"
+MAX_AGE_S = 1.0  # how long a description is reused for the calls that match it
+
+_JSON = "application/json"
+
+router = APIRouter(route_class=StrictRoute, tags=["calls"])
+
+
+class Descriptions:
+    """Caches the description of the cluster's machine."""
+
+    def __init__(self) -> None:
+        # A stale read may show an earlier version, so its description serves only stale queries.
+        self._cached: dict[bool, tuple[DescribedMachine, float]] = {}
+
+    def recent(self, is_stale: bool) -> DescribedMachine | None:
+        """Return the cached description, unless it is too old."""
+        machine, fetched_s = self._cached.get(is_stale, (None, 0.0))
+        return machine if time.monotonic() - fetched_s < MAX_AGE_S else None
+
+    async def fetch(self, client: AsyncClient, timeout: float, is_stale: bool = False) -> DescribedMachine:
+        """Ask the cluster for the description, and cache it."""
+        started_s = time.monotonic()
+        machine = await describe(client, timeout, is_stale)
+        self._cached[is_stale] = machine, started_s
+        return machine
+
+
+@router.post(
+    PATH,
+    response_description="The result.",
+    responses=documented(404, 415),
+    openapi_extra={"requestBody": {"content": {_JSON: {"schema": {"type": "object"}}}}},
+)
+async def call(
+    request: Request,
+    client: Caller,
+    timeout: Timeout,
+    name: str,
+    consistency: Annotated[
+        Literal["linearizable", "lease", "stale"] | None,
+        Query(description="A stale query works without a quorum, but may miss recent writes."),
+    ] = None,
+) -> Response:
+    """Call a command or query. The gateway cannot reach the cluster at the moment, so it cannot list them."""
+    arguments, is_stale = await _arguments(request), consistency == STALE
+    descriptions: Descriptions = request.app.state.descriptions
+    try:
+        machine = descriptions.recent(is_stale)
+        encoded = None if machine is None else _encoded_or_none(machine, name, arguments)
+        if machine is None or encoded is None:  # the machine may have been upgraded a moment ago
+            machine = await descriptions.fetch(client, timeout, is_stale)
+            encoded = machine.request(name, arguments)
+        if consistency and machine.calls[name]["is_command"]:
+            raise invalid(f"{name} is a command, and consistency applies only to queries")
+        result = await machine.send(client, name, encoded, timeout, consistency or LINEARIZABLE)
+    except WrongMachine as error:
+        raise Problem(404, "unknown-command", str(error)) from None
+    except UnknownCommand as error:
+        raise invalid(str(error)) if error.argument else error from None
+    except Refused as error:
+        raise Problem(409, "refused", str(error), refusal=error_name(error)) from None
+    return Response(json.dumps(result) + "\n", media_type=_JSON)
+
+
+async def _arguments(request: Request) -> Any:
+    body = await request.body()
+    if not body:
+        return {}
+    check_content_type(request)
+    try:
+        return json.loads(body, parse_constant=_reject_constant)
+    except (ValueError, RecursionError) as error:
+        raise Problem(400, "malformed-request", f"the body is not valid JSON: {error}") from None
+
+
+def _reject_constant(name: str) -> NoReturn:
+    raise ValueError(f"{name} must be in quotes")
+
+
+def _encoded_or_none(machine: DescribedMachine, name: str, arguments: Any) -> bytes | None:
+    try:
+        return machine.request(name, arguments)
+    except (UnknownCommand, WrongArgument):
+        return None
+
+
+async def with_calls(
+    document: dict[str, Any], descriptions: Descriptions, client: AsyncClient, timeout: float
+) -> dict[str, Any]:
+    """Return a copy of the OpenAPI document that has an operation for each of the machine's commands and queries."""
+    paths = dict(document["paths"])
+    generic = paths.pop(PATH)["post"]
+    try:
+        machine = await descriptions.fetch(client, timeout)
+    except WrongMachine:
+        return {**document, "paths": paths}
+    except NoEffect:
+        return document  # the cluster is down, so only the generic operation is known
+    owner = f"{ascii_name(machine.name)}."  # keeps a record named Item apart from the gateway's own
+    prefix = f"#/components/schemas/{owner}"
+    for name in machine.calls:
+        paths[PATH.format(name=quote(name))] = {"post": _operation(generic, machine, name, prefix)}
+    records = {owner + name: schema for name, schema in machine.types.record_schemas(prefix).items()}
+    components = {**document["components"], "schemas": document["components"]["schemas"] | records}
+    about = f"Version {machine.version} of the state machine {machine.name}.\n\n{machine.doc}".strip()
+    tags = [*document.get("tags", ()), {"name": generic["tags"][0], "description": about}]
+    return {**document, "paths": paths, "components": components, "tags": tags}
+
+
+def _operation(generic: dict[str, Any], machine: DescribedMachine, name: str, prefix: str) -> dict[str, Any]:
+    declared = machine.calls[name]
+    is_command = declared["is_command"]
+    arguments = machine.types.fields_schema(declared["arguments"], prefix)
+    result = {_JSON: {"schema": machine.types.schema(declared["result"], prefix)}}
+    unused = ("name", "consistency") if is_command else ("name",)
+    return {
+        **generic,
+        "operationId": f"call_{name}",
+        "summary": f"{'Command' if is_command else 'Query'} {name}",
+        "description": declared["doc"],
+        "parameters": [each for each in generic["parameters"] if each["name"] not in unused],
+        "requestBody": {"required": bool(arguments["required"]), "content": {_JSON: {"schema": arguments}}},
+        "responses": {**generic["responses"], "200": {**generic["responses"]["200"], "content": result}},
+    }

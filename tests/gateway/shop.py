@@ -1,0 +1,50 @@
+"""Two versions of a typed machine."""
+
+from dataclasses import dataclass
+from typing import Annotated
+
+from quorate import Machine, Refused, Since, command, query
+
+
+@dataclass
+class Item:  # the gateway has a schema of the same name
+    label: str
+    parts: list["Item"]
+
+
+class Taken(Refused):
+    pass
+
+
+class Shop(Machine):
+    name = "shop"
+    items: dict[str, Item]
+
+    @command
+    def add(self, key: str, item: Item) -> int:
+        """Add an item, and return how many there are."""
+        if key in self.items:
+            raise Taken(f"{key} is taken")
+        self.items[key] = item
+        return len(self.items)
+
+    @command
+    def crash(self) -> None:
+        raise KeyError
+
+    @query
+    def item(self, key: str) -> Item:
+        return self.items[key]
+
+    @query
+    def größe(self, scale: float = 1.0) -> float:
+        return scale * len(self.items)
+
+
+class LaterShop(Shop):
+    version = 2
+
+    @command(since=2)
+    def clear(self, reason: Annotated[str, Since(2)] = "") -> str:
+        self.items.clear()
+        return reason
