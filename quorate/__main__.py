@@ -20,6 +20,8 @@ def main() -> None:
         signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGHUP,))
         if os.getpid() == 1:  # PID 1 in a container ignores SIGTERM until it has a handler
             signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM,))
+    elif sys.argv[1:2] == ["gateway"]:
+        set_up()
     try:
         from .cli.main import main as run
     except KeyboardInterrupt:

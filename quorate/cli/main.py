@@ -28,6 +28,7 @@ COMMANDS = {
     "debug": "Inspect running daemons and change their log level.",
     "delete": "Delete KEY, or all keys with a prefix.",
     "export": "Write keys and values as JSON lines.",
+    "gateway": "Serve a cluster as HTTP and JSON.",
     "get": "Print the value of KEY.",
     "import": "Store the keys and values of a JSON lines file.",
     "keys": "Create keys and manage the allow-list.",

@@ -224,6 +224,11 @@ class ClusterConnections(Links):
                 problems = {node.name: node.problem or "it has no state machine" for node in self._nodes}
                 raise Unavailable("no node was reached", deadline.timeout_s, problems, NotConnected.advice)
 
+    @property
+    def is_replaced(self) -> bool:
+        """Whether requests fail with `AnotherCluster`, which only a new client can overcome."""
+        return self._may_be_refused and self._is_replaced
+
     def leader(self) -> str | None:
         """Return the id of the leader, or None if it is not known."""
         return self._leader

@@ -32,13 +32,15 @@ _PRIVATE = (
 class HostNames:
     """The host names that the HTTP server accepts in a `Host` header.
 
-    IP addresses, names without a dot and names with a private suffix are always accepted.
+    IP addresses are always accepted.
 
     Args:
         names: additional names; "*" for any.
+        private: whether to accept names without a dot, and names with a private suffix.
     """
 
-    def __init__(self, names: Iterable[str] = ()) -> None:
+    def __init__(self, names: Iterable[str] = (), *, private: bool = True) -> None:
+        self._private = private
         self._names = frozenset(name.lower().removesuffix(".") for name in names)
 
     def knows(self, host: str) -> bool:
@@ -48,8 +50,7 @@ class HostNames:
             not host
             or ANY in self._names
             or name in self._names
-            or "." not in name.strip("[]")
-            or name.endswith(tuple(f".{end}" for end in _PRIVATE))
+            or (self._private and _is_private(name))
             or _is_address(name)
         )
 
@@ -59,6 +60,10 @@ def name_in(host: str) -> str:
     name, colon, port = host.strip().lower().rpartition(":")
     has_port = colon and (port.isdigit() or not port) and (":" not in name or name.endswith("]"))
     return (name if has_port else host.strip().lower()).removesuffix(".")
+
+
+def _is_private(name: str) -> bool:
+    return "." not in name.strip("[]") or name.endswith(tuple(f".{end}" for end in _PRIVATE))
 
 
 def _is_address(name: str) -> bool:

@@ -1,14 +1,17 @@
-"""Interpreter tuning for a process that only serves one member."""
+"""Tuning for a process that does nothing but serve."""
 
 from __future__ import annotations
 
 import faulthandler
 import gc
+import resource
 import sys
+from contextlib import suppress
 
 SWITCH_S = 0.0005  # the disk thread waits at most this long for the loop to yield
 YOUNG_OBJECTS = 50_000  # a batch allocates thousands of objects, and reference counting frees nearly all of them
 OLD_COLLECTIONS = 50
+MAX_FILES = 65_536  # the daemon never needs more open files
 
 
 def settle() -> None:
@@ -24,3 +27,12 @@ def settle() -> None:
     gc.collect()
     gc.freeze()
     gc.set_threshold(YOUNG_OBJECTS, OLD_COLLECTIONS, OLD_COLLECTIONS)
+
+
+def raise_open_file_limit() -> None:
+    """Raise the limit of open files as far as the system allows; each connection needs one."""
+    allowed, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = MAX_FILES if most == resource.RLIM_INFINITY else min(most, MAX_FILES)
+    if allowed != resource.RLIM_INFINITY and allowed < wanted:
+        with suppress(ValueError, OSError):  # macOS allows fewer open files than its hard limit says
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, most))

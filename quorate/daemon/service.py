@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import os
-import resource
 import threading
-from contextlib import suppress
 from pathlib import Path
 
 import gevent
@@ -25,7 +23,6 @@ from .errors import CANNOT_LISTEN, FAILED, STOPPED, UNUSABLE_DIRECTORY, WRONG_SE
 from .member import READY_POLL_S, MemberRuntime
 from .settings import Settings
 
-MAX_FILES = 65_536  # the daemon never needs more open files
 DISK_S = 5.0  # timeout for the final flush
 
 _INSECURE = (
@@ -91,7 +88,7 @@ class Service:
     # Startup
 
     def _started(self) -> MemberRuntime:
-        _raise_open_file_limit()
+        process.raise_open_file_limit()
         try:
             return MemberRuntime.launch(self.settings, lambda error: self._over.set(), self._log)
         except Exception as error:
@@ -146,15 +143,6 @@ class Service:
         logger.error("the node has failed, exiting: {}", member.why_failed())
         systemd.notify("failed")
         return UNUSABLE_DIRECTORY if isinstance(member.failure, StorageError) else FAILED
-
-
-def _raise_open_file_limit() -> None:
-    """Raise the limit of open files as far as the system allows; each connection needs one."""
-    allowed, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = MAX_FILES if most == resource.RLIM_INFINITY else min(most, MAX_FILES)
-    if allowed != resource.RLIM_INFINITY and allowed < wanted:
-        with suppress(ValueError, OSError):  # macOS allows fewer open files than its hard limit says
-            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, most))
 
 
 def cannot_start(error: BaseException, directory: Path) -> CannotStart | None:

@@ -9,12 +9,13 @@ from quorate.client.async_client import AsyncClient
 from . import calls, health, keys, leases, locks, openapi, prefixes, problems, transactions, watches
 
 
-def create_app(client: AsyncClient, *, timeout: float = 5.0) -> FastAPI:
+def create_app(client: AsyncClient | None, *, timeout: float = 5.0, requires_token: bool = False) -> FastAPI:
     """Return the application, which must run on the client's event loop.
 
     Args:
-        client: created with `machine=AnyMachine`.
+        client: serves all requests, with `machine=AnyMachine`; None if `Admission` chooses a client for each.
         timeout: how long each call to the cluster may take, in seconds.
+        requires_token: whether the OpenAPI document says that every request needs a token.
     """
     app = FastAPI(
         openapi_url=None,  # also disables FastAPI's documentation pages, which load scripts from a CDN
@@ -27,6 +28,7 @@ def create_app(client: AsyncClient, *, timeout: float = 5.0) -> FastAPI:
     app.state.client = client
     app.state.timeout = timeout
     app.state.descriptions = calls.Descriptions()
+    app.state.requires_token = requires_token
     # Routes are tried in this order, so the busiest come first.
     for module in (keys, calls, prefixes, transactions, leases, locks, watches, health, openapi):
         app.include_router(module.router)

@@ -11,7 +11,7 @@ from quorate.client.async_client import AsyncClient
 
 async def caller(request: Request) -> AsyncClient:
     """Return the client that acts for the sender of a request."""
-    client: AsyncClient = request.app.state.client
+    client: AsyncClient = request.scope["state"].get("client") or request.app.state.client
     return client
 
 

@@ -22,6 +22,8 @@ DESCRIPTION = (
     "member `effect` says whether the request changed anything."
 )
 
+TOKEN = {"type": "http", "scheme": "bearer", "description": "A token from `quorate token create`."}
+
 router = APIRouter()
 
 
@@ -48,6 +50,9 @@ def document(app: FastAPI) -> dict[str, Any]:
             ref_template="#/components/schemas/{model}",
         )
         spec["components"]["schemas"] = others["$defs"] | spec["components"]["schemas"]
+        spec["components"]["securitySchemes"] = {"token": TOKEN}
+        if app.state.requires_token:
+            spec["security"] = [{"token": []}]
         for path in spec["paths"].values():
             for method, operation in path.items():
                 _correct(method, operation)

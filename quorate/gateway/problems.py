@@ -65,6 +65,7 @@ _MEANINGS = {
     401: "The token is missing or was rejected.",
     403: "The caller may not send this request.",
     404: "The key, lease or lock does not exist.",
+    408: "The request did not arrive in time.",
     409: "The cluster refused the request in its current state.",
     410: "The requested changes are no longer kept.",
     412: "The condition in `If-Match` or `If-None-Match` does not hold.",
@@ -72,12 +73,13 @@ _MEANINGS = {
     415: "The body is not declared as JSON.",
     422: "A parameter or the body is invalid.",
     423: "The lock has another holder.",
+    431: "The URL and headers are too large.",
     500: "The command was applied, but there is no result. Do not repeat it.",
     502: "The gateway failed. The request may have taken effect.",
     503: "The cluster or the gateway is unavailable or overloaded. The request had no effect.",
     504: "The cluster did not confirm the request. It may have taken effect, or may still do so.",
 }
-COMMON_STATUSES = (400, 401, 403, 409, 413, 422, 500, 502, 503, 504)  # of every route
+COMMON_STATUSES = (400, 401, 403, 408, 409, 413, 422, 431, 500, 502, 503, 504)  # of every route
 
 
 class ProblemDetails(BaseModel):
@@ -144,6 +146,11 @@ class Problem(PortableError):
 def invalid(detail: str) -> Problem:
     """Return the problem for an invalid parameter or body."""
     return Problem(422, "invalid-request", detail)
+
+
+def overloaded(detail: str, **headers: str) -> Problem:
+    """Return the problem for a request that the gateway has no room for."""
+    return Problem(503, "overloaded", detail, headers)
 
 
 def documented(*statuses: int) -> dict[int | str, dict[str, Any]]:

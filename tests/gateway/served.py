@@ -1,6 +1,7 @@
 """A cluster and gateways for tests."""
 
 import asyncio
+import json
 import socket
 import threading
 from concurrent.futures import Future
@@ -12,7 +13,7 @@ import uvicorn
 from quorate import AsyncClient
 from quorate.client.client_core import AnyMachine
 from quorate.gateway.app import create_app
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
+from tests.transport_zmq.daemon.daemons import Daemon, free_ports, quorate, until
 
 T = 60.0  # a timeout that only a hang reaches
 
@@ -66,3 +67,42 @@ def problem(response):
     assert details["status"] == response.status_code
     assert details["title"] and details["detail"]
     return response.status_code, details["type"].removeprefix("urn:quorate:problem:"), details["effect"]
+
+
+class Gateway:
+    """A `quorate gateway` process on a free port, which is ready when the `with` block begins.
+
+    Args:
+        limits: replaces defaults of `Limits`.
+
+    Attributes:
+        log: the file with its standard error.
+    """
+
+    def __init__(self, folder, endpoints, *options, limits=None, within=()):
+        (self.port,) = free_ports(1)
+        self.url = f"{'https' if '--tls-cert' in options else 'http'}://127.0.0.1:{self.port}"
+        self.log = folder / f"gateway-{self.port}.log"
+        arguments = ["gateway", "--listen", f"127.0.0.1:{self.port}", "--endpoints", endpoints, "--timeout", T]
+        with self.log.open("w") as log:
+            self.process = quorate(
+                *([json.dumps(limits)] if limits else []),
+                *arguments,
+                *options,
+                program="tests.gateway.with_limits" if limits else "quorate",
+                within=within,
+                stderr=log,
+            )
+
+    def __enter__(self):
+        try:
+            until(lambda: "listening on" in self.log.read_text() or self.process.poll() is not None, "it listens", T)
+            assert self.process.poll() is None, self.log.read_text()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()

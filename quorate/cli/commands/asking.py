@@ -70,6 +70,13 @@ def with_client_options(function: Callable[..., Any]) -> Callable[..., Any]:
     return function
 
 
+def with_connection_options(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Add the client options except --json to a command."""
+    for option in reversed(_OPTIONS[:-1]):
+        function = option(function)
+    return function
+
+
 def with_token_options(function: Callable[..., Any]) -> Callable[..., Any]:
     """Add only the options that `given_token` reads to a command."""
     for option in reversed(_TOKEN_OPTIONS):
@@ -82,23 +89,27 @@ def connected(
     endpoints: str, key_file: Path | None, server_key: tuple[str, ...], as_json: bool, **settings: Any
 ) -> Iterator[Client]:
     """Yield a client built from a command's options; on an error, print it and exit with the matching code."""
+    kind = Client if "gevent" in sys.modules else _PlainClient
+    if click.get_current_context().meta.get(NO_DISCOVER):
+        settings["discover"] = False
+    try:
+        settings.update(credentials(key_file, server_key))
+        with kind(endpoints, **settings) as client:
+            yield client
+    except (RaftError, TransportError, OutOfBounds) as error:
+        fail(error, as_json)
+
+
+def credentials(key_file: Path | None, server_key: tuple[str, ...]) -> dict[str, Any]:
+    """Return a client's token or keys from a command's options, as keyword arguments."""
     has_token_flag = _has_token_flag()
     if not has_token_flag and bool(key_file) != bool(server_key):
         raise click.UsageError("--key-file (the client's key) and --server-key (the nodes' keys) must be used together")
     for problem in misspelt(environment.VARIABLES):
         complain(problem)
-    kind = Client if "gevent" in sys.modules else _PlainClient
-    if click.get_current_context().meta.get(NO_DISCOVER):
-        settings["discover"] = False
-    try:
-        if key_file is None or has_token_flag:
-            settings["token"] = given_token()
-        else:
-            settings.update(keys=KeyPair.load(key_file), server_keys=server_key)
-        with kind(endpoints, **settings) as client:
-            yield client
-    except (RaftError, TransportError, OutOfBounds) as error:
-        fail(error, as_json)
+    if key_file is None or has_token_flag:
+        return {"token": given_token()}
+    return {"keys": KeyPair.load(key_file), "server_keys": server_key}
 
 
 def _has_token_flag() -> bool:

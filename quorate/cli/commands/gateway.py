@@ -1,0 +1,163 @@
+"""`quorate gateway`: serve a cluster as HTTP and JSON."""
+
+from __future__ import annotations
+
+import re
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Any
+
+import click
+from click.core import ParameterSource
+
+from actors.client.deadline import Deadline
+from quorate.cli.path_type import PathType
+from quorate.client.settings import settings_from
+from quorate.daemon.errors import CANNOT_LISTEN, MissingLibrary
+from quorate.daemon.options import Unreadable, hosts
+from raft.errors import RaftError
+from transport_zmq.errors import CannotListen, InvalidAddress
+from transport_zmq.security.tokens import Token
+from transport_zmq.sockets.address import Address
+
+from .asking import NO_DISCOVER, credentials, with_connection_options
+from .settings_options import refuse
+
+LIBRARIES = ("fastapi", "uvicorn", "httptools", "uvloop")
+
+_ORIGIN = re.compile(r"[a-z][a-z0-9+.-]*://([a-z0-9._-]+|\[[0-9a-f:.]+\])(:[0-9]{1,5})?")
+_DEFAULT_PORT = re.compile(r"^(http://.*):80$|^(https://.*):443$")
+
+
+def _address(context: click.Context, parameter: click.Parameter, text: str) -> Address:
+    try:
+        return Address.parse(text)
+    except InvalidAddress as error:
+        raise click.BadParameter(str(error)) from None
+
+
+def _hosts(context: click.Context, parameter: click.Parameter, given: tuple[str, ...]) -> tuple[str, ...]:
+    try:
+        return hosts(",".join(given))
+    except Unreadable:
+        raise click.BadParameter("give a name without a scheme or port, such as api.example, or * for any") from None
+
+
+def _origins(context: click.Context, parameter: click.Parameter, given: tuple[str, ...]) -> list[str]:
+    """Return the origins as browsers spell them."""
+    origins = [_DEFAULT_PORT.sub(r"\1\2", text.lower().removesuffix("/")) for text in given]
+    if not all(map(_ORIGIN.fullmatch, origins)):
+        raise click.BadParameter("give a scheme, a host and an optional port, such as https://app.example:8443")
+    return origins
+
+
+@click.command("gateway")
+@click.option(
+    "--listen",
+    default="127.0.0.1:7401",
+    show_default=True,
+    metavar="HOST:PORT",
+    callback=_address,
+    help="Address for HTTP. Any but the loopback needs TLS and --require-token.",
+)
+@click.option("--tls-cert", type=PathType(), metavar="FILE", help="Serve HTTPS with this PEM certificate chain.")
+@click.option("--tls-key", type=PathType(), metavar="FILE", help="The certificate's private key, in PEM.")
+@click.option(
+    "--require-token", is_flag=True, help="Reject requests without a bearer token, and use no credentials of its own."
+)
+@click.option(
+    "--allow-host",
+    multiple=True,
+    metavar="NAME",
+    callback=_hosts,
+    help="A name to accept in the Host header besides IP addresses and localhost, or * for any. Repeatable.",
+)
+@click.option(
+    "--allow-origin",
+    multiple=True,
+    metavar="ORIGIN",
+    callback=_origins,
+    help="Let web pages from this origin use the gateway, such as https://app.example. Repeatable.",
+)
+@with_connection_options
+def command(
+    listen: Address,
+    tls_cert: Path | None,
+    tls_key: Path | None,
+    require_token: bool,
+    allow_host: tuple[str, ...],
+    allow_origin: list[str],
+    endpoints: str,
+    key_file: Path | None,
+    server_key: tuple[str, ...],
+    timeout: float,
+) -> None:
+    """Serve a cluster as HTTP and JSON.
+
+    The gateway is an ordinary client, so any number may run, and it may start before the cluster.
+
+    \b
+      quorate gateway &
+      curl -X PUT --data-binary hello http://127.0.0.1:7401/v1/kv/greeting
+      curl http://127.0.0.1:7401/v1/kv/greeting
+      curl http://127.0.0.1:7401/openapi.json
+
+    A request with the header "Authorization: Bearer TOKEN" acts with that token, from quorate token create. Any other
+    request acts with the gateway's own token or key. --timeout applies to each call to the cluster.
+
+    SIGTERM and Ctrl-C end all streams, and give other requests two seconds to finish. SIGHUP reloads the certificate.
+
+    \b
+    Exit codes:
+      0  clean shutdown
+      2  invalid options, keys or certificate, or the extra "gateway" is not installed
+      4  the port is in use
+    """
+    if (tls_cert is None) != (tls_key is None):
+        raise click.UsageError("--tls-cert and --tls-key must be used together")
+    if not listen.is_loopback and not (tls_cert and require_token):
+        refuse(
+            f"{listen} can be reached from other machines, which needs both TLS and tokens; "
+            "give --tls-cert, --tls-key and --require-token, or listen on 127.0.0.1"
+        )
+    for library in LIBRARIES:
+        if find_spec(library) is None:
+            refuse(MissingLibrary("the gateway", "gateway", library))
+
+    # Imported here, so that --help is quick and works without the extra.
+    from quorate.client.async_client import AsyncClient
+    from quorate.daemon import logs
+    from quorate.gateway import server
+    from quorate.gateway.tls import Certificate
+
+    try:
+        Deadline(timeout)
+        own = _no_credentials() if require_token else credentials(key_file, server_key)
+        settings_from(endpoints, None, own.get("keys"), own.get("server_keys", ()), None, own.get("token"))
+    except RaftError as error:
+        refuse(error)
+    discover = not click.get_current_context().meta[NO_DISCOVER]
+
+    def connect(token: Token | None) -> AsyncClient:
+        identity: dict[str, Any] = own if token is None else {"token": token}
+        return AsyncClient(endpoints, machine=None, discover=discover, **identity)
+
+    certificate = Certificate(tls_cert, tls_key) if tls_cert and tls_key else None
+    log = logs.set_up("gateway", "info", "human")
+    try:
+        server.run(server.Settings(listen, connect, timeout, certificate, require_token, allow_host, allow_origin))
+    except CannotListen as error:
+        refuse(error, CANNOT_LISTEN)
+    except RaftError as error:
+        refuse(error)
+    finally:
+        log.close()
+
+
+def _no_credentials() -> dict[str, Any]:
+    """Reject flags that would have no effect. Credentials in the environment may be meant for other commands."""
+    for name in ("token_file", "secret_file", "key_file", "server_key"):
+        if click.get_current_context().get_parameter_source(name) is ParameterSource.COMMANDLINE:
+            flag = "--" + name.replace("_", "-")
+            raise click.UsageError(f"with --require-token each request brings its own token; remove {flag}")
+    return {}

@@ -1,0 +1,281 @@
+"""The gateway's connections: how many there may be, and how long each may take.
+
+uvicorn limits neither the size of headers nor the time that a request takes to arrive, and it sees a TLS connection
+only after the handshake. So the gateway accepts connections itself, and extends uvicorn's protocol.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import socket
+import ssl
+import time
+from http import HTTPStatus
+from typing import NoReturn
+
+import httptools
+from uvicorn import Config
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+from uvicorn.server import ServerState
+
+from actors.log import logger
+
+from .admission import ADMIT
+from .limits import Limits
+from .problems import Problem
+
+LINGER_S = 2.0  # time for a client to read a rejection: closing with unread input would reset the connection
+RETRY_S = 0.1  # pause after `accept` has failed
+
+_PROBLEMS = {400: "malformed-request", 408: "request-timeout", 431: "headers-too-large"}
+
+
+class Listener:
+    """Accepts connections, and enforces the limits on their number.
+
+    A connection is new until it carries an authenticated request. When there are too many, the oldest new connection
+    is closed, so those who have no token can neither fill the gateway nor displace those who have one.
+    """
+
+    def __init__(self, config: Config, state: ServerState, limits: Limits, tls: ssl.SSLContext | None) -> None:
+        self.limits = limits
+        self._config = config
+        self._state = state
+        self.tls = tls
+        self._new: dict[Connection, None] = {}  # oldest first
+        self._admitted: set[Connection] = set()
+
+    async def accept(self, listening: socket.socket) -> NoReturn:
+        """Accept connections until cancelled."""
+        loop = asyncio.get_running_loop()
+        while True:
+            try:
+                accepted, _ = await loop.sock_accept(listening)
+            except OSError as error:
+                logger.warning("cannot accept a connection: {}", error.strerror)
+                await asyncio.sleep(RETRY_S)
+                continue
+            if len(self._new) + len(self._admitted) >= self.limits.connections + self.limits.new_connections:
+                next(iter(self._new)).abort()
+            connection = Connection(self, self._config, self._state)
+            self._new[connection] = None
+            connection.open(accepted, self.tls)
+
+    def admit(self, connection: Connection) -> bool:
+        """Record that a connection has carried an authenticated request; return False if there is no room for it."""
+        if connection in self._new:
+            if len(self._admitted) >= self.limits.connections:
+                return False
+            del self._new[connection]
+            self._admitted.add(connection)
+        return True
+
+    def forget(self, connection: Connection) -> None:
+        """Stop counting a connection."""
+        self._new.pop(connection, None)
+        self._admitted.discard(connection)
+
+    def expire(self) -> None:
+        """End the connections that are overdue. Sweeping is cheaper than several timers for each request."""
+        now_s = time.monotonic()
+        for connection in (*self._new, *self._admitted):
+            connection.expire(now_s)
+
+    def shutdown(self) -> None:
+        """Close each connection as soon as it has no request to finish."""
+        for connection in (*self._new, *self._admitted):
+            connection.shutdown()
+
+    def abort(self) -> None:
+        """Close all connections at once."""
+        for connection in (*self._new, *self._admitted):
+            connection.abort()
+
+
+class _StopParsing(Exception):
+    """Raised in a callback of the parser, to ignore the rest of the input."""
+
+
+class Connection(HttpToolsProtocol):
+    """One HTTP connection, which serves one request at a time."""
+
+    def __init__(self, listener: Listener, config: Config, state: ServerState) -> None:
+        super().__init__(config, state, {ADMIT: lambda: listener.admit(self)})
+        self._listener = listener
+        self._limits = listener.limits
+        self._opening: asyncio.Task[object] | None = None
+        self._due_s = time.monotonic() + self._limits.head_s  # for the input that the gateway waits for
+        self._read_due_s = math.inf  # for the client to read its response
+        self._is_receiving = False  # whether a request has begun to arrive, and is incomplete
+        self._is_deaf = False  # whether all further input is discarded
+        self._keep_alive = True
+        self._unparsed_bytes = 0  # the input since the last complete head or piece of a body
+
+    def open(self, accepted: socket.socket, tls: ssl.SSLContext | None) -> None:
+        """Start to serve a socket, beginning with the TLS handshake."""
+
+        def opened(task: asyncio.Task[object]) -> None:
+            self._opening = None
+            if task.cancelled() or task.exception() is not None:
+                self._listener.forget(self)
+
+        accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        self._opening = self.loop.create_task(self.loop.connect_accepted_socket(lambda: self, accepted, ssl=tls))
+        self._opening.add_done_callback(opened)
+
+    def abort(self) -> None:
+        """Close the connection without sending what is buffered."""
+        self._listener.forget(self)
+        if self._opening is not None:
+            self._opening.cancel()
+        if self in self.connections:
+            self._disconnect_application()
+            self.transport.abort()
+
+    def expire(self, now_s: float) -> None:
+        """End the connection if the client is overdue."""
+        if now_s > self._read_due_s:
+            self.abort()
+        elif now_s > self._due_s:
+            if self._opening is not None or self._is_deaf or self.transport.is_closing():
+                self.abort()
+            elif self._is_receiving:
+                head_s, body_s = self._limits.head_s, self._limits.body_s
+                self._reject(408, f"send the headers within {head_s:g} seconds, and the body within {body_s:g} more")
+            else:
+                self._due_s = now_s + LINGER_S
+                self.transport.close()
+
+    def shutdown(self) -> None:
+        """Close the connection after the current response. A stream would never end, so it is cut off."""
+        if self._opening is not None or (self._is_answering and self.cycle.chunked_encoding):
+            self.abort()
+        else:
+            super().shutdown()
+
+    # Events of the transport
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._listener.forget(self)
+        super().connection_lost(exc)
+
+    def pause_writing(self) -> None:
+        self._read_due_s = time.monotonic() + self._limits.unread_s
+        super().pause_writing()
+
+    def resume_writing(self) -> None:
+        self._read_due_s = math.inf
+        super().resume_writing()
+
+    def data_received(self, data: bytes) -> None:
+        if self._is_deaf:
+            return
+        self._unparsed_bytes += len(data)
+        try:
+            self.parser.feed_data(data)
+        except httptools.HttpParserUpgrade as upgrade:
+            self._decline_upgrade(data[upgrade.args[0] :])
+        except httptools.HttpParserError:
+            self._reject(400, "the request is not valid HTTP/1.1")
+        else:
+            if self._unparsed_bytes > self._limits.head_bytes or len(self.headers or ()) > self._limits.headers:
+                self._reject_head()
+
+    # Events of the parser
+
+    def on_message_begin(self) -> None:
+        if self._is_answering:
+            # uvicorn would queue pipelined requests without limit. HTTP lets a server close the connection instead.
+            raise _StopParsing
+        self._is_receiving = True
+        self._due_s = time.monotonic() + self._limits.head_s
+        super().on_message_begin()
+
+    def on_headers_complete(self) -> None:
+        size = len(self.url) + len(b"".join(map(b"".join, self.headers)))
+        if size > self._limits.head_bytes or len(self.headers) > self._limits.headers:
+            self._reject_head()
+            raise _StopParsing
+        self._unparsed_bytes = 0
+        if self.parser.should_upgrade():
+            return
+        super().on_headers_complete()
+        self.headers = []  # trailers must not join the headers that have been checked
+        self._due_s = time.monotonic() + self._limits.body_s
+        # Stay open until the body has arrived, or a client that is still sending would miss an early rejection.
+        self._keep_alive, self.cycle.keep_alive = self.cycle.keep_alive, True
+
+    def on_body(self, body: bytes) -> None:
+        self._unparsed_bytes = 0
+        super().on_body(body)
+
+    def on_message_complete(self) -> None:
+        if self.parser.should_upgrade():
+            return
+        self._is_receiving = False
+        self._unparsed_bytes = 0
+        self._due_s = math.inf
+        self.cycle.keep_alive &= self._keep_alive
+        super().on_message_complete()
+        if self.cycle.response_complete:
+            self.on_response_complete()
+            if not self.cycle.keep_alive:
+                self.transport.close()
+
+    def on_response_complete(self) -> None:
+        if not self._is_receiving or self._is_deaf:
+            self._due_s = time.monotonic() + self._limits.idle_s
+        if not self.transport.is_closing():
+            self.flow.resume_reading()
+
+    # Internals
+
+    @property
+    def _is_answering(self) -> bool:
+        return self.cycle is not None and not self.cycle.response_complete
+
+    def _decline_upgrade(self, rest: bytes) -> None:
+        """Parse the request again without its `Upgrade` header.
+
+        Java's client and `curl --http2` offer HTTP/2 with that header. The parser then skips the body, so that a PUT
+        would store an empty value.
+        """
+        method, version = self.parser.get_method(), self.parser.get_http_version().encode()
+        if method == b"CONNECT":
+            self._reject(400, "the gateway is not a proxy")
+            return
+        headers = [b"%s: %s\r\n" % header for header in self.headers if header[0] != b"upgrade"]
+        self.parser = httptools.HttpRequestParser(self)
+        self.data_received(b"".join([b"%s %s HTTP/%s\r\n" % (method, self.url, version), *headers, b"\r\n", rest]))
+
+    def _reject_head(self) -> None:
+        size, count = self._limits.head_bytes, self._limits.headers
+        self._reject(431, f"a request may have at most {count} headers, and {size:,} bytes of URL and headers")
+
+    def _reject(self, status: int, detail: str) -> None:
+        """Stop reading requests, and send a problem unless it could be taken for the response to another request."""
+        if self._is_deaf:
+            return
+        self._is_deaf = True
+        if self._is_answering and not self._is_receiving:
+            self.cycle.keep_alive = False  # a complete request is being served, and may take effect
+            return
+        if self._is_receiving and self.cycle is not None and self.cycle.scope is self.scope:
+            self._disconnect_application()
+            if self.cycle.response_started:
+                self._due_s = 0
+                return
+        response = Problem(status, _PROBLEMS[status], detail).response()
+        headers = [b"%s: %s\r\n" % header for header in (*response.raw_headers, (b"connection", b"close"))]
+        status_line = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\n".encode()
+        self._due_s = time.monotonic() + LINGER_S
+        if not self.transport.is_closing():
+            self.transport.write(b"".join([status_line, *headers, b"\r\n", response.body]))
+            if self.transport.can_write_eof():
+                self.transport.write_eof()
+
+    def _disconnect_application(self) -> None:
+        if self._is_answering:
+            self.cycle.disconnected = True
+            self.cycle.message_event.set()
