@@ -126,6 +126,7 @@ def command(
 
     # Imported here, so that --help is quick and works without the extra.
     from quorate.client.async_client import AsyncClient
+    from quorate.client.client_core import AnyMachine
     from quorate.daemon import logs
     from quorate.gateway import server
     from quorate.gateway.tls import Certificate
@@ -140,7 +141,7 @@ def command(
 
     def connect(token: Token | None) -> AsyncClient:
         identity: dict[str, Any] = own if token is None else {"token": token}
-        return AsyncClient(endpoints, machine=None, discover=discover, **identity)
+        return AsyncClient(endpoints, machine=AnyMachine, discover=discover, **identity)
 
     certificate = Certificate(tls_cert, tls_key) if tls_cert and tls_key else None
     log = logs.set_up("gateway", "info", "human")
