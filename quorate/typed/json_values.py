@@ -54,7 +54,7 @@ class _Scalar(NamedTuple):
 
 
 def _read_int(number: float) -> int:
-    if isinstance(number, float) and not (number.is_integer() and abs(number) <= _MAX_EXACT):
+    if type(number) is float and not (number.is_integer() and abs(number) <= _MAX_EXACT):
         raise ValueError
     return int(number)
 

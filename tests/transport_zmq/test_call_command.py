@@ -8,7 +8,8 @@ from decimal import Decimal
 import pytest
 
 from examples.scheduler import Scheduler
-from quorate import LocalCluster, Machine, Refused, command, query
+from quorate import LocalCluster, Machine, Member, Refused, command, query
+from tests.transport_zmq.daemon.daemons import free_ports
 from tests.transport_zmq.test_client_commands import Shell
 
 
@@ -130,3 +131,9 @@ def test_call_imports_neither_the_machine_nor_the_web_libraries(serve):
     assert ran.stdout == "null\n"
     imported = {line.rpartition("|")[2].strip().partition(".")[0] for line in ran.stderr.splitlines()}
     assert imported & {"quorate", "examples", "fastapi", "pydantic", "uvicorn"} == {"quorate"}
+
+
+def test_embedded_member_describes_its_machine(tmp_path):
+    peer, endpoint = (f"127.0.0.1:{port}" for port in free_ports(2))
+    with Member(Scheduler, name="n1", peers=f"n1={peer}", data_dir=tmp_path / "data", client_listen=endpoint):
+        assert Shell("--endpoints", endpoint, "--timeout", "60")("call", "submit", "wash") == "null\n"
