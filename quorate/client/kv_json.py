@@ -7,9 +7,12 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .kv_types import Item
+
+if TYPE_CHECKING:
+    from .watches import Event
 
 
 def as_key(key: bytes, name: str = "key") -> dict[str, Any]:
@@ -26,6 +29,15 @@ def as_item(item: Item, *, keys_only: bool = False) -> dict[str, Any]:
     """Return the JSON object for a stored key, with its value, revision and lease."""
     value = {} if keys_only else as_value(item.value)
     return {**as_key(item.key), **value, "revision": item.revision, "lease": item.lease or None}
+
+
+def as_change(event: Event, *, previous: bool = False) -> dict[str, Any]:
+    """Return the JSON object for a watch event, optionally with the value that it replaced."""
+    change = "delete" if event.value is None else "put"
+    fields = {"revision": event.revision, "change": change, **as_key(event.key), **as_value(event.value)}
+    if previous:
+        fields |= {"previous": None} if event.previous is None else as_key(event.previous, "previous")
+    return {**fields, "last": event.last}
 
 
 def key_in(fields: Mapping[str, Any], name: str = "key") -> bytes:

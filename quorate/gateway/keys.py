@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Coroutine
 from typing import Annotated, Any
 
 from fastapi import APIRouter, Header, Query, Request, Response
+from fastapi.routing import APIRoute
 
 from quorate.client.transactions import AsyncTransaction
 from raft.machines.kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES
 from raft.machines.kv_ranges import after_prefix
 from raft.machines.kv_transactions import MAX_NUMBER
 
-from .callers import Caller
+from .callers import Caller, caller
 from .models import LeaseId, Ttl
 from .problems import Problem, documented, invalid
 from .routing import KeyInPath, StrictRoute, Timeout, path_bytes, timeout_of
@@ -64,12 +66,6 @@ IfNoneMatch = Annotated[
 router = APIRouter(route_class=StrictRoute, tags=["keys"], default_response_class=Response)
 
 
-@router.put(
-    PATH,
-    status_code=204,
-    responses={204: {"description": "The value is stored.", "headers": _ETAG}, **documented(404, 412)},
-    openapi_extra={"requestBody": {"description": f"Up to {MAX_VALUE_BYTES} bytes.", "content": _VALUE}},
-)
 async def put_key(
     request: Request,
     client: Caller,
@@ -88,6 +84,35 @@ async def put_key(
     if not outcome.succeeded:
         raise _precondition_failed()
     return Response(status_code=204, headers={"ETag": f'"{outcome.revision}"'})
+
+
+class _PlainPut(APIRoute):
+    """Calls `put_key` directly if a request has no options. FastAPI spends most of its time on finding them absent."""
+
+    def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
+        handle = super().get_route_handler()
+
+        async def shortcut(request: Request) -> Response:
+            if request.scope["query_string"] or any(name.startswith(b"if-") for name, _ in request.scope["headers"]):
+                return await handle(request)
+            return await put_key(request, await caller(request), request.path_params["key"])
+
+        return shortcut
+
+
+class _PutRoute(StrictRoute, _PlainPut):
+    """Runs the checks of `StrictRoute` before the shortcut."""
+
+
+router.add_api_route(
+    PATH,
+    put_key,
+    methods=["PUT"],
+    route_class_override=_PutRoute,
+    status_code=204,
+    responses={204: {"description": "The value is stored.", "headers": _ETAG}, **documented(404, 412)},
+    openapi_extra={"requestBody": {"description": f"Up to {MAX_VALUE_BYTES} bytes.", "content": _VALUE}},
+)
 
 
 @router.head(PATH, name="head_key", responses=_READ_RESPONSES, description="Return the headers of a key's value.")

@@ -8,11 +8,12 @@ from fastapi import APIRouter, Path, Query, Response
 from pydantic import BaseModel, Field
 
 from actors.errors import LeaseExpired
+from quorate.client.kv_json import as_key
 from quorate.client.kv_operations import lease_page
 from raft.machines.kv_transactions import MAX_NUMBER
 
 from .callers import Caller
-from .models import Data, LeaseId, Strict, Ttl, to_data
+from .models import Key, LeaseId, Strict, Ttl
 from .problems import documented
 from .routing import StrictRoute, Timeout
 
@@ -43,7 +44,7 @@ class LeaseStatus(Lease):
 class LeaseDetails(LeaseStatus):
     """A lease, its remaining time and its keys."""
 
-    keys: list[Data] = Field(description="In key order, up to 256 KiB.")
+    keys: list[Key] = Field(description="In key order, up to 256 KiB.")
     more_keys: bool = Field(description="Whether the lease has more keys than are listed.")
 
 
@@ -81,7 +82,7 @@ async def get_lease(client: Caller, timeout: Timeout, id: LeaseInPath) -> LeaseD
     if not found:
         raise LeaseExpired(id)
     (lease,) = found
-    keys = [to_data(key) for key in lease.keys]
+    keys = [as_key(key) for key in lease.keys]
     return LeaseDetails(id=id, ttl=lease.ttl, remaining=lease.remaining, keys=keys, more_keys=resume is not None)
 
 

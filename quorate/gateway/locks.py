@@ -8,26 +8,28 @@ from __future__ import annotations
 
 import asyncio
 from operator import attrgetter
-from typing import Annotated
+from typing import Annotated, NotRequired, cast
 
 from fastapi import APIRouter, Path, Query, Request, Response
-from pydantic import BaseModel, Field
+from pydantic import Field
 
 from actors.client.deadline import Deadline
 from actors.errors import Compacted
 from quorate.client.async_client import AsyncClient
 from quorate.client.held_keys import is_unchanged
+from quorate.client.kv_json import as_key
 from quorate.client.kv_types import Item
 from quorate.recipes.wait_queue import FALLBACK_POLL_S, is_place, place_of
 from raft.errors import NoEffect, OutcomeUnknown, Overloaded, TooManyReads
 
 from .callers import Caller
-from .models import Data, LeaseId, Revision, Strict, to_bytes, to_data
+from .models import Key, LeaseId, Revision, Strict
 from .problems import Problem, documented
 from .routing import StrictRoute, Timeout, path_bytes
 
 PATH = "/v1/locks/{name:rest}"
 MAX_NAME_BYTES = 1000
+MAX_OWNER_CHARS = 1024  # every waiter reads the whole queue
 MAX_WAIT_S = 3600
 
 NameInPath = Annotated[
@@ -48,20 +50,16 @@ class LockRequest(Strict):
         allow_inf_nan=False,
         description="How many seconds to wait for other holders. By default, the request does not wait.",
     )
-    owner: Data | None = Field(None, description="Describes the holder, for others to read.")
+    owner: str | None = Field(None, max_length=MAX_OWNER_CHARS, description="Describes the holder, for others to read.")
 
 
-class LockHolder(BaseModel):
-    """The holder of a lock. The lock is held for as long as `key` has the revision `token`."""
+class LockHolder(Key):
+    """The holder of a lock, which is held for as long as `key` has the revision `token`."""
 
-    key: Data
-    token: Revision = Field(description="The fencing token, which increases with each new holder.")
+    token: Annotated[Revision, Field(description="The fencing token, which increases with each new holder.")]
     lease: LeaseId
-    owner: Data
-
-    @classmethod
-    def of(cls, entry: Item) -> LockHolder:
-        return cls(key=to_data(entry.key), token=entry.revision, lease=entry.lease, owner=to_data(entry.value))
+    owner: NotRequired[str]
+    owner_base64: NotRequired[str]
 
 
 @router.post(PATH, response_description="The lease holds the lock.", responses=documented(404, 415, 423))
@@ -75,7 +73,7 @@ async def acquire_lock(
     """
     prefix = _prefix(request)
     waiting = Deadline(body.wait or 0)
-    key, owner = place_of(prefix, body.lease), to_bytes(body.owner or "")
+    key, owner = place_of(prefix, body.lease), (body.owner or "").encode()
     joining = client.txn().if_absent(key).put(key, owner, lease=body.lease).otherwise().get(key)
     (result,) = (await joining.commit(timeout)).results
     entry = result if isinstance(result, Item) else Item(key, owner, result or 0, body.lease)
@@ -88,7 +86,7 @@ async def acquire_lock(
         raise OutcomeUnknown(f"the lease joined the lock's queue, and may hold the lock ({error})") from error
     finally:
         disconnected.cancel()
-    return LockHolder.of(entry)
+    return _holder(entry)
 
 
 @router.get(PATH, response_description="The holder.", responses=documented(404))
@@ -97,7 +95,7 @@ async def get_lock(request: Request, client: Caller, timeout: Timeout, name: Nam
     queue, _ = await _read_queue(client, _prefix(request), timeout)
     if not queue:
         raise Problem(404, "lock-not-held", "nobody holds the lock")
-    return LockHolder.of(queue[0])
+    return _holder(queue[0])
 
 
 @router.delete(
@@ -189,6 +187,11 @@ class _Waiter:
         finally:
             self._disconnected.remove_done_callback(close)
             watch.close()
+
+
+def _holder(entry: Item) -> LockHolder:
+    fields = {**as_key(entry.key), "token": entry.revision, "lease": entry.lease, **as_key(entry.value, "owner")}
+    return cast(LockHolder, fields)
 
 
 def _prefix(request: Request) -> bytes:

@@ -1,13 +1,15 @@
-"""The JSON types that several routes share."""
+"""The JSON types that several routes share. Keys and values have the form of `quorate.client.kv_json`."""
 
 from __future__ import annotations
 
-import base64
-from typing import Annotated, Self
+from collections.abc import Callable
+from typing import Annotated, Any, NotRequired
 
-from pydantic import BaseModel, ConfigDict, Discriminator, Field, Tag
+from pydantic import BaseModel, ConfigDict, Field
+from typing_extensions import TypedDict  # pydantic rejects the standard one before Python 3.12
 
-from quorate.client import kv_types
+from quorate.client.kv_json import key_in, value_in
+from raft.machines.kv_commands import MAX_KEY_BYTES
 from raft.machines.kv_transactions import MAX_NUMBER, MAX_TTL_MS, MIN_TTL_MS
 
 from .problems import invalid
@@ -18,6 +20,8 @@ Revision = Annotated[Int64, Field(ge=0)]
 LeaseId = Annotated[Int64, Field(ge=1)]
 Ttl = Annotated[float, Field(ge=MIN_TTL_MS / 1000, le=MAX_TTL_MS / 1000, allow_inf_nan=False)]
 
+_BASE64 = "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$"
+
 
 class Strict(BaseModel):
     """The base of request bodies: a misspelled field or a value of the wrong type is an error."""
@@ -25,49 +29,57 @@ class Strict(BaseModel):
     model_config = ConfigDict(extra="forbid", strict=True)
 
 
-class Binary(Strict):
-    """Bytes in base64. Responses use this form only for keys and values that are not valid UTF-8."""
-
-    base64: str = Field(pattern="^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$")
-
-
-def _form(data: object) -> str:
-    return "binary" if isinstance(data, dict | Binary) else "text"
+def _either(text: str, binary: str) -> dict[str, Any]:
+    """Return the schema for exactly one of two fields. With `oneOf`, client generators would emit useless unions."""
+    return {"if": {"required": [text]}, "then": {"not": {"required": [binary]}}, "else": {"required": [binary]}}
 
 
-Data = Annotated[Annotated[str, Tag("text")] | Annotated[Binary, Tag("binary")], Discriminator(_form)]
-Key = Annotated[
-    Annotated[str, Field(min_length=1), Tag("text")] | Annotated[Binary, Tag("binary")], Discriminator(_form)
-]
+class WithKey(Strict):
+    """The base of the parts of a request that name a key."""
+
+    model_config = ConfigDict(json_schema_extra=_either("key", "key_base64"))
+
+    key: str = Field(default_factory=str, min_length=1, max_length=MAX_KEY_BYTES)
+    key_base64: str = Field(default_factory=str, min_length=4, pattern=_BASE64, description="In place of `key`.")
+
+    @property
+    def key_bytes(self) -> bytes:
+        return self._decode(key_in)
+
+    def _decode(self, decode: Callable[[dict[str, Any]], bytes]) -> bytes:
+        try:
+            return decode({name: getattr(self, name) for name in self.model_fields_set})
+        except ValueError as error:
+            raise invalid(str(error)) from None
 
 
-def to_data(raw: bytes) -> str | Binary:
-    """Return the JSON form of a key or value."""
-    try:
-        return raw.decode()
-    except UnicodeDecodeError:
-        return Binary.model_construct(base64=base64.b64encode(raw).decode())
+class WithValue(WithKey):
+    """The base of the parts of a request that have a key and a value."""
+
+    model_config = ConfigDict(json_schema_extra={"allOf": [_either("key", "key_base64"), _either("value", "base64")]})
+
+    value: str = Field(default_factory=str)
+    base64: str = Field(default_factory=str, pattern=_BASE64, description="In place of `value`.")
+
+    @property
+    def value_bytes(self) -> bytes:
+        return self._decode(value_in)
 
 
-def to_bytes(data: str | Binary) -> bytes:
-    """Return the key or value that a JSON form stands for."""
-    if isinstance(data, Binary):
-        return base64.b64decode(data.base64)
-    try:
-        return data.encode()
-    except UnicodeEncodeError:
-        raise invalid('a string contains an unpaired surrogate; send binary data as {"base64": "..."}') from None
+class Key(TypedDict):
+    """A key: in `key` if it is valid UTF-8, otherwise in `key_base64`."""
+
+    key: NotRequired[str]
+    key_base64: NotRequired[str]
 
 
-class Item(BaseModel):
-    """A key with its value."""
+class Item(Key):
+    """A key with its value and the revision of its last change.
 
-    key: Data
-    value: Data | None = Field(description="Null only in a listing with `keys_only`.")
-    revision: Revision = Field(description="The revision of the key's last change.")
+    A key that is not valid UTF-8 is in `key_base64`, and such a value is in `base64`.
+    """
+
+    value: NotRequired[str]
+    base64: NotRequired[str]
+    revision: Revision
     lease: LeaseId | None
-
-    @classmethod
-    def of(cls, item: kv_types.Item, keys_only: bool = False) -> Self:
-        value = None if keys_only else to_data(item.value)
-        return cls(key=to_data(item.key), value=value, revision=item.revision, lease=item.lease or None)

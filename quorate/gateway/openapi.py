@@ -8,8 +8,8 @@ from typing import Any
 from fastapi import APIRouter, FastAPI, Request, Response
 from fastapi.openapi.utils import get_openapi
 from fastapi.routing import APIRoute
+from pydantic import TypeAdapter
 from pydantic.alias_generators import to_camel
-from pydantic.json_schema import models_json_schema
 
 from .callers import Caller
 from .calls import with_calls
@@ -45,8 +45,8 @@ def document(app: FastAPI) -> dict[str, Any]:
     if app.openapi_schema is None:
         spec = get_openapi(title="Quorate", version="1", description=DESCRIPTION, routes=app.routes)
         # FastAPI finds only the models of JSON responses.
-        _, others = models_json_schema(
-            [(model, "serialization") for model in (ProblemDetails, WatchChange, WatchProgress)],
+        _, others = TypeAdapter.json_schemas(
+            [(kind, "serialization", TypeAdapter(kind)) for kind in (ProblemDetails, WatchChange, WatchProgress)],
             ref_template="#/components/schemas/{model}",
         )
         spec["components"]["schemas"] = others["$defs"] | spec["components"]["schemas"]

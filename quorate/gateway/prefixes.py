@@ -8,6 +8,7 @@ from fastapi import APIRouter, Query, Request
 from pydantic import BaseModel, Field
 
 from actors.errors import CommandRefused
+from quorate.client.kv_json import as_item
 from quorate.client.kv_results import is_unsupported
 from raft.machines.kv_commands import COUNTING_LEVEL, DELETE_RANGE, MAX_KEY_BYTES
 from raft.machines.kv_ranges import MAX_LIMIT, after_prefix, delete_between
@@ -51,7 +52,7 @@ async def list_keys(
     first = query_bytes(request, "prefix")
     page = await client.range(max(first, bytes.fromhex(cursor)), after_prefix(first), limit=limit, timeout=timeout)
     return KeyPage(
-        items=[Item.of(item, keys_only) for item in page.items],
+        items=[as_item(item, keys_only=keys_only) for item in page.items],
         revision=page.revision,
         next_cursor=None if page.next_key is None else page.next_key.hex(),
     )

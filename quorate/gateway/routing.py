@@ -78,8 +78,8 @@ def check_content_type(request: Request) -> None:
 def path_bytes(request: Request, max_bytes: int = MAX_KEY_BYTES) -> bytes:
     """Return the exact bytes of the key or name in a path of the form /v1/COLLECTION/NAME."""
     name = unquote_to_bytes(request.scope["raw_path"]).split(b"/", 3)[3]
-    if len(name) > max_bytes:
-        raise invalid(f"the key or name in the path is {len(name)} bytes; it must be at most {max_bytes}")
+    if not 1 <= len(name) <= max_bytes:
+        raise invalid(f"the key or name in the path is {len(name)} bytes; it must be 1 to {max_bytes}")
     return name
 
 

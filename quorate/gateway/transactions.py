@@ -7,57 +7,53 @@ from typing import Annotated, Any, Literal
 from fastapi import APIRouter
 from pydantic import BaseModel, Field
 
+from quorate.client.kv_json import as_item
 from quorate.client.transactions import AsyncTransaction
 from raft.machines.kv_transactions import MAX_PARTS
 
 from .callers import Caller
-from .models import Data, Item, Key, LeaseId, Revision, Strict, Ttl, to_bytes
+from .models import Item, LeaseId, Revision, Strict, Ttl, WithKey, WithValue
 from .problems import documented
 from .routing import StrictRoute, Timeout
 
 router = APIRouter(route_class=StrictRoute, tags=["keys"])
 
 
-class ValueCondition(Strict):
+class ValueCondition(WithValue):
     """The key holds this value."""
 
     check: Literal["value"]
-    key: Key
-    value: Data
 
     def add_to(self, transaction: AsyncTransaction) -> None:
-        transaction.if_value(to_bytes(self.key), to_bytes(self.value))
+        transaction.if_value(self.key_bytes, self.value_bytes)
 
 
-class RevisionCondition(Strict):
+class RevisionCondition(WithKey):
     """The key was last changed at this revision; 0 means that it does not exist."""
 
     check: Literal["revision"]
-    key: Key
     revision: Revision
 
     def add_to(self, transaction: AsyncTransaction) -> None:
-        transaction.if_revision(to_bytes(self.key), self.revision)
+        transaction.if_revision(self.key_bytes, self.revision)
 
 
-class PresentCondition(Strict):
+class PresentCondition(WithKey):
     """The key exists."""
 
     check: Literal["present"]
-    key: Key
 
     def add_to(self, transaction: AsyncTransaction) -> None:
-        transaction.if_present(to_bytes(self.key))
+        transaction.if_present(self.key_bytes)
 
 
-class AbsentCondition(Strict):
+class AbsentCondition(WithKey):
     """The key does not exist."""
 
     check: Literal["absent"]
-    key: Key
 
     def add_to(self, transaction: AsyncTransaction) -> None:
-        transaction.if_absent(to_bytes(self.key))
+        transaction.if_absent(self.key_bytes)
 
 
 class PutResult(BaseModel):
@@ -81,43 +77,39 @@ class DeleteResult(BaseModel):
     deleted: bool = Field(description="Whether the key existed.")
 
 
-class PutOperation(Strict):
+class PutOperation(WithValue):
     """Store a value under a key."""
 
     op: Literal["put"]
-    key: Key
-    value: Data
     ttl: Ttl | None = Field(None, description="Delete the key after this many seconds.")
     lease: LeaseId | None = Field(None, description="Delete the key with this lease. Not with `ttl`.")
 
     def add_to(self, transaction: AsyncTransaction) -> None:
-        transaction.put(to_bytes(self.key), to_bytes(self.value), lease=self.lease or 0, ttl=self.ttl)
+        transaction.put(self.key_bytes, self.value_bytes, lease=self.lease or 0, ttl=self.ttl)
 
     def report(self, result: Any) -> PutResult:
         return PutResult(op=self.op, revision=result)
 
 
-class GetOperation(Strict):
+class GetOperation(WithKey):
     """Read a key, seeing the preceding operations."""
 
     op: Literal["get"]
-    key: Key
 
     def add_to(self, transaction: AsyncTransaction) -> None:
-        transaction.get(to_bytes(self.key))
+        transaction.get(self.key_bytes)
 
     def report(self, result: Any) -> GetResult:
-        return GetResult(op=self.op, item=None if result is None else Item.of(result))
+        return GetResult(op=self.op, item=None if result is None else as_item(result))
 
 
-class DeleteOperation(Strict):
+class DeleteOperation(WithKey):
     """Delete a key."""
 
     op: Literal["delete"]
-    key: Key
 
     def add_to(self, transaction: AsyncTransaction) -> None:
-        transaction.delete(to_bytes(self.key))
+        transaction.delete(self.key_bytes)
 
     def report(self, result: Any) -> DeleteResult:
         return DeleteResult(op=self.op, deleted=result)

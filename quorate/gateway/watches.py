@@ -12,22 +12,24 @@ from __future__ import annotations
 import json
 import math
 from collections.abc import AsyncIterator
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, NotRequired
 
 from fastapi import APIRouter, Header, Query, Request, Response
 from fastapi.responses import StreamingResponse
 from fastapi.sse import format_sse_event
-from pydantic import BaseModel, Field
+from pydantic import Field
 from starlette.types import Receive, Scope, Send
+from typing_extensions import TypedDict
 
 from actors.client.deadline import Deadline
 from quorate.client.async_client import AsyncClient
+from quorate.client.kv_json import as_change
 from quorate.client.watches import AsyncWatch, Event
 from raft.errors import NoEffect
 from raft.machines.kv_commands import MAX_KEY_BYTES
 
 from .callers import Caller
-from .models import Data, Int64, Revision, to_data
+from .models import Int64, Key, Revision
 from .problems import Problem, documented
 from .routing import KeyInPath, StrictRoute, Timeout, path_bytes, query_bytes
 
@@ -37,23 +39,28 @@ FIRST_ANSWER_S = 0.25  # how long the status line of a resumed watch waits for t
 MAX_DURATION_S = 24 * 3600
 
 
-class WatchChange(BaseModel):
-    """The data of a `change` event."""
+class WatchChange(Key):
+    """The data of a `change` event.
+
+    Bytes that are not valid UTF-8 are in `key_base64`, `base64` or `previous_base64`.
+    """
 
     revision: Revision
     change: Literal["put", "delete"]
-    key: Data
-    value: Data | None = Field(description="Null for a deletion.")
-    previous: Data | None = Field(description="Null if the key was absent, or `previous` was not requested.")
-    last: bool | None = Field(
-        description="Whether this is the watch's last change from one transaction; null below feature level 5."
-    )
+    value: NotRequired[Annotated[str | None, Field(description="Null for a deletion.")]]
+    base64: NotRequired[str]
+    previous: NotRequired[Annotated[str | None, Field(description="Only if requested; null if the key was absent.")]]
+    previous_base64: NotRequired[str]
+    last: Annotated[
+        bool | None,
+        Field(description="Whether this is the watch's last change from one transaction; null below feature level 5."),
+    ]
 
 
-class WatchProgress(BaseModel):
-    """The data of a `progress` event."""
+class WatchProgress(TypedDict):
+    """The data of a `progress` event: all changes up to this revision have been sent."""
 
-    revision: Revision = Field(description="All changes up to this revision have been sent.")
+    revision: Revision
 
 
 FromRevision = Annotated[
@@ -129,7 +136,7 @@ async def _open(
     except BaseException:
         watch.close()
         raise
-    return _EventStream(watch, _events(watch, first, duration))
+    return _EventStream(watch, _events(watch, first, previous, duration))
 
 
 class _EventStream(StreamingResponse):
@@ -147,36 +154,26 @@ class _EventStream(StreamingResponse):
             self._watch.close()
 
 
-async def _events(watch: AsyncWatch, first: Event | None, duration: float | None) -> AsyncIterator[bytes]:
+async def _events(
+    watch: AsyncWatch, first: Event | None, previous: bool, duration: float | None
+) -> AsyncIterator[bytes]:
     end = None if duration is None else Deadline(duration)
     # Without an id from the start, a reader that reconnects before its first change would miss those in between.
     yield _progress(watch.revision if first is None else first.revision)
     if first is not None:
-        yield _change(first)
+        yield _encode("change", as_change(first, previous=previous))
     try:
         while left_s := math.inf if end is None else end.left_s:
             event = await watch.next(min(HEARTBEAT_S, left_s))
-            yield _progress(watch.revision) if event is None else _change(event)
+            yield _progress(watch.revision) if event is None else _encode("change", as_change(event, previous=previous))
     except NoEffect as error:
         yield format_sse_event(event="problem", data_str=Problem.of(error).json())
 
 
 def _progress(next_revision: int) -> bytes:
-    return _encode("progress", WatchProgress(revision=next_revision - 1))
+    return _encode("progress", {"revision": next_revision - 1})
 
 
-def _change(event: Event) -> bytes:
-    change = WatchChange(
-        revision=event.revision,
-        change="delete" if event.value is None else "put",
-        key=to_data(event.key),
-        value=None if event.value is None else to_data(event.value),
-        previous=None if event.previous is None else to_data(event.previous),
-        last=event.last,
-    )
-    return _encode("change", change)
-
-
-def _encode(name: str, data: WatchChange | WatchProgress) -> bytes:
-    # Escape everything but ASCII: some readers also split lines at U+2028 or U+0085, which a value could contain.
-    return format_sse_event(event=name, id=str(data.revision), data_str=json.dumps(data.model_dump()))
+def _encode(name: str, data: dict[str, Any]) -> bytes:
+    # `json.dumps` emits only ASCII. Some readers also split lines at U+2028 or U+0085, which a value could contain.
+    return format_sse_event(event=name, id=str(data["revision"]), data_str=json.dumps(data))

@@ -1,5 +1,6 @@
 """Single keys, prefixes and transactions over HTTP."""
 
+from base64 import b64decode
 from urllib.parse import quote
 
 import pytest
@@ -132,9 +133,9 @@ def test_listing_in_pages(http, client, name):
     second = http.get("/v1/kv", params={"prefix": f"{name}/", "cursor": first["next_cursor"]}).json()
 
     assert first["items"] == [
-        {"key": item.key.decode(), "value": None, "revision": item.revision, "lease": None} for item in items[:2]
+        {"key": item.key.decode(), "revision": item.revision, "lease": None} for item in items[:2]
     ]
-    assert [item["value"] for item in second["items"]] == [{"base64": "L/8="}]
+    assert [(b64decode(item["key_base64"]), item["base64"]) for item in second["items"]] == [(items[2].key, "L/8=")]
     assert second["next_cursor"] is None
     assert second["revision"] > items[-1].revision
 
@@ -167,7 +168,7 @@ def test_transaction_runs_one_branch(http, client, name):
     old = client.put_item(f"{name}/a", b"\xff", T)
     transaction = {
         "conditions": [
-            {"check": "value", "key": f"{name}/a", "value": {"base64": "/w=="}},
+            {"check": "value", "key": f"{name}/a", "base64": "/w=="},
             {"check": "revision", "key": f"{name}/a", "revision": old.revision},
             {"check": "present", "key": f"{name}/a"},
             {"check": "absent", "key": f"{name}/b"},
@@ -193,12 +194,14 @@ def test_transaction_runs_one_branch(http, client, name):
     "fields",
     [
         '"key": "", "value": "v"',
-        '"key": {"base64": ""}, "value": "v"',
+        '"key_base64": "", "value": "v"',
+        '"key": "k", "key_base64": "aw==", "value": "v"',
+        '"key": "k"',
         r'"key": "\ud800", "value": "v"',
         r'"key": "k", "value": "\ud800"',
         r'"key": "k", "value": "v", "\ud800": 1',
-        '"key": "k", "value": {"base64": "a"}',
-        r'"key": "k", "value": {"base64": "AAAA\n"}',
+        '"key": "k", "base64": "a"',
+        r'"key": "k", "base64": "AAAA\n"',
         '"key": "k", "value": 1',
         '"key": "k", "value": "v", "ttl": NaN',
         '"key": "k", "value": "v", "ttl": 1e999',
