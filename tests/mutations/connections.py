@@ -74,8 +74,8 @@ CONNECTIONS = (
     in_network(
         "names that end in an address are taken for one",
         "quorate/daemon/host_names",
-        'or "." not in name.strip("[]")',
-        'or name[:1].isdigit() or "." not in name.strip("[]")',
+        "or _is_address(name)",
+        "or name[:1].isdigit() or _is_address(name)",
         HTTP,
     ),
     in_network(
