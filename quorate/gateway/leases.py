@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, cast
 
 from fastapi import APIRouter, Path, Query, Response
 from pydantic import BaseModel, Field
@@ -82,7 +82,7 @@ async def get_lease(client: Caller, timeout: Timeout, id: LeaseInPath) -> LeaseD
     if not found:
         raise LeaseExpired(id)
     (lease,) = found
-    keys = [as_key(key) for key in lease.keys]
+    keys = [cast(Key, as_key(key)) for key in lease.keys]
     return LeaseDetails(id=id, ttl=lease.ttl, remaining=lease.remaining, keys=keys, more_keys=resume is not None)
 
 

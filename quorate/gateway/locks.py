@@ -7,6 +7,7 @@ at any gateway, finds the entry that the first one wrote.
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from operator import attrgetter
 from typing import Annotated, NotRequired, cast
 
@@ -14,7 +15,7 @@ from fastapi import APIRouter, Path, Query, Request, Response
 from pydantic import Field
 
 from actors.client.deadline import Deadline
-from actors.errors import Compacted
+from actors.errors import Compacted, Unavailable
 from quorate.client.async_client import AsyncClient
 from quorate.client.held_keys import is_unchanged
 from quorate.client.kv_json import as_key
@@ -31,6 +32,7 @@ PATH = "/v1/locks/{name:rest}"
 MAX_NAME_BYTES = 1000
 MAX_OWNER_CHARS = 1024  # every waiter reads the whole queue
 MAX_WAIT_S = 3600
+CHECK_S = 5.0  # how often a waiter checks that it is still in the queue
 
 NameInPath = Annotated[
     str, Path(min_length=1, max_length=MAX_NAME_BYTES, description=f"1 to {MAX_NAME_BYTES} bytes, percent-encoded.")
@@ -149,13 +151,13 @@ class _Waiter:
             queue, revision = await _read_queue(self._client, self._prefix, self._timeout)
             ahead = [other for other in queue if other.revision < entry.revision]
             # The pages of a long queue are not one snapshot, so the entry is checked after all of them.
-            if not await is_unchanged(self._client, entry.key, entry.revision, self._timeout):
+            if not await self._is_queued(entry):
                 detail = "the lease is no longer in the lock's queue: it has ended, or another request removed it"
                 raise Problem(409, "left-queue", detail)
             if not ahead:
                 return
-            if self._waiting.left_s and not self._disconnected.done():
-                await self._watch({other.key for other in ahead}, revision)
+            if self._is_wanted:
+                await self._wait_behind(ahead[-1], revision)
             elif await self._leave_behind(ahead[-1]):
                 raise Problem(423, "lock-held", "the lock has another holder; try again, or set a longer wait")
 
@@ -170,23 +172,39 @@ class _Waiter:
         leaving.if_revision(predecessor.key, predecessor.revision).delete(entry.key)
         return (await leaving.commit(self._timeout)).succeeded
 
-    async def _watch(self, ahead: set[bytes], revision: int) -> None:
-        """Return when the keys ahead are gone, the entry has changed, or the caller no longer waits."""
-        watch = await self._client.watch(prefix=self._prefix, from_revision=revision + 1, timeout=self._timeout)
+    async def _wait_behind(self, predecessor: Item, revision: int) -> None:
+        """Return when the predecessor or this entry has changed, or the caller no longer waits.
+
+        Only the predecessor is watched, so that a release wakes one waiter rather than all.
+        """
+        watch = await self._client.watch(predecessor.key, from_revision=revision + 1, timeout=self._timeout)
         self._disconnected.add_done_callback(close := lambda _: watch.close())
         try:
-            while ahead and self._waiting.left_s:
-                event = await watch.next(self._waiting.left_s)
-                if event is None or event.key == self._entry.key:
+            while True:
+                polled = self._entry
+                try:
+                    if await watch.next(min(CHECK_S, self._waiting.left_s)):
+                        return
+                except Compacted:
                     return
-                ahead.discard(event.key)
-        except Compacted:
-            pass  # the queue is read again
-        except (Overloaded, TooManyReads):
-            await asyncio.sleep(min(FALLBACK_POLL_S, self._waiting.left_s))
+                except (Overloaded, TooManyReads):  # no member accepts another watch
+                    await asyncio.sleep(min(FALLBACK_POLL_S, self._waiting.left_s))
+                    polled = predecessor
+                if not self._is_wanted:
+                    return
+                with suppress(Unavailable):  # an outage need not end a long wait
+                    if not await self._is_queued(polled):
+                        return
         finally:
             self._disconnected.remove_done_callback(close)
             watch.close()
+
+    async def _is_queued(self, entry: Item) -> bool:
+        return await is_unchanged(self._client, entry.key, entry.revision, self._timeout)
+
+    @property
+    def _is_wanted(self) -> bool:
+        return self._waiting.left_s > 0 and not self._disconnected.done()
 
 
 def _holder(entry: Item) -> LockHolder:

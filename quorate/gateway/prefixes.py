@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, cast
 
 from fastapi import APIRouter, Query, Request
 from pydantic import BaseModel, Field
@@ -52,7 +52,7 @@ async def list_keys(
     first = query_bytes(request, "prefix")
     page = await client.range(max(first, bytes.fromhex(cursor)), after_prefix(first), limit=limit, timeout=timeout)
     return KeyPage(
-        items=[as_item(item, keys_only=keys_only) for item in page.items],
+        items=[cast(Item, as_item(item, keys_only=keys_only)) for item in page.items],
         revision=page.revision,
         next_cursor=None if page.next_key is None else page.next_key.hex(),
     )

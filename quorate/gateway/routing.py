@@ -85,7 +85,8 @@ def path_bytes(request: Request, max_bytes: int = MAX_KEY_BYTES) -> bytes:
 
 def query_bytes(request: Request, name: str) -> bytes:
     """Return the exact bytes of a query parameter; empty if it is absent."""
-    parameters = dict(parse_qsl(request.scope["query_string"].decode("latin-1"), encoding="latin-1"))
+    query: bytes = request.scope["query_string"]
+    parameters = dict(parse_qsl(query.decode("latin-1"), encoding="latin-1"))
     return parameters.get(name, "").encode("latin-1")
 
 

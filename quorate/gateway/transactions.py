@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, cast
 
 from fastapi import APIRouter
 from pydantic import BaseModel, Field
@@ -100,7 +100,7 @@ class GetOperation(WithKey):
         transaction.get(self.key_bytes)
 
     def report(self, result: Any) -> GetResult:
-        return GetResult(op=self.op, item=None if result is None else as_item(result))
+        return GetResult(op=self.op, item=None if result is None else cast(Item, as_item(result)))
 
 
 class DeleteOperation(WithKey):

@@ -10,7 +10,8 @@ from threading import Event
 
 import pytest
 
-from quorate import Lock, Unavailable
+from quorate import Lock, TooManyReads, Unavailable
+from quorate.client.watches import AsyncWatch
 from quorate.gateway import locks
 from tests.gateway.served import T, connect, problem, served
 from tests.transport_zmq.daemon.daemons import until
@@ -205,7 +206,8 @@ def test_late_cleanup_does_not_take_the_lock_from_a_repeated_request(http, name,
     assert abandoned.result(T).json() == repeated.json() == http.get(f"/v1/locks/{name}").json()
 
 
-def test_waiter_is_told_when_its_lease_ends(http, name, pool):
+def test_waiter_is_told_when_its_lease_ends(http, name, pool, monkeypatch):
+    monkeypatch.setattr(locks, "CHECK_S", 0.01)
     acquire(http, name, grant(http))
     lease = grant(http)
     waiting = start_waiting(pool, http, name, lease)
@@ -213,6 +215,25 @@ def test_waiter_is_told_when_its_lease_ends(http, name, pool):
     http.delete(f"/v1/leases/{lease}")
 
     assert problem(waiting.result(T / 2)) == (409, "left-queue", "none")
+
+
+def test_waiter_polls_when_members_refuse_its_watch(http, name, pool, monkeypatch):
+    refused = Event()
+
+    async def refuse(watch, timeout):
+        refused.set()
+        raise TooManyReads(128, 128)
+
+    monkeypatch.setattr(AsyncWatch, "next", refuse)
+    monkeypatch.setattr(locks, "FALLBACK_POLL_S", 0.01)
+    holder = grant(http)
+    acquire(http, name, holder)
+    waiting = start_waiting(pool, http, name, grant(http))
+    assert refused.wait(T)
+
+    release(http, name, holder)
+
+    assert waiting.result(T / 2).status_code == 200
 
 
 @pytest.mark.contract("G3")
