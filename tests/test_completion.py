@@ -91,7 +91,7 @@ def test_bash_completes_commands_options_words_and_directories(bash, tmp_path):
     bash.wait_for("ready")
 
     for begun, completed in (
-        ("quorate stat", "quorate status "),
+        ("quorate statu", "quorate status "),
         ("quorate member prom", "quorate member promote "),
         ("quorate serve --log-level w", "quorate serve --log-level warning "),
         ("quorate serve --data-dir some", "quorate serve --data-dir somewhere/"),

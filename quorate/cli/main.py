@@ -41,6 +41,7 @@ COMMANDS = {
     "secret": "Create the secret that the members of a cluster share.",
     "serve": "Run one member of a cluster.",
     "snapshot": "Inspect, export and import snapshots.",
+    "state": "Print the state of a cluster, a member or a backup as JSON.",
     "status": "Show each node's role, log position and problems.",
     "token": "Create and revoke the tokens of clients.",
     "transfer": "Transfer leadership to another member.",

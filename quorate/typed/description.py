@@ -42,6 +42,9 @@ if TYPE_CHECKING:
 DESCRIBE = b"describe"
 """The query that a typed machine answers with its description. It names no version, so release 0.1 rejects it."""
 
+DESCRIBE_STATE = b"describe state"
+"""The query for the types of the machine's fields, which a snapshot does not record."""
+
 FORMAT = 1
 
 Type = dict[str, Any]
@@ -63,6 +66,14 @@ def description_of(machine: type[Machine], version: int) -> bytes:
             "records": describer.records,
         }
     )
+
+
+@lru_cache(maxsize=16)
+def state_description_of(machine: type[Machine]) -> bytes:
+    """Return the answer to `DESCRIBE_STATE`. It covers the newest version, whose fields a snapshot may already hold."""
+    describer = Describer(machine.version)
+    fields = [describer.state_field(each) for each in machine._typed.fields.values()]
+    return pack_state({"format": FORMAT, "fields": fields, "records": describer.records})
 
 
 class Describer:
@@ -89,6 +100,10 @@ class Describer:
             ],
             "result": self.type(declared.result),
         }
+
+    def state_field(self, field: Field) -> dict[str, Any]:
+        """Describe a field of the machine, with its default if a snapshot may omit it."""
+        return self._field(field.name, field.kind, field.default if field.since > 1 else None)
 
     def type(self, kind: Kind) -> Type:
         """Describe the values of a `Kind`."""

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overl
 
 from .alarms import MAX_ALARMS, Alarm
 from .containers import PLAIN
-from .description import DESCRIBE, description_of
+from .description import DESCRIBE, DESCRIBE_STATE, description_of, state_description_of
 from .packing import pack
 from .records import initial
 from .replica import Hooks, Replica
@@ -218,6 +218,8 @@ class Machine:
         """Answer an encoded query."""
         if query == DESCRIBE:
             return description_of(type(self), self._inside.version)
+        if query == DESCRIBE_STATE:
+            return state_description_of(cast("type", type(self)))
         return self._inside.answer(self, self._typed.queries, query)
 
     def watcher(self, query: bytes) -> Callable[[], bytes | None]:

@@ -69,9 +69,7 @@ def command(
     if len(directories) > 1:
         raise click.UsageError("too many arguments; give DIRECTORY and FILE, or only FILE for a running cluster")
     if directories:
-        context = click.get_current_context()
-        if any(context.get_parameter_source(option) is ParameterSource.COMMANDLINE for option in CLIENT_OPTIONS):
-            raise click.UsageError("--endpoints and the other client options cannot be used with DIRECTORY")
+        refuse_client_options("DIRECTORY")
     elif machine is not None:
         raise click.UsageError("--machine applies only to a data directory; give DIRECTORY before FILE")
     elif name != "-" and Path(name).is_dir():
@@ -89,6 +87,13 @@ def command(
                     error.filename = error.filename or path_of(file)
                     fail(error, as_json)
         print_backup(written, as_json)
+
+
+def refuse_client_options(argument: str) -> None:
+    """Raise a usage error if a command that reads files was given client options."""
+    context = click.get_current_context()
+    if any(context.get_parameter_source(option) is ParameterSource.COMMANDLINE for option in CLIENT_OPTIONS):
+        raise click.UsageError(f"--endpoints and the other client options cannot be used with {argument}")
 
 
 def _from_directory(
