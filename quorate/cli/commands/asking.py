@@ -186,8 +186,8 @@ def pause(seconds: float) -> None:
     gevent.sleep(seconds)
 
 
-def fail(error: Exception, as_json: bool, **details: Any) -> NoReturn:
-    """Print an error in one line, and exit with its exit code. `details` are further fields of the JSON object."""
+def fail(error: Exception, as_json: bool, code: int | None = None, **details: Any) -> NoReturn:
+    """Print an error in one line, and exit with `code`, or else the error's own. --json also prints `details`."""
     text = str(error)
     if isinstance(error, OSError):
         text = f"{error.filename}: {error.strerror}" if error.filename else str(error.strerror)
@@ -197,7 +197,7 @@ def fail(error: Exception, as_json: bool, **details: Any) -> NoReturn:
         click.echo(json.dumps({"ok": False, "error": type(error).__name__, "message": text, **details}))
     else:
         complain(text)
-    sys.exit(_exit_code(error))
+    sys.exit(code or _exit_code(error))
 
 
 def complain(problem: object) -> None:

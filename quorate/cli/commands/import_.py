@@ -16,9 +16,8 @@ from quorate.client.kv_json import key_in, value_in
 from raft.errors import NoEffect, OutcomeUnknown, RaftError
 from raft.machines import kv_commands
 from raft.machines.kv_transactions import MAX_PARTS
-from raft.storage.errors import StorageError
 
-from .asking import asks, complain, fail, tell
+from .asking import USAGE, asks, complain, fail, tell
 from .backup_io import FILE_OR_DASH
 
 FIELDS = ("key", "key_base64", "value", "base64", "revision", "lease")
@@ -26,7 +25,7 @@ MAX_LINE_LENGTH = 8 << 20  # fits the largest key and value, even if every byte 
 BATCH_BYTES = 1 << 20  # half the limit of a transaction; a batch of one key may be slightly larger
 
 
-class InvalidImport(StorageError):
+class InvalidImport(Exception):
     """The file cannot be imported."""
 
 
@@ -69,7 +68,7 @@ def command(client: Client, timeout: float, as_json: bool, file: str, drop_lease
     try:
         lines = _read(file)
     except (InvalidImport, OSError) as error:
-        fail(error, as_json)
+        fail(error, as_json, USAGE)
     wanted = [line for line in lines if drop_leases or not line.is_leased]
     _store(client, wanted, timeout, as_json)
     skipped = len(lines) - len(wanted)
