@@ -24,11 +24,11 @@ from quorate.cli.path_type import PathType
 from quorate.daemon.local_daemons import signals_as_exceptions
 from raft.errors import RaftError
 
-from . import embedded, etcd, floor, pysyncobj, quorate, report
+from . import embedded, etcd, floor, gateways, pysyncobj, quorate, report
 from .comparison import Show, Speeds, in_turns
 from .system import VALUE_BYTES, Footprint, Growth, Load, System, home
 
-PARTS = ("writes", "reads", "unsynced", "failover", "idle", "embedded", "growth")
+PARTS = ("writes", "reads", "unsynced", "failover", "idle", "embedded", "gateway", "growth")
 FAILED, INTERRUPTED = 1, 130
 QUORATE, ETCD, PYSYNCOBJ = "Quorate", "etcd", "PySyncObj"
 MEMBER, LOCAL, CLIENT = "Member", "member.local", "Client"
@@ -84,6 +84,14 @@ class Peers:
                 with etcd.start(self._client) as cluster:
                     writes.found[ETCD].append(cluster.measure(writes.load, seconds))
         return writes, reads, footprints
+
+    def gateways(self, seconds: float) -> Speeds:
+        """Compare synced puts through the HTTP gateways of Quorate and etcd."""
+        systems = [System(QUORATE, gateways.start_quorate)]
+        if self._client:
+            systems.append(System(ETCD, partial(gateways.start_etcd, self._client)))
+        (speeds,) = in_turns(systems, [gateways.LOAD], self._rounds, seconds, self._show)
+        return speeds
 
     def pauses_ms(self) -> dict[str, list[float]]:
         """Measure how long writes pause after `kill -9` of the leader."""
@@ -168,6 +176,7 @@ def main(
       failover  the pause in writes after `kill -9` of the leader, compared with etcd
       idle      the CPU usage of idle members, compared with etcd
       embedded  members inside a program: writes at the leader, local reads, and the cost of an idle member
+      gateway   synced puts over 64 HTTP connections, compared with etcd's JSON gateway
       growth    a million new keys, compared with etcd; minutes for each round, so only when named
 
     \b
@@ -200,7 +209,7 @@ def main(
 
 def _client(programs: Path, console: Console) -> str | None:
     """Build etcd's load generator if possible, and print how to install any missing system."""
-    for name, module in ((ETCD, etcd), (PYSYNCOBJ, pysyncobj)):
+    for name, module in ((ETCD, etcd), (PYSYNCOBJ, pysyncobj), ("The gateway", gateways)):
         if not module.is_installed():
             console.print(f"{name} is left out. To install it: {module.INSTALL}", markup=False, soft_wrap=True)
     return etcd.build(programs) if etcd.is_installed() else None
@@ -227,6 +236,10 @@ def _measure(
         yield "idle", percents, report.of_idle(percents)
     if "embedded" in parts:
         yield from _measure_embedded(peers, outstanding, seconds)
+    if "gateway" in parts and gateways.is_installed():
+        puts = peers.gateways(seconds)
+        costs = gateways.costs(puts)
+        yield "gateway", puts.as_object() | {"costs": costs}, report.of_gateways(puts, costs)
     if "growth" in parts:
         grown = peers.growth(keys)
         objects = {name: [each._asdict() for each in rounds] for name, rounds in grown.items()}

@@ -53,6 +53,10 @@ class Etcd:
         self._peers = [f"http://{LOCALHOST}:{port}" for port in ports[len(MEMBERS) :]]
         self._members: list[subprocess.Popen[bytes]] = []
 
+    @property
+    def pids(self) -> list[int]:
+        return [member.pid for member in self._members]
+
     def start(self) -> None:
         """Start all members, and wait for a leader."""
         environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
@@ -76,7 +80,7 @@ class Etcd:
                         start_new_session=True,
                     )
                 )
-        self._leader()
+        self.leader()
 
     def close(self) -> None:
         for member in self._members:
@@ -85,23 +89,21 @@ class Etcd:
 
     def measure(self, load: Load, seconds: float) -> Measured:
         request = [str(load.outstanding), _connections(load.outstanding), str(seconds), str(VALUE_BYTES)]
-        found = answer_of(
-            [self._program, self._leader(), "get" if load.reads else "put", *request], seconds + TIMEOUT_S
-        )
+        found = answer_of([self._program, self.leader(), "get" if load.reads else "put", *request], seconds + TIMEOUT_S)
         failures = {"errors": found["failed"]} if found["failed"] else {}
         return Measured(load.outstanding, found["rate"], found["p50_ms"], found["p99_ms"], failures)
 
     def grow(self, keys: int, outstanding: int, timeout_s: float) -> Growth:
         request = [str(outstanding), _connections(outstanding), str(keys), str(VALUE_BYTES)]
-        answer = answer_of([self._program, self._leader(), "fill", *request], timeout_s)
-        return growth(answer, [member.pid for member in self._members])
+        answer = answer_of([self._program, self.leader(), "fill", *request], timeout_s)
+        return growth(answer, self.pids)
 
     def idle(self, seconds: float) -> list[float]:
-        return idle_percent([member.pid for member in self._members], seconds)
+        return idle_percent(self.pids, seconds)
 
     def pause_ms(self) -> float:
         """Return how long writes pause after `kill -9` of the leader."""
-        leader = self._endpoints.index(self._leader())
+        leader = self._endpoints.index(self.leader())
         others = ",".join(endpoint for endpoint in self._endpoints if endpoint != self._endpoints[leader])
         with subprocess.Popen([self._program, others, "probe"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as probe:
             assert probe.stdin is not None
@@ -116,7 +118,8 @@ class Etcd:
             finally:
                 probe.kill()
 
-    def _leader(self) -> str:
+    def leader(self) -> str:
+        """Wait for a leader, and return its client address."""
         endpoint: str = answer_of([self._program, ",".join(self._endpoints), "leader"], TIMEOUT_S)
         return endpoint
 

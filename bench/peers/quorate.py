@@ -18,21 +18,21 @@ class Quorate:
     """A running cluster."""
 
     def __init__(self, daemons: list[DaemonProcess]) -> None:
-        self._daemons = daemons
-        self._endpoints = ",".join(daemon.client_address for daemon in daemons)
-        with Client(self._endpoints) as client:
+        self.pids = [daemon.pid for daemon in daemons]
+        self.endpoints = ",".join(daemon.client_address for daemon in daemons)
+        with Client(self.endpoints) as client:
             client.put("begin", "", TIMEOUT_S)
 
     def measure(self, load: Load, seconds: float) -> Measured:
-        return measure(self._endpoints, load.outstanding, seconds=seconds, value_bytes=VALUE_BYTES, reads=load.reads)
+        return measure(self.endpoints, load.outstanding, seconds=seconds, value_bytes=VALUE_BYTES, reads=load.reads)
 
     def grow(self, keys: int, outstanding: int, timeout_s: float) -> Growth:
-        settings = [self._endpoints, str(keys), str(outstanding), str(VALUE_BYTES)]
+        settings = [self.endpoints, str(keys), str(outstanding), str(VALUE_BYTES)]
         answer = answer_of([sys.executable, "-m", "bench.peers.fill", *settings], timeout_s)
-        return growth(answer, [daemon.pid for daemon in self._daemons])
+        return growth(answer, self.pids)
 
     def idle(self, seconds: float) -> list[float]:
-        return idle_percent([daemon.pid for daemon in self._daemons], seconds)
+        return idle_percent(self.pids, seconds)
 
 
 @contextmanager

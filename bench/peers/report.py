@@ -72,6 +72,18 @@ def of_footprints(rounds: list[list[Footprint]]) -> Iterator[str]:
     yield from table(("an idle member adds", "least", "most"), rows)
 
 
+def of_gateways(puts: Speeds, costs: dict[str, dict[str, float]]) -> Iterator[str]:
+    """Return the table and bars of `of_speeds` for puts over HTTP, and a table of their cost."""
+    yield from of_speeds("HTTP puts", [puts])
+    units = {"gateway_us": "µs", "members_us": "µs", "generator_us": "µs", "gateway_mb": "MB"}
+    rows = [
+        (name, *(f"{found[key]:,.0f} {unit}" if key in found else "in the leader" for key, unit in units.items()))
+        for name, found in costs.items()
+    ]
+    yield ""
+    yield from table(("CPU time per put", "gateway", "three members", "wrk", "peak memory of the gateway"), rows)
+
+
 def of_pauses(pauses_ms: dict[str, list[float]]) -> Iterator[str]:
     """Return a table of pauses after the loss of a leader, and bars."""
     rows = [(name, *(_ms(each(found)) for each in (min, median, max))) for name, found in pauses_ms.items()]

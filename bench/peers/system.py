@@ -76,7 +76,7 @@ def home() -> Iterator[Path]:
 
 
 def answer_of(command: list[str], timeout_s: float) -> Any:
-    """Run a load generator, and return the JSON value that it prints."""
+    """Run a load generator, and return the JSON value in the last line that it prints."""
     late = BenchmarkFailed(f"{command[0]} has not ended within {timeout_s:g} s")
     with subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True) as program:
         assert program.stdout is not None
@@ -87,7 +87,7 @@ def answer_of(command: list[str], timeout_s: float) -> Any:
             program.kill()
     if not answer:
         raise BenchmarkFailed(f"{command[0]} has failed")
-    return json.loads(answer)
+    return json.loads(answer.splitlines()[-1])
 
 
 def measured(load: Load, latencies: Histogram, seconds: float, failed: int) -> Measured:

@@ -5,15 +5,17 @@ import os
 import signal
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from bench.peers import embedded, etcd, pysyncobj
+from bench.peers import embedded, etcd, gateways, pysyncobj
 from bench.peers.comparison import Speeds
 from bench.peers.report import of_footprints, of_local_reads, of_speeds
 from bench.peers.system import Footprint, Load
-from quorate.cli.bench.run import Measured
+from quorate.cli.bench.run import BenchmarkFailed, Measured
+from tests.gateway.programs import require_programs
 from tests.patience import run
 from tests.transport_zmq.daemon.daemons import until
 
@@ -60,6 +62,28 @@ def test_embedded_members_are_measured_beside_each_installed_system():
     (footprints,) = found["embedded_idle"]
     assert len(footprints) == 3
     assert all(each["rss_mb"] > 1 and each["cpu_percent"] > 0 for each in footprints)
+
+
+def test_gateways_are_measured_with_their_costs():
+    require_programs()
+
+    ran = run([*PEERS, *QUICK, "--json", "gateway"], 120, os.environ, ROOT)
+
+    assert ran.returncode == 0, ran.stderr
+    found = json.loads(ran.stdout)["gateway"]
+    assert found["outstanding"] == 64
+    assert (
+        found["systems"].keys() == found["costs"].keys() == {"Quorate"} | ({"etcd"} if etcd.is_installed() else set())
+    )
+    assert found["costs"]["Quorate"].keys() == {"gateway_us", "members_us", "generator_us", "gateway_mb"}
+    assert all(cost > 0 for costs in found["costs"].values() for cost in costs.values())
+
+
+def test_error_responses_fail_the_gateway_benchmark():
+    require_programs()
+
+    with gateways.start_quorate() as gateway, pytest.raises(BenchmarkFailed, match=r"0 puts succeeded and [1-9]"):
+        replace(gateway, arguments=("etcd", "dg==")).measure(gateways.LOAD, 1)  # our gateway lacks etcd's route
 
 
 def test_missing_system_is_skipped_with_install_instructions(tmp_path):
