@@ -5,6 +5,8 @@ What a block is, its language says:
     sh          is typed into the shell; daemons and gateways that it starts in the background are waited for, and
                 a command may end as a comment `# exit code N` behind it says
     python      is a program of its own; if it begins with `# NAME.py` it is saved under that name, for later blocks
+    js          is a module that Node runs
+    ts          begins with `// NAME.mts`, and is saved under that name
     toml        is saved as settings of a daemon, and checked; `# NAME.toml` names it as above
     ini         is a unit of systemd, whose command line must be right
     text        is what the block before it prints; `…` stands for anything, and lines may be left out
@@ -25,10 +27,11 @@ from typing import NamedTuple
 from tests.patience import Patience
 from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, free_ports
 
-RUN = ("sh", "python", "toml", "ini", "text")
+RUN = ("sh", "python", "js", "ts", "toml", "ini", "text")
 FENCE = re.compile(r"^```([\w-]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-NAMED = re.compile(r"# ([\w-]+\.(?:py|toml))\n")
-PLACE = re.compile(r"(?:127\.0\.0\.1|0\.0\.0\.0|db(\d)\.example):(7[1234]0)(\d|\$)")
+NAMED = re.compile(r"(?:#|//) ([\w-]+\.(?:py|toml|mts))\n")
+SUFFIXES = {"python": "py", "js": "mjs"}
+PLACE = re.compile(r"(?:127\.0\.0\.1|0\.0\.0\.0|db(\d)\.example):(7[123]0|740(?!0))(\d|\$)")
 WEB_PORT = re.compile(r"(?:(?<=127\.0\.0\.1:)|(?<=--port ))800(?=\d|\$)")  # of a service that embeds a member
 MAY_FAIL = re.compile(r"^(.*\S) +# exit code (\d+)", re.MULTILINE)
 SERVER = re.compile(r"quorate (serve|gateway)")
@@ -95,7 +98,7 @@ def script(page, ports, folder):
     for number, block in enumerate(page):
         text = ports(block.text)
         named = NAMED.match(text)
-        file = folder / (named[1] if named else f"block-{number}.{'py' if block.language == 'python' else 'toml'}")
+        file = folder / (named[1] if named else f"block-{number}.{SUFFIXES.get(block.language, block.language)}")
         lines.append(f"echo '{MARK}{number}'")
         if block.language == "sh":
             text = MAY_FAIL.sub(r"\1 || test $? = \2 #", text)
@@ -103,6 +106,9 @@ def script(page, ports, folder):
         elif block.language == "python":
             file.write_text(text, encoding="utf-8")
             lines += [] if named else [f"python {file.name}"]
+        elif block.language in ("js", "ts"):
+            file.write_text(text, encoding="utf-8")
+            lines += [] if named else [f"node {file.name}"]
         elif block.language == "toml":
             file.write_text(text, encoding="utf-8")
             lines.append(f"quorate config show --config {file.name} --name n1 --data-dir data > config-{number}.txt")
@@ -120,7 +126,11 @@ PROGRAMS = {
     "make": 'exec /usr/bin/env -u MAKEFLAGS {make} -C "$PYTHONPATH" "$@" BOARDS="$PWD/build/boards"',
     "mpremote": 'exec "{python}" -m tests.docs.mpremote "$@"',
     "pip": 'case "$*" in "install ." | "install . fastapi uvicorn" | "install mpremote" | "uninstall --yes quorate") ;;'
-    " *) exit 1 ;; esac",
+    ' "install .[gateway]") ;; *) exit 1 ;; esac',
+    "npm": 'test "$*" = "install openapi-fetch openapi-typescript typescript@5" &&'
+    ' ln -s "$PYTHONPATH/.gateway/node_modules" .',
+    "npx": 'exec "node_modules/.bin/$@"',
+    "curl": 'exec {curl} --no-progress-meter "$@"',  # as in a terminal
     "uvicorn": 'exec "{python}" -m uvicorn "$@"',
     "maelstrom": 'exec "./$5" --help',  # its Java is not here; the script that it would start is
     "settle": 'exec "{python}" -m tests.docs.settle "$@"',
@@ -140,7 +150,9 @@ def run(page, folder, before=""):
     programs.mkdir()
     for name, text in PROGRAMS.items():
         (programs / name).write_text(
-            "#!/bin/sh\n" + text.format(python=sys.executable, make=shutil.which("make")) + "\n"
+            "#!/bin/sh\n"
+            + text.format(python=sys.executable, make=shutil.which("make"), curl=shutil.which("curl"))
+            + "\n"
         )
         (programs / name).chmod(0o755)
     place = folder / "page"

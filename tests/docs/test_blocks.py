@@ -3,6 +3,7 @@
 import pytest
 
 from tests.docs.pages import CHECKOUT, RUN, Block, blocks, missing, run
+from tests.gateway.programs import require_programs
 
 ONE = "quorate serve --name n1 --data-dir d1 --peers n1=127.0.0.1:7101 2> n1.log &\n"
 CLUSTER = {"clients.md": ONE, "command-line.md": ONE, "metrics.md": ONE, "recipes.md": ONE}
@@ -34,6 +35,8 @@ def blocks_of(path):
 def test_documented_code_blocks_run_as_written(path, tmp_path):
     page = blocks_of(path)
     assert [block for block in page if block.language not in RUN] == []
+    if any(block.language in ("js", "ts") for block in page):
+        require_programs()
 
     printed = run(page, tmp_path, (CLUSTER | EMBEDDED).get(path.name, ""))
 
