@@ -33,6 +33,7 @@ COMMANDS = {
     "import": "Store the keys and values of a JSON lines file.",
     "keys": "Create keys and manage the allow-list.",
     "lease": "Grant, renew, inspect and revoke leases.",
+    "lock": "Run a command while holding a lock.",
     "member": "Show and change the members of a cluster.",
     "put": "Store VALUE under KEY.",
     "quota": "Show the size of the store, and set its quota.",
@@ -47,7 +48,7 @@ COMMANDS = {
     "transfer": "Transfer leadership to another member.",
     "verify": "Check a backup without restoring it.",
     "wal": "Inspect the write-ahead log of a data directory.",
-    "watch": "Print each change of KEY.",
+    "watch": "Print each change of KEY, or run a command for it.",
 }
 SIM_COMMANDS = {
     "check": "Check whether a history of operations is linearizable.",

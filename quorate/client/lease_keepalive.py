@@ -96,6 +96,11 @@ class LeaseKeepalive:
             stop()
 
     @property
+    def until_s(self) -> float:
+        """The time, by `now_s`, before which the lease cannot expire. Each renewal advances it."""
+        return self._until_s
+
+    @property
     def lost(self) -> bool:
         """Whether the lease may have expired, or the required key is gone. Once true, this stays true.
 

@@ -1,8 +1,10 @@
-"""`quorate watch`: print each change to a key, or to the keys under a prefix."""
+"""`quorate watch`: print each change to a key or to the keys under a prefix, or run a command for it."""
 
 from __future__ import annotations
 
+import base64
 import json
+import signal
 import sys
 
 import click
@@ -12,11 +14,15 @@ from quorate.client.client import Client
 from quorate.client.mirrors import Mirror
 from quorate.client.watches import Event, Watch
 
-from .asking import as_key, as_line, as_value, asks, with_key
+from .asking import as_key, as_line, as_value, asks, complain, with_key
+from .trailing_command import WithTrailingCommand
+
+MAX_VARIABLE_BYTES = 32 * 1024  # well below the operating system's limit on one variable
 
 
-@click.command("watch")
+@click.command("watch", cls=WithTrailingCommand)
 @with_key
+@click.argument("argv", nargs=-1, metavar="[-- COMMAND [ARG]...]")
 @click.option("--prefix", is_flag=True, help="Watch all keys that begin with KEY; an empty KEY matches every key.")
 @click.option(
     "--from-revision",
@@ -37,6 +43,7 @@ def command(
     timeout: float,
     as_json: bool,
     key: bytes,
+    argv: tuple[str, ...],
     prefix: bool,
     from_revision: int | None,
     previous: bool,
@@ -49,11 +56,22 @@ def command(
     survives restarts of nodes and changes of leader, and prints every change exactly once. --timeout applies only to
     setting it up.
 
+    With COMMAND, run it for each change instead, one at a time and without a shell. Its standard input is the value, or
+    with --json the change's line. If it fails, the watch reports that and continues. Its environment has:
+
+    \b
+      QUORATE_WATCH_REVISION
+      QUORATE_WATCH_CHANGE      put or delete
+      QUORATE_WATCH_KEY         unset if the key contains NUL
+      QUORATE_WATCH_KEY_BASE64
+      QUORATE_WATCH_VALUE       unset if deleted, over 32 KiB or with NUL
+
     \b
       quorate watch color
       quorate watch --prefix config/
       quorate watch --prefix --initial config/
       quorate watch --json --previous color
+      quorate watch --prefix config/ -- ./reload.sh
 
     \b
     Exit codes:
@@ -61,6 +79,8 @@ def command(
       3    no answer in time
       4    outcome unknown: the cluster may not have started tracking revisions
       5    refused, for instance because changes from revision N on are gone
+      126  COMMAND cannot be executed
+      127  COMMAND was not found
       130  interrupted by Ctrl-C
       141  the output pipe was closed
     """
@@ -68,6 +88,10 @@ def command(
         raise click.UsageError("--previous requires --json")
     if initial and (not prefix or from_revision is not None):
         raise click.UsageError("--initial requires --prefix, and cannot be used with --from-revision")
+    if argv:
+        from .jobs import require_executable  # imported lazily: most watches run no command
+
+        require_executable(argv[0], as_json)
     wanted = {"prefix": key} if prefix else {"key": key}
     events: Mirror | Watch
     if initial:
@@ -76,8 +100,40 @@ def command(
         events = client.watch(**wanted, from_revision=from_revision, previous=previous, timeout=timeout)
     with events:
         for event in events:
-            click.echo(_as_json(event, previous) if as_json else _as_text(event))
-            sys.stdout.flush()
+            if argv:
+                stdin = f"{_as_json(event, previous)}\n".encode() if as_json else event.value or b""
+                _run(argv, event, stdin, as_json)
+            else:
+                click.echo(_as_json(event, previous) if as_json else _as_text(event))
+                sys.stdout.flush()
+
+
+def _run(argv: tuple[str, ...], event: Event, stdin: bytes, as_json: bool) -> None:
+    """Run the command for one change. Exit if that was interrupted, or if nobody reads its output any more."""
+    from .jobs import Job, Signals, exit_with
+
+    variables = {
+        "QUORATE_WATCH_REVISION": b"%d" % event.revision,
+        "QUORATE_WATCH_CHANGE": b"delete" if event.value is None else b"put",
+        "QUORATE_WATCH_KEY": _as_variable(event.key),
+        "QUORATE_WATCH_KEY_BASE64": base64.b64encode(event.key),
+        "QUORATE_WATCH_VALUE": _as_variable(event.value),
+    }
+    with Signals() as signals:
+        outcome = Job(argv, variables, signals, stdin=stdin).run(as_json)
+    code = outcome.returncode
+    if signals.caught:
+        exit_with(-signals.caught[0])
+    if code == -signal.SIGPIPE or (outcome.had_terminal and code in (-signal.SIGINT, -signal.SIGQUIT)):
+        exit_with(code, outcome.had_terminal)
+    if code:
+        failure = f"exited with code {code}" if code > 0 else f"was killed by signal {-code}"
+        complain(f"{argv[0]} {failure} for revision {event.revision} of {as_line(event.key)}; still watching")
+
+
+def _as_variable(data: bytes | None) -> bytes | None:
+    """Return the data if an environment variable can hold it. A truncated copy would pass for the real thing."""
+    return None if data is None or b"\0" in data or len(data) > MAX_VARIABLE_BYTES else data
 
 
 def _as_json(event: Event, previous: bool) -> str:

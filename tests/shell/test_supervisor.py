@@ -1,0 +1,29 @@
+"""The supervisor's deadline, without a cluster."""
+
+import signal
+
+import pytest
+
+from quorate.cli.commands.jobs import Job, Signals
+from quorate.cli.supervisor import now_s
+
+pytestmark = pytest.mark.contract("G1")
+
+
+def test_command_does_not_start_once_it_is_due_to_be_terminated(tmp_path):
+    deadline_s = now_s() + 600
+
+    outcome = Job(["touch", tmp_path / "ran"], {}, Signals(), deadline=lambda: deadline_s, grace_s=600).run(False)
+
+    assert outcome.missed_deadline
+    assert not (tmp_path / "ran").exists()
+
+
+def test_new_deadline_replaces_the_old_one_and_cuts_the_grace_period_short(tmp_path):
+    ready = tmp_path / "ready"
+    command = ["sh", "-c", "trap '' TERM; touch $0; exec sleep 60", ready]
+    far_s = now_s() + 6000
+
+    outcome = Job(command, {}, Signals(), deadline=lambda: 1.0 if ready.exists() else far_s, grace_s=600).run(False)
+
+    assert (outcome.returncode, outcome.missed_deadline) == (-signal.SIGKILL, True)
