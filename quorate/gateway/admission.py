@@ -78,7 +78,7 @@ class Admission:
     async def _serve(self, scope: Scope, headers: dict[bytes, bytes], receive: Receive, send: Send) -> None:
         """Receive the whole body, and only then call the application, so that a rejected request has no effect."""
         limits = self._limits
-        if int(headers.get(b"content-length", 0)) > limits.body_bytes:
+        if float(headers.get(b"content-length", 0)) > limits.body_bytes:  # `int` fails on 5,000 leading zeros
             raise self._too_large()
         pieces: list[bytes] = []
         size = 0

@@ -28,6 +28,8 @@ LANE_POLL_S = 0.1
 Connect = Callable[[Token | None], AsyncClient]
 """Creates a client with a caller's token, or for None with the gateway's own credentials."""
 
+_BUSY = "the gateway is checking too many new tokens; try again"
+
 _Key = tuple[bytes | None, int]  # the token, and 0 for the client that serves requests or 1, 2, ... for streams
 
 
@@ -63,6 +65,7 @@ class ClientPool:
         self._timeout_s = timeout_s
         self._clients: dict[_Key, PooledClient] = {}
         self._lanes: Counter[bool | None] = Counter()  # the number of clients by their `lane`
+        self._waiting: Counter[bool] = Counter()  # the number of requests in each lane
         self._member_keys: set[str] = set()
         self._closing: set[asyncio.Task[None]] = set()
 
@@ -76,18 +79,22 @@ class ClientPool:
             Unavailable: no member could be asked in time.
             Problem: the pool or the token's lane is full.
         """
-        pooled = self._clients.get(self._key(token, for_stream)) or await self._open(token, for_stream)
-        pooled.users += 1
+        key = self._key(token, for_stream)
+        pooled = self._clients.get(key)
+        if pooled is not None and pooled.lane is None:
+            return await self._use(pooled)
+        if token is None:
+            return await self._use(self._open(key, None, None))
+        parsed = Token.parse(token.decode("latin-1"), "Authorization")
+        lane = self._lane_of(parsed)
+        # A request keeps waiting, with the start of its body, even after its connection is closed.
+        if self._waiting[lane] >= self._limits.new_connections:
+            raise overloaded(_BUSY)
+        self._waiting[lane] += 1
         try:
-            await self._check(pooled)
-        except BaseException as error:
-            # Such a client never recovers. The next request gets a new one, which may: the token may be reinstated,
-            # and a cluster that was restored from a backup counts as another cluster.
-            if isinstance(error, NotAdmitted | AnotherCluster):
-                self._remove(pooled)
-            self.release(pooled)
-            raise
-        return pooled
+            return await self._use(await self._enter_lane(token, parsed, for_stream))
+        finally:
+            self._waiting[lane] -= 1
 
     def release(self, pooled: PooledClient) -> None:
         """End one use of a client."""
@@ -115,20 +122,38 @@ class ClientPool:
         keys = ((token, number) for number in count(1))
         return next(key for key in keys if key not in self._clients or self._clients[key].users < STREAMS_PER_CLIENT)
 
-    async def _open(self, text: bytes | None, for_stream: bool) -> PooledClient:
+    def _lane_of(self, token: Token) -> bool:
+        return not self._member_keys.isdisjoint(token.server_keys)
+
+    async def _enter_lane(self, text: bytes, token: Token, for_stream: bool) -> PooledClient:
         """Create a client when its lane has room, unless another request does so meanwhile."""
-        token = None if text is None else Token.parse(text.decode("latin-1"), "Authorization")
         deadline = Deadline(self._timeout_s)
         while (key := self._key(text, for_stream)) not in self._clients:
-            lane = None if token is None else not self._member_keys.isdisjoint(token.server_keys)
-            if lane is None or self._lanes[lane] < self._limits.new_tokens:
-                self._clients[key] = PooledClient(key, self._connect(token), lane)
-                self._lanes[lane] += 1
-            elif deadline.left_s:
-                await asyncio.sleep(LANE_POLL_S)
-            else:
-                raise overloaded(f"the gateway is already checking {self._limits.new_tokens} new tokens; try again")
+            lane = self._lane_of(token)
+            if self._lanes[lane] < self._limits.new_tokens:
+                return self._open(key, token, lane)
+            if not deadline.left_s:
+                raise overloaded(_BUSY)
+            await asyncio.sleep(LANE_POLL_S)
         return self._clients[key]
+
+    def _open(self, key: _Key, token: Token | None, lane: bool | None) -> PooledClient:
+        pooled = self._clients[key] = PooledClient(key, self._connect(token), lane)
+        self._lanes[lane] += 1
+        return pooled
+
+    async def _use(self, pooled: PooledClient) -> PooledClient:
+        pooled.users += 1
+        try:
+            await self._check(pooled)
+        except BaseException as error:
+            # Give the next request a new client: the token may be reinstated, and a cluster that was restored from a
+            # backup counts as another cluster.
+            if isinstance(error, NotAdmitted | AnotherCluster):
+                self._remove(pooled)
+            self.release(pooled)
+            raise
+        return pooled
 
     async def _check(self, pooled: PooledClient) -> None:
         """Wait until a member accepts the client. Members hang up on a revoked token, so this notices that too."""

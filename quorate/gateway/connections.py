@@ -10,7 +10,6 @@ import asyncio
 import math
 import socket
 import ssl
-import time
 from http import HTTPStatus
 from typing import NoReturn
 
@@ -26,6 +25,7 @@ from .limits import Limits
 from .problems import Problem
 
 LINGER_S = 2.0  # time for a client to read a rejection: closing with unread input would reset the connection
+SWEEP_S = 0.5
 RETRY_S = 0.1  # pause after `accept` has failed
 
 _PROBLEMS = {400: "malformed-request", 408: "request-timeout", 431: "headers-too-large"}
@@ -36,10 +36,14 @@ class Listener:
 
     A connection is new until it carries an authenticated request. When there are too many, the oldest new connection
     is closed, so those who have no token can neither fill the gateway nor displace those who have one.
+
+    Attributes:
+        now_s: the clock for timeouts. It counts sweeps, so clients are not blamed for time when the gateway stalled.
     """
 
     def __init__(self, config: Config, state: ServerState, limits: Limits, tls: ssl.SSLContext | None) -> None:
         self.limits = limits
+        self.now_s = 0.0
         self._config = config
         self._state = state
         self.tls = tls
@@ -77,10 +81,10 @@ class Listener:
         self._admitted.discard(connection)
 
     def expire(self) -> None:
-        """End the connections that are overdue. Sweeping is cheaper than several timers for each request."""
-        now_s = time.monotonic()
+        """End the overdue connections. Call this every `SWEEP_S`, which is cheaper than timers for each request."""
+        self.now_s += SWEEP_S
         for connection in (*self._new, *self._admitted):
-            connection.expire(now_s)
+            connection.expire(self.now_s)
 
     def shutdown(self) -> None:
         """Close each connection as soon as it has no request to finish."""
@@ -105,7 +109,7 @@ class Connection(HttpToolsProtocol):
         self._listener = listener
         self._limits = listener.limits
         self._opening: asyncio.Task[object] | None = None
-        self._due_s = time.monotonic() + self._limits.head_s  # for the input that the gateway waits for
+        self._due_s = self._listener.now_s + self._limits.head_s  # for the input that the gateway waits for
         self._read_due_s = math.inf  # for the client to read its response
         self._is_receiving = False  # whether a request has begun to arrive, and is incomplete
         self._is_deaf = False  # whether all further input is discarded
@@ -161,7 +165,7 @@ class Connection(HttpToolsProtocol):
         super().connection_lost(exc)
 
     def pause_writing(self) -> None:
-        self._read_due_s = time.monotonic() + self._limits.unread_s
+        self._read_due_s = self._listener.now_s + self._limits.unread_s
         super().pause_writing()
 
     def resume_writing(self) -> None:
@@ -177,7 +181,7 @@ class Connection(HttpToolsProtocol):
         except httptools.HttpParserUpgrade as upgrade:
             self._decline_upgrade(data[upgrade.args[0] :])
         except httptools.HttpParserError:
-            self._reject(400, "the request is not valid HTTP/1.1")
+            self._reject(400, "the request is not valid HTTP/1.1; check that its URL is percent-encoded")
         else:
             if self._unparsed_bytes > self._limits.head_bytes or len(self.headers or ()) > self._limits.headers:
                 self._reject_head()
@@ -189,7 +193,7 @@ class Connection(HttpToolsProtocol):
             # uvicorn would queue pipelined requests without limit. HTTP lets a server close the connection instead.
             raise _StopParsing
         self._is_receiving = True
-        self._due_s = time.monotonic() + self._limits.head_s
+        self._due_s = self._listener.now_s + self._limits.head_s
         super().on_message_begin()
 
     def on_headers_complete(self) -> None:
@@ -202,7 +206,7 @@ class Connection(HttpToolsProtocol):
             return
         super().on_headers_complete()
         self.headers = []  # trailers must not join the headers that have been checked
-        self._due_s = time.monotonic() + self._limits.body_s
+        self._due_s = self._listener.now_s + self._limits.body_s
         # Stay open until the body has arrived, or a client that is still sending would miss an early rejection.
         self._keep_alive, self.cycle.keep_alive = self.cycle.keep_alive, True
 
@@ -225,15 +229,19 @@ class Connection(HttpToolsProtocol):
 
     def on_response_complete(self) -> None:
         if not self._is_receiving or self._is_deaf:
-            self._due_s = time.monotonic() + self._limits.idle_s
+            self._due_s = self._listener.now_s + self._limits.idle_s
         if not self.transport.is_closing():
             self.flow.resume_reading()
 
     # Internals
 
     @property
+    def _has_cycle(self) -> bool:
+        return self.cycle is not None
+
+    @property
     def _is_answering(self) -> bool:
-        return self.cycle is not None and not self.cycle.response_complete
+        return self._has_cycle and not self.cycle.response_complete
 
     def _decline_upgrade(self, rest: bytes) -> None:
         """Parse the request again without its `Upgrade` header.
@@ -261,7 +269,7 @@ class Connection(HttpToolsProtocol):
         if self._is_answering and not self._is_receiving:
             self.cycle.keep_alive = False  # a complete request is being served, and may take effect
             return
-        if self._is_receiving and self.cycle is not None and self.cycle.scope is self.scope:
+        if self._is_receiving and self._has_cycle and self.cycle.scope is self.scope:
             self._disconnect_application()
             if self.cycle.response_started:
                 self._due_s = 0
@@ -269,7 +277,7 @@ class Connection(HttpToolsProtocol):
         response = Problem(status, _PROBLEMS[status], detail).response()
         headers = [b"%s: %s\r\n" % header for header in (*response.raw_headers, (b"connection", b"close"))]
         status_line = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\n".encode()
-        self._due_s = time.monotonic() + LINGER_S
+        self._due_s = self._listener.now_s + LINGER_S
         if not self.transport.is_closing():
             self.transport.write(b"".join([status_line, *headers, b"\r\n", response.body]))
             if self.transport.can_write_eof():

@@ -28,7 +28,7 @@ from transport_zmq.sockets.binding import open_one
 from .admission import Admission
 from .app import create_app
 from .clients import ClientPool, Connect
-from .connections import Connection, Listener
+from .connections import SWEEP_S, Connection, Listener
 from .limits import FILES, Limits
 from .origins import OriginGuard
 from .tls import Certificate
@@ -36,7 +36,7 @@ from .tls import Certificate
 BACKLOG = 4096
 GRACE_S = 2.0  # how long requests in flight may take after SIGTERM
 LAST_RESPONSES_S = 1.0  # then the time to report their outcomes as unknown
-TICKS_PER_SWEEP = 5  # uvicorn ticks ten times a second
+TICKS_PER_SWEEP = round(10 * SWEEP_S)  # uvicorn ticks ten times a second
 YOUNG_OBJECTS = 20_000  # reference counting frees nearly all that a request allocates
 
 

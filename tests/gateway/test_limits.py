@@ -1,6 +1,7 @@
 """The gateway's limits on requests, connections and streams."""
 
 import json
+import re
 import signal
 import socket
 from contextlib import ExitStack
@@ -51,7 +52,7 @@ def test_manual_states_the_limits():
         if name.endswith("_bytes"):
             assert (f"{value // MIB} MiB" if value >= MIB else f"{value // 1024} KiB") in section, name
         else:
-            assert f" {value:,} " in section, name
+            assert re.search(rf"\b{value:,}\b", section), name
 
 
 def test_largest_value_and_longest_key_fit(http, name):

@@ -5,11 +5,13 @@ import signal
 import ssl
 import subprocess
 from dataclasses import replace
+from unittest.mock import Mock
 
 import httpx
 import pytest
 
 from quorate import AsyncClient, Client, KeyFileError, NotAdmitted, Unauthorized
+from quorate.gateway.admission import ADMIT, Admission
 from quorate.gateway.clients import ClientPool
 from quorate.gateway.limits import Limits
 from quorate.gateway.problems import Problem
@@ -185,6 +187,24 @@ def test_document_declares_the_token_and_every_rejection(https, http):
             assert {"400", "401", "403", "408", "413", "431", "503"} <= set(operation["responses"])
 
 
+def test_log_of_an_unexpected_error_has_no_message(caplog):
+    async def failing(scope, receive, send):
+        raise ValueError("a private value")
+
+    async def receive():
+        return {"type": "http.request", "body": b"", "more_body": False}
+
+    async def main():
+        scope = {"path": "/v1/kv/private", "headers": [], "state": {ADMIT: lambda: True}}
+        pool = Mock(ClientPool)
+        await Admission(failing, pool, Limits(), requires_token=False)(scope, receive, None)
+
+    asyncio.run(main())
+
+    assert f"a request failed with ValueError at {__file__}:" in caplog.text
+    assert "private" not in caplog.text
+
+
 # The pool of clients
 
 
@@ -219,7 +239,7 @@ def test_members_enforce_the_role_of_each_token(secured):
 def test_forged_tokens_neither_evict_nor_delay_real_ones(secured):
     async def test(pool, use):
         first = await use(token("first"))
-        flood = [asyncio.create_task(use(forged())) for _ in range(50)]
+        flood = [asyncio.create_task(use(forged())) for _ in range(51)]
         await asyncio.sleep(0)
 
         await use(token("second"))
@@ -227,12 +247,14 @@ def test_forged_tokens_neither_evict_nor_delay_real_ones(secured):
         assert sum(task.done() for task in flood) < len(flood) / 2
         with pytest.raises(NotAdmitted):
             await flood[0]
+        with pytest.raises(Problem, match="too many new tokens"):
+            await flood[50]
         assert await use(token("first")) is first
         for task in flood:
             task.cancel()
         await asyncio.gather(*flood, return_exceptions=True)
 
-    with_pool(test, secured, clients=2, new_tokens=1)
+    with_pool(test, secured, clients=2, new_tokens=1, new_connections=50)
 
 
 def test_full_pool_evicts_only_unused_clients(secured):
