@@ -84,6 +84,11 @@ class ClusterConnections(Links):
         if self.refreshes:
             self._refresh_alarm.set()
 
+    @property
+    def cluster(self) -> int:
+        """The id of the client's cluster; 0 until a node has served the client or named a leader."""
+        return self._cluster
+
     def members(self) -> tuple[str, ...]:
         """Return the ids of all nodes. A node whose id is not known yet is listed by its address."""
         if self._names is None:
