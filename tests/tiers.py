@@ -38,6 +38,7 @@ PATHS = {
     "shell/test_lock_faults.py": LONG,
     "transport_sim/test_many_seeds.py": LONG,
     "faults/test_moving.py": LONG,
+    "faults/test_gateway.py": LONG,
     "storage/test_kill.py": LONG,
     "transport_zmq/daemon/test_joining.py": LONG,
     "transport_zmq/daemon/test_key_rotation.py": LONG,

@@ -19,6 +19,7 @@ from quorate.typed.description import ascii_name
 from quorate.typed.json_calls import DescribedMachine, describe, error_name
 from raft.driver.requests import LINEARIZABLE, STALE
 
+from . import numbering
 from .callers import Caller
 from .problems import Problem, documented, invalid
 from .routing import StrictRoute, Timeout, check_content_type
@@ -138,7 +139,7 @@ def _operation(generic: dict[str, Any], machine: DescribedMachine, name: str, pr
     is_command = declared["is_command"]
     arguments = machine.types.fields_schema(declared["arguments"], prefix)
     result = {_JSON: {"schema": machine.types.schema(declared["result"], prefix)}}
-    unused = ("name", "consistency") if is_command else ("name",)
+    unused = ("name", "consistency") if is_command else ("name", *numbering.HEADERS)
     return {
         **generic,
         "operationId": f"call_{name}",

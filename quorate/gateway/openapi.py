@@ -11,6 +11,7 @@ from fastapi.routing import APIRoute
 from pydantic import TypeAdapter
 from pydantic.alias_generators import to_camel
 
+from . import numbering
 from .callers import Caller
 from .calls import with_calls
 from .problems import ProblemDetails
@@ -53,9 +54,10 @@ def document(app: FastAPI) -> dict[str, Any]:
         spec["components"]["securitySchemes"] = {"token": TOKEN}
         if app.state.requires_token:
             spec["security"] = [{"token": []}]
-        for path in spec["paths"].values():
-            for method, operation in path.items():
+        for path, operations in spec["paths"].items():
+            for method, operation in operations.items():
                 _correct(method, operation)
+                numbering.document(method, path, operation)
         app.openapi_schema = spec
     return app.openapi_schema
 

@@ -5,6 +5,9 @@ Both the member `effect` and the status code say whether a failed request change
     4xx, 503   none      it is safe to send the request again
     502, 504   unknown   proxies use the same two codes when they lose a response
     500        applied   the command was applied, but there is no result
+
+A numbered request may be a repeat, so its effect is "none" only if the cluster's stored result says so. Otherwise a 4xx
+has the effect "unknown", and a 503 becomes a 504.
 """
 
 from __future__ import annotations
@@ -20,6 +23,7 @@ from pydantic import BaseModel, Field
 from starlette.exceptions import HTTPException
 from starlette.requests import ClientDisconnect
 from starlette.routing import Match
+from starlette.types import Receive, Scope, Send
 
 from quorate import errors
 from raft.errors import PortableError
@@ -28,6 +32,9 @@ MEDIA_TYPE = "application/problem+json"
 TYPE_PREFIX = "urn:quorate:problem:"
 MAX_DETAIL_CHARS = 2000  # a detail may quote the request
 MAX_REPORTED_FIELDS = 5
+EFFECT_IS_KNOWN = (
+    "quorate.effect_is_known"  # in the scope of a numbered request: whether earlier attempts are known too
+)
 
 Effect = Literal["none", "unknown", "applied"]
 
@@ -140,7 +147,29 @@ class Problem(PortableError):
             **_HEADERS.get(self.status, {}),
             **self.headers,
         }
-        return Response(self.json() + "\n", self.status, headers, MEDIA_TYPE)
+        return _ProblemResponse(self, headers)
+
+    def of_repeat(self) -> Problem:
+        """Return this problem for a request that may have been sent before."""
+        if self.status == 503:
+            detail = f"this attempt had no effect, but an earlier one may have had: {self}"
+            return Problem(504, "outcome-unknown", detail, _HEADERS[503] | dict(self.headers))
+        if self.status < 500:
+            return Problem(self.status, self.name, str(self), self.headers, **self.members | {"effect": "unknown"})
+        return self
+
+
+class _ProblemResponse(Response):
+    """Looks at the request only when it is sent, so that the rule for repeats also covers errors from middleware."""
+
+    def __init__(self, problem: Problem, headers: Mapping[str, str]) -> None:
+        super().__init__(problem.json() + "\n", problem.status, headers, MEDIA_TYPE)
+        self._problem = problem
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        is_numbered = scope["method"] not in ("GET", "HEAD") and b"quorate-session" in dict(scope["headers"])
+        response = self._problem.of_repeat().response() if is_numbered and not scope.get(EFFECT_IS_KNOWN) else self
+        await Response.__call__(response, scope, receive, send)
 
 
 def invalid(detail: str) -> Problem:

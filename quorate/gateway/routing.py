@@ -12,6 +12,7 @@ from starlette.convertors import PathConvertor, register_url_convertor
 
 from raft.machines.kv_commands import MAX_KEY_BYTES
 
+from . import numbering
 from .problems import Problem, invalid
 
 
@@ -48,7 +49,7 @@ class StrictRoute(APIRoute):
                 _check_headers(request, headers)
             if takes_json:
                 check_content_type(request)
-            return await handle(request)
+            return await numbering.serve(request, handle)
 
         return check_and_handle
 

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     from quorate.client.client_core import ClientCore
     from quorate.client.kv_calls import AsyncKeyValueCalls
 
+WRONG_TYPE = "the result does not have the described type"
+
 _NOT_TYPED = "the cluster runs {}, which is not a typed machine, so it has no commands or queries to call"
 _TOO_NEW = "the members describe {} in a later format; upgrade this client"
 _TOO_OLD = (
@@ -95,7 +97,7 @@ class DescribedMachine:
         except Misfit as misfit:
             problem, advice = misfit.describe("the result"), "use a Python client for this call"
         except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
-            problem, advice = "the result does not have the described type", "check that all members run the same class"
+            problem, advice = WRONG_TYPE, "check that all members run the same class"
         else:
             if plain.code == REFUSED:
                 raise Refused.received(plain.details[1], {"class_name": plain.details[0]})

@@ -1,4 +1,4 @@
-"""Two versions of a typed machine."""
+"""Versions of a typed machine."""
 
 from dataclasses import dataclass
 from typing import Annotated
@@ -48,3 +48,10 @@ class LaterShop(Shop):
     def clear(self, reason: Annotated[str, Since(2)] = "") -> str:
         self.items.clear()
         return reason
+
+
+class ClosingShop(Shop):
+    @command
+    def clear(self) -> list[Item]:
+        removed, self.items = list(self.items.values()), {}
+        return removed
