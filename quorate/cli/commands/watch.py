@@ -11,10 +11,11 @@ import click
 
 from quorate.cli.output import PIPE_CLOSED as PIPE_CLOSED
 from quorate.client.client import Client
+from quorate.client.kv_json import as_change
 from quorate.client.mirrors import Mirror
 from quorate.client.watches import Event, Watch
 
-from .asking import as_key, as_line, as_value, asks, complain, with_key
+from .asking import as_line, asks, complain, with_key
 from .trailing_command import WithTrailingCommand
 
 MAX_VARIABLE_BYTES = 32 * 1024  # well below the operating system's limit on one variable
@@ -137,11 +138,7 @@ def _as_variable(data: bytes | None) -> bytes | None:
 
 
 def _as_json(event: Event, previous: bool) -> str:
-    change = "delete" if event.value is None else "put"
-    fields = {"revision": event.revision, "change": change, **as_key(event.key), **as_value(event.value)}
-    if previous:
-        fields |= {"previous": None} if event.previous is None else as_key(event.previous, "previous")
-    return json.dumps({**fields, "last": event.last})
+    return json.dumps(as_change(event, previous=previous))
 
 
 def _as_text(event: Event) -> str:
