@@ -7,8 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import httpx
 import pytest
+from click.testing import CliRunner
 
 from quorate import Client
+from quorate.cli.main import cli
 from tests.gateway.served import Gateway, T, connect, problem
 from tests.patience import run
 from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, Daemon, free_ports, until
@@ -22,12 +24,22 @@ def refusal(*options, prelude=""):
     return ran.returncode, ran.stderr.splitlines()[-1]
 
 
+@pytest.fixture
+def check_options(monkeypatch):
+    """Like `refusal`, but in this process, and for options that must be refused before any port is opened."""
+    monkeypatch.setattr("quorate.daemon.logs.set_up", lambda *_: pytest.fail("the gateway is starting"))
+
+    def check(*options):
+        result = CliRunner().invoke(cli, ["gateway", *options])
+        return result.exit_code, result.output.splitlines()[-1]
+
+    return check
+
+
 @pytest.mark.contract("G5")
 @pytest.mark.parametrize("options", [[], ["--require-token"], ["--tls-cert", "cert.pem", "--tls-key", "key.pem"]])
-def test_only_the_loopback_is_allowed_without_both_tls_and_tokens(options):
-    never_bind = "import socket; socket.socket.bind = None"
-
-    code, line = refusal("--listen", "0.0.0.0:7401", *options, prelude=never_bind)
+def test_only_the_loopback_is_allowed_without_both_tls_and_tokens(check_options, options):
+    code, line = check_options("--listen", "0.0.0.0:7401", *options)
 
     assert code == 2
     assert "give --tls-cert, --tls-key and --require-token, or listen on 127.0.0.1" in line
@@ -45,8 +57,8 @@ def test_only_the_loopback_is_allowed_without_both_tls_and_tokens(options):
         (["--allow-host", "http://gateway.example"], "give a name without a scheme or port"),
     ],
 )
-def test_invalid_option_is_named(options, message):
-    code, line = refusal(*options, prelude="import socket; socket.socket.bind = None")
+def test_invalid_option_is_named(check_options, options, message):
+    code, line = check_options(*options)
 
     assert code == 2
     assert message in line
