@@ -3,6 +3,7 @@
 import fcntl
 import os
 import select
+import signal
 import subprocess
 import sys
 import termios
@@ -28,6 +29,17 @@ def exit_code(process):
     return process.returncode
 
 
+def restore_signals():
+    """The tests may run under nohup or in the background, and children would inherit the ignored signals."""
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU):
+        signal.signal(number, signal.SIG_DFL)
+
+
+def take_terminal():
+    restore_signals()
+    fcntl.ioctl(0, termios.TIOCSCTTY, 0)
+
+
 class Shell:
     """Starts programs in a folder, each in a session without a terminal, with `quorate` on the path."""
 
@@ -47,7 +59,7 @@ class Shell:
 
     def start(self, *argv, variables=(), **settings):
         with open(self.folder / "stderr", "ab") as stderr:
-            settings = {"stdin": subprocess.DEVNULL, "stderr": stderr, **settings}
+            settings = {"stdin": subprocess.DEVNULL, "stderr": stderr, "preexec_fn": restore_signals, **settings}
             environment = {**self._environment, **dict(variables)}
             process = subprocess.Popen(argv, cwd=self.folder, env=environment, start_new_session=True, **settings)
         self._processes.append(process)
@@ -78,7 +90,7 @@ class Terminal:
         streams = dict.fromkeys(("stdin", "stdout", "stderr"), slave)
         bash = ("bash", "--norc", "--noprofile", "--noediting", "-b", "-i")
         variables = {"PS1": "ready> ", "HISTFILE": ""}
-        shell.start(*bash, variables=variables, preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0), **streams)
+        shell.start(*bash, variables=variables, preexec_fn=take_terminal, **streams)
         os.close(slave)
         self._screen = ""
         self.expect("ready> ")
