@@ -4,6 +4,7 @@ A description covers one version of the machine. Members describe the active ver
 upgrade. Each type is a dict, whose "type" is one of:
 
     None, bool, int, float, str, bytes, Any, datetime, date, timedelta, UUID, Decimal
+    int        with `bits` if it is a `Flag`: those of all its members
     choice     an enum or a `Literal`, with its encoded `values`
     list       a collection `of` one type; `is_set` if it has no order
     tuple      `of` a list of types
@@ -23,13 +24,14 @@ import re
 from collections.abc import Callable
 from contextlib import suppress
 from enum import Flag
-from functools import lru_cache, partial
+from functools import lru_cache, partial, reduce
 from itertools import count
+from operator import or_
 from typing import TYPE_CHECKING, Any
 
 from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
 from .encoding import REQUEST_2, Misfit
-from .kinds import Kind
+from .kinds import Kind, reachable
 from .packing import pack_state
 from .records import Field, Models, Named, TypedDicts
 from .scalars import Choice, Converted, Member, Plain
@@ -51,8 +53,8 @@ Type = dict[str, Any]
 
 
 @lru_cache(maxsize=16)
-def description_of(machine: type[Machine], version: int) -> bytes:
-    """Return the answer to `DESCRIBE`."""
+def description_of(machine: type[Machine], version: int, is_upgrading: bool) -> bytes:
+    """Return the answer to `DESCRIBE`. While `is_upgrading` from 0.1, an exception in a command stops members."""
     describer = Describer(version)
     calls = {name: describer.call(each) for name, each in machine._typed.calls.items() if each.mark.since <= version}
     return pack_state(
@@ -62,6 +64,8 @@ def description_of(machine: type[Machine], version: int) -> bytes:
             "doc": _doc(machine),
             "version": version,
             "newest": machine.version,
+            "stops_on_error": machine._stops_on_error,
+            "is_upgrading": is_upgrading,
             "calls": calls,
             "records": describer.records,
         }
@@ -89,15 +93,17 @@ class Describer:
         self._names: dict[Named, str] = {}
 
     def call(self, declared: Declared) -> dict[str, Any]:
-        """Describe a command or a query."""
+        """Describe a command or a query. "validated" names the records in its arguments that may have validators."""
+        parameters = [each for each in declared.parameters if each.since <= self._version]
+        kinds = reachable([each.kind for each in parameters], self._version)
         return {
             "is_command": declared.mark.is_command,
             "doc": inspect.cleandoc(declared.doc),
             "arguments": [
                 self._field(each.name, each.kind, None if each.is_required else partial(getattr, each, "default"))
-                for each in declared.parameters
-                if each.since <= self._version
+                for each in parameters
             ],
+            "validated": sorted({kind.text for kind in kinds if _may_validate(kind)}),
             "result": self.type(declared.result),
         }
 
@@ -111,7 +117,8 @@ class Describer:
             case Plain():
                 return _plain([written(cls) for cls in kind.declared])
             case Member() if issubclass(kind.cls, Flag):
-                return {"type": "int"}
+                values = [each.value for each in kind.cls.__members__.values() if each.value > 0]
+                return {"type": "int", "bits": reduce(or_, values, 0)}
             case Member():
                 return {"type": "choice", "name": kind.text, "values": list(kind.cls.__members__)}  # type: ignore[attr-defined]
             case Choice():
@@ -163,6 +170,11 @@ def _plain(names: list[str]) -> Type:
     others = {name: {"type": name} for name in names if name != "None"} or {"None": {"type": "None"}}
     described = {"type": "union", "of": others, "is_tagged": False} if len(others) > 1 else next(iter(others.values()))
     return {"type": "optional", "of": described} if len(set(names)) > len(others) else described
+
+
+def _may_validate(kind: Kind) -> bool:
+    hooks = ("__post_init__", "__pydantic_validator__")
+    return isinstance(kind, Named) and any(hasattr(kind.classes[0], hook) for hook in hooks)
 
 
 def _doc(cls: type) -> str:

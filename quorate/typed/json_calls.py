@@ -32,6 +32,12 @@ _TOO_OLD = (
     "no reachable member describes {}; that needs a typed machine and Quorate 0.2, so upgrade at least one member that "
     "is not a witness"
 )
+_UNVALIDATED = "{} cannot be called with JSON, which bypasses the validation of {}, {}"
+_STOPS_ON_ERROR = "because with stop_on_error=True a bad value could stop every member; use a Python client"
+_UPGRADING = (
+    "until every member runs Quorate 0.2 and the feature level is 5, because a bad value could stop them all; use a "
+    "Python client for now"
+)
 
 
 class DescribedMachine:
@@ -50,6 +56,8 @@ class DescribedMachine:
         self.version: int = description["version"]
         self.calls: dict[str, dict[str, Any]] = description["calls"]
         self.types = JsonTypes(description["records"])
+        self._is_upgrading: bool = description["is_upgrading"]
+        self._stops_on_error: bool = description["stops_on_error"]
         self._newest: int = description["newest"]
 
     def find(self, name: str) -> dict[str, Any]:
@@ -67,8 +75,13 @@ class DescribedMachine:
 
         Raises:
             UnknownCommand, WrongArgument: the name or the arguments are wrong.
+            Refused: the command relies on validators, and an exception in it would stop the members.
         """
-        declared = self.find(name)["arguments"]
+        call = self.find(name)
+        if call["is_command"] and call["validated"] and (self._stops_on_error or self._is_upgrading):
+            reason = _STOPS_ON_ERROR if self._stops_on_error else _UPGRADING
+            raise Refused(_UNVALIDATED.format(f"{self.name}.{name}", " and ".join(call["validated"]), reason))
+        declared = call["arguments"]
         try:
             values = self.types.read_fields(declared, arguments)
             names = [each["name"] for each in declared]

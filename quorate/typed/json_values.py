@@ -131,7 +131,7 @@ _SCALARS = {
     "Decimal": _converted(
         Decimal,
         'a decimal number in a string, such as "1.50"',
-        _text("^[+-]?([0-9]+([.][0-9]+)?([eE][+-]?[0-9]+)?|Infinity|s?NaN[0-9]*)$"),
+        _text("^[+-]?([0-9]+([.][0-9]+)?([eE][+-]?[0-9]+)?|Infinity|NaN[0-9]*)$"),
         Decimal,
         str,
     ),
@@ -166,6 +166,12 @@ class JsonTypes:
                     if _SHAPES[type(choice)] == _SHAPES[type(value)] and _write_any(choice) == value:
                         return choice
                 raise Unacceptable(f"must be one of {', '.join(map(repr, map(_write_any, type_['values'])))}")
+            case "int" if "bits" in type_:
+                # Depending on its boundary, a `Flag` turns other bits into a plain int, which no snapshot accepts.
+                number = _read_scalar(_scalar(type_), value)
+                if number & ~type_["bits"]:
+                    raise Unacceptable(f"must be a combination of the bits in {type_['bits']}")
+                return number
             case "list":
                 items = enumerate(_shaped(value, list))
                 return [_at(f"[{index}]", self.read, type_["of"], item) for index, item in items]

@@ -217,7 +217,7 @@ class Machine:
     def read(self, query: bytes) -> bytes:
         """Answer an encoded query."""
         if query == DESCRIBE:
-            return description_of(cast("type", type(self)), self._inside.version)
+            return description_of(cast("type", type(self)), self._inside.version, self._inside.is_first)
         if query == DESCRIBE_STATE:
             return state_description_of(cast("type", type(self)))
         return self._inside.answer(self, self._typed.queries, query)

@@ -9,8 +9,10 @@ import pytest
 
 from examples.scheduler import Scheduler
 from quorate import LocalCluster, Machine, Member, Refused, command, query
+from tests.actors.clusters import wait_until
 from tests.transport_zmq.daemon.daemons import free_ports
 from tests.transport_zmq.test_client_commands import Shell
+from tests.typed.test_json import Divider
 
 
 class Busy(Refused):
@@ -102,6 +104,22 @@ def test_errors_have_the_usual_exit_codes(serve):
     assert "must be an object" in shell("call", "show", "--arguments", "[]", code=2)
     assert shell.json("call", "refuse", code=5) == {"ok": False, "error": "Busy", "message": "try later"}
     assert shell.json("call", "crash", code=4)["error"] == "CommandFailed"
+
+
+def test_command_with_validators_can_be_the_first_of_a_cluster(serve):
+    _, shell = serve(machine=Divider)
+
+    # It is refused until the new cluster has raised its feature level, which needs no command from a client.
+    wait_until(lambda: shell.run("call", "divide", '[{"parts": 2}]').stdout == "0.5\n")
+
+
+def test_closed_standard_input_is_a_usage_error():
+    line = '"$0" -m quorate call submit --arguments - <&-'
+
+    ran = subprocess.run(["sh", "-c", line, sys.executable], capture_output=True, text=True, check=False)
+
+    assert ran.returncode == 2
+    assert "standard input, which is closed" in ran.stderr
 
 
 def test_cluster_without_a_typed_machine_says_so(serve):

@@ -4,11 +4,12 @@ import json
 import math
 from collections import Counter, deque
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, is_dataclass, make_dataclass
 from dataclasses import fields as fields_of
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
-from enum import Enum, Flag
+from enum import EJECT, Enum, Flag
 from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypedDict
 from uuid import UUID, uuid4
 
@@ -159,6 +160,7 @@ MISFITS = [
     (Literal[1], True, "value must be one of 1"),
     (datetime, "tomorrow", "value must be a date and time"),
     (Decimal, 1.5, "value must be a decimal number in a string"),
+    (Decimal, "sNaN", "value must be a decimal number in a string"),  # even == would raise an exception
     (list[int], {}, "value must be an array"),
     (tuple[int, int], [1], "value must have 2 items"),
     (dict[int, int], {"01": 1}, "value must have integers as its keys"),
@@ -192,6 +194,8 @@ def nested(depth, wrap, value):
         pytest.param(str, "\ud800", "not valid Unicode", id="surrogate"),
         pytest.param(float, 10**400, "must be a number", id="float"),
         pytest.param(timedelta, 1e300, "must be a number of seconds", id="timedelta"),
+        pytest.param(Mode, 4, "must be a combination of the bits in 3", id="flag"),
+        pytest.param(Mode, -1, "must be a combination of the bits in 3", id="negative flag"),
         pytest.param(date, "2030-02-30", "must be a date", id="date"),
         pytest.param(Decimal, "1e9999", "has more than 4,000 digits", id="decimal"),
         pytest.param(Any, nested(2000, lambda inner: [inner], 0), "nested too deeply", id="any"),
@@ -206,6 +210,106 @@ def nested(depth, wrap, value):
 def test_json_beyond_the_range_of_a_type_is_rejected(annotation, form, problem):
     with pytest.raises(WrongArgument, match=problem):
         described(echo_machine(annotation)[0]).request("echo", {"value": form})
+
+
+Loose = Flag("Loose", "ONE", boundary=EJECT)  # Loose(64) is a plain int
+ODD_NUMBERS = [True, -100, 64, 1 << 64, 10**4000, -0.0, 1e308, math.nan, -8.6e13]
+ODD_STRINGS = [
+    "",
+    "\0",
+    "\ud800",
+    "64",
+    "NaN",
+    "sNaN",
+    "1e3999",
+    "0001-01-01T00:00+23:59",
+    "2030-01-01T00:00+00:00:00.5",
+]
+ODD_VALUES = [
+    *ODD_NUMBERS,
+    *ODD_STRINGS,
+    *({text: 1} for text in ODD_STRINGS),
+    None,
+    [],
+    *(nested(depth, lambda inner: [inner], 0) for depth in (49, 120)),
+    *(nested(depth, lambda inner: {"label": "", "children": [inner]}, {"label": ""}) for depth in (24, 120)),
+]
+HASHED = [set[float], set[Decimal], set[datetime], set[Any], dict[Any, int], dict[Loose, int], dict[Decimal, int]]
+
+
+@pytest.mark.parametrize("level", [4, 5])
+def test_no_json_stops_a_member_or_prevents_a_snapshot(level):
+    stored = 0
+    for annotation in [*dict.fromkeys(annotation for annotation, _, _ in FORMS), Loose, *HASHED]:
+
+        def keep(self, value):
+            self.kept = [value]
+
+        keep.__annotations__ = {"value": annotation, "return": None}
+        cls = type("Keeper", (Machine,), {"__annotations__": {"kept": list[annotation]}, "keep": command(keep)})
+        description = described(cls())
+        for value in [form for odd in ODD_VALUES for form in (odd, [odd, odd], [[odd, 1], [odd, 2]])]:
+            with suppress(WrongArgument):
+                request = description.request("keep", {"value": value})
+                machine, copy = cls(), cls()
+                machine.__quorate__.use_level(level)
+                machine.apply(request)
+                snapshot = b"".join(machine.snapshot())
+                copy.restore([snapshot])
+                assert b"".join(copy.snapshot()) == snapshot, annotation
+                stored += len(copy.kept)
+    assert stored > 200
+
+
+@dataclass
+class Share:
+    parts: int
+
+    def __post_init__(self):
+        if self.parts < 1:
+            raise ValueError("parts must be positive")
+
+
+class Divider(Machine):
+    @command
+    def divide(self, shares: list[Share]) -> float:
+        return 1 / shares[0].parts
+
+    @command
+    def patch(self, patch: Patch | None = None) -> None:
+        pass
+
+    @command
+    def whole(self, cat: Cat | None = None) -> Share:
+        return Share(1)
+
+    @query
+    def parts(self, share: Share) -> int:
+        return share.parts
+
+
+class StrictDivider(Divider, stop_on_error=True):
+    pass
+
+
+def test_members_do_not_run_validators():
+    with pytest.raises(CommandFailed):
+        call(Divider(), "divide", {"shares": [{"parts": 0}]})
+
+
+@pytest.mark.parametrize(
+    ("cls", "level", "reason"), [(StrictDivider, 5, "stop_on_error"), (Divider, 4, "until every member runs")]
+)
+def test_command_with_validators_is_refused_if_an_exception_would_stop_the_members(cls, level, reason):
+    machine = cls()
+    machine.__quorate__.use_level(level)
+
+    with pytest.raises(Refused, match=f"validation of Share, .*{reason}"):
+        call(machine, "divide", {"shares": [{"parts": 0}]})
+    with pytest.raises(Refused, match="validation of Patch"):
+        call(machine, "patch", {})
+    assert call(machine, "whole", {}) == {"parts": 1}
+    assert call(machine, "parts", {"share": {"parts": 0}}) == 0
 
 
 def expected_json(value):

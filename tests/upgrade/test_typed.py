@@ -77,3 +77,11 @@ def test_call_finds_the_one_member_that_can_describe_the_machine(previous, tmp_p
     assert shell.json("call", "add", "lamp", json.dumps(item))["result"] == item
     assert shell.json("call", "add", "lamp", json.dumps(item), code=5)["error"] == "Taken"
     assert shell("call", "size") == "1\n"
+    assert "until every member runs Quorate 0.2" in shell("call", "discount", '{"value": 5}', code=5)
+
+    for member in members:
+        if member is not follower:
+            assert member.stop() == 0
+            member.start(**{**TODAYS.place, "folder": tmp_path})
+            until(lambda member=member: member.is_ready, "is the upgraded member ready")
+    until(lambda: shell.run("call", "discount", '{"value": 5}').stdout == "5\n", "has the refusal ended")

@@ -19,6 +19,15 @@ class Item:
     added: datetime
 
 
+@dataclass
+class Percent:
+    value: int
+
+    def __post_init__(self):
+        if not 0 <= self.value <= 100:
+            raise ValueError("a percentage must be 0 to 100")
+
+
 class Taken(Refused):
     def __init__(self, key):
         super().__init__(f"{key} is taken")
@@ -36,6 +45,10 @@ class Catalog(Machine):
         self.items[key] = item
         self.history.append(item)
         return item
+
+    @command
+    def discount(self, by: Percent) -> int:
+        return by.value
 
     @query
     def size(self) -> int:

@@ -186,7 +186,7 @@ def pause(seconds: float) -> None:
     gevent.sleep(seconds)
 
 
-def fail(error: Exception, as_json: bool, code: int | None = None, **details: Any) -> NoReturn:
+def fail(error: Exception, as_json: bool, code: int | None = None, /, **details: Any) -> NoReturn:
     """Print an error in one line, and exit with `code`, or else the error's own. --json also prints `details`."""
     text = str(error)
     if isinstance(error, OSError):
@@ -217,7 +217,11 @@ def as_line(data: bytes) -> str:
 
 def read_value(text: str) -> bytes:
     """Return the bytes of a command-line argument; "-" reads all of standard input."""
-    return sys.stdin.buffer.read() if text == "-" else as_typed(text)
+    if text != "-":
+        return as_typed(text)
+    if sys.stdin is None:
+        raise click.UsageError("- reads standard input, which is closed")
+    return sys.stdin.buffer.read()
 
 
 def as_typed(text: str) -> bytes:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sys
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -21,7 +20,7 @@ from quorate.typed.json_calls import DescribedMachine, describe, error_name
 from quorate.typed.json_values import JsonTypes, shapes
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 
-from .asking import REFUSED, UNKNOWN, USAGE, as_typed, complain, connected, read_value, tell, with_client_options
+from .asking import REFUSED, UNKNOWN, USAGE, as_typed, connected, fail, read_value, tell, with_client_options
 
 
 @click.command("call")
@@ -82,21 +81,13 @@ def command(
             request = machine.request(name, _bind(machine, name, words) if arguments is None else given)
             result = run(machine.send(client._async, name, request, deadline.left_s, consistency))
         except (UnknownCommand, WrongArgument) as error:
-            _fail(error, USAGE, as_json)
+            fail(error, as_json, USAGE)
         except Refused as error:
-            _fail(error, REFUSED, as_json)
+            fail(error, as_json, REFUSED, error=error_name(error))
         except TookEffect as error:
-            _fail(error, UNKNOWN, as_json)
+            fail(error, as_json, UNKNOWN)
         else:
             click.echo(json.dumps({"ok": True, "result": result} if as_json else result))
-
-
-def _fail(error: Exception, code: int, as_json: bool) -> None:
-    if as_json:
-        click.echo(json.dumps({"ok": False, "error": error_name(error), "message": str(error)}))
-    else:
-        complain(error)
-    sys.exit(code)
 
 
 def _bind(machine: DescribedMachine, name: str, words: tuple[str, ...]) -> dict[str, Any]:
