@@ -30,7 +30,7 @@ from raft.machines.kv_commands import MAX_KEY_BYTES
 
 from .callers import Caller
 from .models import Int64, Key, Revision
-from .problems import Problem, documented
+from .problems import Problem, ProblemDetails, documented
 from .routing import KeyInPath, StrictRoute, Timeout, path_bytes, query_bytes
 
 MEDIA_TYPE = "text/event-stream"
@@ -75,12 +75,24 @@ Duration = Annotated[
     Query(ge=0, le=MAX_DURATION_S, allow_inf_nan=False, description="End the stream after this many seconds."),
 ]
 
+
+def _event_schema(name: str, data: type) -> dict[str, Any]:
+    content = {
+        "contentMediaType": "application/json",
+        "contentSchema": {"$ref": f"#/components/schemas/{data.__name__}"},
+    }
+    fields = {"event": {"const": name}, "id": {"type": "string"}, "data": {"type": "string", **content}}
+    return {"type": "object", "properties": fields, "required": ["event", "data"]}
+
+
+_EVENTS = {"change": WatchChange, "progress": WatchProgress, "problem": ProblemDetails}
 _STREAM: dict[int | str, dict[str, Any]] = {
     200: {
         "description": "Server-sent events with JSON data. `change` carries a `WatchChange`. `progress` carries a "
         f"`WatchProgress`; it comes first, and after every {HEARTBEAT_S:g} seconds without a change. `problem` carries "
         "`ProblemDetails` and ends the stream.",
-        "content": {MEDIA_TYPE: {"schema": {"type": "string"}}},
+        # OpenAPI 3.1 has no notation for streams. Tools read this as the schema of each event.
+        "content": {MEDIA_TYPE: {"schema": {"oneOf": [_event_schema(*each) for each in _EVENTS.items()]}}},
     },
     **documented(410),
 }
