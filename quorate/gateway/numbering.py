@@ -14,7 +14,7 @@ from typing import Any
 from fastapi import Request, Response
 
 from actors.client.shared_session import SessionFull
-from actors.errors import ResultNotKept
+from actors.errors import ResultNotKept, SessionExpired
 from quorate.client.async_client import AsyncClient
 from quorate.client.numbered import SESSION_PATTERN, NumberedClient, SecondCommand, SessionId
 from quorate.typed.json_calls import WRONG_TYPE
@@ -22,7 +22,7 @@ from raft.errors import QuorateError
 from raft.machines.session_commands import MAX_NUMBER
 
 from .callers import caller
-from .problems import EFFECT_IS_KNOWN, Problem, invalid
+from .problems import EFFECT_IS_KNOWN, Problem, documented, invalid
 
 SESSION = "Quorate-Session"
 SEQUENCE = "Quorate-Sequence"
@@ -51,6 +51,14 @@ _PARAMETERS = [
         ),
     )
 ]
+# Not 5xx: the cluster is healthy, and HTTP clients would retry in vain.
+_RESPONSES = {
+    str(status): documented(status)[status] | {"description": f"{cause} An earlier attempt may have taken effect."}
+    for status, cause in (
+        (410, "The session has ended, or the response was released."),
+        (429, f"The session is full; repeat the request with a higher `{ACKNOWLEDGED}`."),
+    )
+}
 
 
 async def serve(request: Request, route: Callable[[Request], Awaitable[Response]]) -> Response:
@@ -67,7 +75,9 @@ async def serve(request: Request, route: Callable[[Request], Awaitable[Response]
         return await route(request)
     except SessionFull as error:
         remedy = f"repeat the request with a higher {ACKNOWLEDGED}, once the earlier requests have their responses"
-        raise Problem(504, "session-full", f"{error}; {remedy}") from None
+        raise Problem(429, "session-full", f"{error}; {remedy}", effect="unknown") from None
+    except SessionExpired as error:
+        raise Problem(410, "session-expired", str(error), effect="unknown") from None
     except SecondCommand:
         cause = "this request takes several commands until all members are upgraded and the feature level rises"
         raise _cannot_be_numbered(cause) from None
@@ -81,9 +91,10 @@ async def serve(request: Request, route: Callable[[Request], Awaitable[Response]
 
 
 def document(method: str, path: str, operation: dict[str, Any]) -> None:
-    """Add the headers to an operation of the OpenAPI document, if it takes them."""
+    """Add the headers and their errors to an operation of the OpenAPI document, if it takes them."""
     if not _ignores_numbers(method.upper(), path) and not _acquires_lock(method.upper(), path):
         operation["parameters"] = [*operation.get("parameters", ()), *_PARAMETERS]
+        operation["responses"] |= _RESPONSES
 
 
 def session_id(text: str) -> SessionId:

@@ -19,7 +19,7 @@ OPTIONS = (
     *("--session-reply-bytes", SESSION_BYTES, "--reply-bytes", ALL_BYTES),
 )
 LAMP = {"label": "lamp", "parts": []}
-EXPIRED = (504, "session-expired", "unknown")
+EXPIRED = (410, "session-expired", "unknown")
 
 
 @contextmanager
@@ -152,7 +152,7 @@ def test_requests_may_arrive_out_of_order_and_are_kept_for_a_window(http, sessio
 def test_caller_that_acknowledges_decides_when_responses_are_released(http, session, name):
     tag = put(http, name, numbers(session, 1, 0)).headers["etag"]
 
-    assert problem(put(http, name, numbers(session, WINDOW + 1, 0))) == (504, "session-full", "unknown")
+    assert problem(put(http, name, numbers(session, WINDOW + 1, 0))) == (429, "session-full", "unknown")
     assert put(http, name, numbers(session, 1, 0)).headers["etag"] == tag
     assert put(http, name, numbers(session, WINDOW + 1, 1)).status_code == 204
     assert problem(put(http, name, numbers(session, 1, 0))) == EXPIRED
@@ -164,7 +164,7 @@ def test_large_responses_must_be_acknowledged(http, session, name):
 
     full = put(http, name, numbers(session, 2))
 
-    assert problem(full) == (504, "session-full", "unknown")
+    assert problem(full) == (429, "session-full", "unknown")
     assert "Quorate-Acknowledged" in full.json()["detail"]
     assert put(http, name, numbers(session, 2, 1)).status_code == 204
 
