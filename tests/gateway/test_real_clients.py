@@ -1,0 +1,111 @@
+"""curl, a generated TypeScript client and schemathesis, against `quorate gateway` and a typed machine."""
+
+import json
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+
+from tests import patience
+from tests.docs import pages
+from tests.gateway.programs import NODE_MODULES, SCHEMATHESIS, require_programs
+from tests.gateway.served import connect, one_member
+from tests.transport_zmq.daemon.daemons import CALM, free_ports, quorate, until
+
+HERE = Path(__file__).parent
+MACHINE = "tests.gateway.laundry:Laundry"
+
+
+@pytest.fixture(autouse=True)
+def programs():
+    require_programs()
+
+
+@pytest.fixture
+def url(tmp_path):
+    """The URL of a gateway process with a new cluster. The test fails if the gateway logs a traceback."""
+    (port,) = free_ports(1)
+    log = tmp_path / "gateway.log"
+    with one_member(tmp_path, "--machine", MACHINE) as member, log.open("w") as stderr:
+        options = ("--listen", f"127.0.0.1:{port}", "--endpoints", member.client_address, "--timeout", 60)
+        with quorate("gateway", *options, stderr=stderr) as process:
+            try:
+                until(lambda: process.poll() is not None or not pages.is_free(port), "the gateway listens")
+                assert process.poll() is None, log.read_text()
+                yield f"http://127.0.0.1:{port}"
+            finally:
+                process.kill()
+    assert "Traceback" not in log.read_text()
+
+
+def run(*command, cwd, **variables):
+    return patience.run(list(map(str, command)), 300, CALM | variables, cwd)
+
+
+def test_shell_and_curl_use_the_same_cluster(tmp_path):
+    commands = [
+        "printf '#!/bin/sh\\necho backed up; exit 7\\n' > backup.sh && chmod +x backup.sh",
+        'quorate lock nightly -- ./backup.sh || echo "exit code $?"',
+        "quorate call submit wash",
+        "quorate gateway --listen 127.0.0.1:7401 &",
+        "curl -X PUT --data-binary hello http://127.0.0.1:7401/v1/kv/greeting",
+        "curl http://127.0.0.1:7401/v1/kv/greeting",
+        """curl --json '{"id": "wash"}' http://127.0.0.1:7401/v1/call/submit""",
+        "curl http://127.0.0.1:7401/openapi.json",
+        "quorate get greeting",
+    ]
+    setup = f"quorate serve --name n1 --data-dir d1 --peers n1=127.0.0.1:7101 --machine {MACHINE} 2> n1.log &\n"
+
+    printed = pages.run([pages.Block("sh", text, line) for line, text in enumerate(commands, 1)], tmp_path, setup)
+
+    _, locked, called, _, _, value, submitted, document, stored = (text.strip() for text in printed.values())
+    assert locked.splitlines()[-2:] == ["backed up", "exit code 7"]
+    assert (called, submitted) == ("1", "2")
+    assert value == stored == "hello"
+    assert "/v1/call/submit" in json.loads(document)["paths"]
+
+
+def test_generated_typescript_client_is_typed_and_works(url, tmp_path):
+    folder = shutil.copytree(HERE / "typescript", tmp_path / "typescript")
+    (folder / "node_modules").symlink_to(NODE_MODULES)
+    options = ("--output", "quorate.d.ts", "--default-non-nullable=false")
+    generated = run(NODE_MODULES / ".bin/openapi-typescript", f"{url}/openapi.json", *options, cwd=folder)
+    assert generated.returncode == 0, generated.stderr
+
+    sources = ("client.mts", "mistakes.mts")
+    compiled = run(NODE_MODULES / ".bin/tsc", "--strict", "--module", "nodenext", *sources, cwd=folder)
+    ran = run("node", "client.mjs", url, cwd=folder)
+
+    lines = enumerate((folder / "mistakes.mts").read_text().splitlines(), 1)
+    wrong = {("mistakes.mts", str(number)) for number, line in lines if line.endswith("// wrong")}
+    assert set(re.findall(r"^(\S+)\((\d+),\d+\): error", compiled.stdout, re.MULTILINE)) == wrong, compiled.stdout
+    assert ran.returncode == 0, ran.stderr
+    assert json.loads(ran.stdout) == {
+        "calls": [1, "WOOL", "sock", 1],
+        "refusal": [409, "none", "there is no job dry"],
+        "values": ["hello", "hello"],
+        "released": 204,
+    }
+
+
+@pytest.mark.long
+def test_schemathesis_finds_no_server_error_and_no_undocumented_response(url, tmp_path):
+    checks = (
+        *("not_a_server_error", "status_code_conformance", "content_type_conformance"),
+        *("response_headers_conformance", "response_schema_conformance"),
+    )
+    options = (
+        *("--checks", ",".join(checks), "--phases", "coverage,fuzzing", "--max-examples", 10),
+        *("--generation-deterministic", "--no-shrink", "--suppress-health-check", "all", "--request-timeout", 120),
+    )
+    hooks = str(HERE / "schemathesis_hooks.py")
+
+    ran = run(SCHEMATHESIS, "run", f"{url}/openapi.json", *options, cwd=tmp_path, SCHEMATHESIS_HOOKS=hooks)
+
+    assert ran.returncode == 0, ran.stdout + ran.stderr
+    with connect(url) as http:
+        paths = http.get("/openapi.json").json()["paths"]
+    responses = [line.split() for line in (tmp_path / "statuses.txt").read_text().splitlines()]
+    succeeded = {(method.lower(), path) for status, method, path in responses if status.startswith("2")}
+    assert succeeded >= {(method, path) for path in paths for method in paths[path]}
