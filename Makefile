@@ -80,7 +80,7 @@ docs: $(VENV)/.docs ## Build the manual and the API reference into build/site
 
 clean: ## Remove everything that was built or downloaded
 	rm -rf $(VENV) .python .micropython .prometheus .statsd .kubernetes .helm .containers .terraform-tests .machines build dist *.egg-info
-	rm -rf .gateway .pytest_cache .ruff_cache .mypy_cache .import_linter_cache .hypothesis
+	rm -rf .gateway .patroni .pytest_cache .ruff_cache .mypy_cache .import_linter_cache .hypothesis
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(VENV)/.run: INSTALLED := .run
