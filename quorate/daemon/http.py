@@ -134,6 +134,8 @@ class HttpServer:
         return [] if method == "HEAD" else [data]
 
     def _answered(self, method: str, path: str) -> Answer:
+        if path.startswith("/v1/") or path == "/openapi.json":
+            return "404 Not Found", _TEXT, "this is a member's status port; for the HTTP API, run `quorate gateway`\n"
         if method not in METHODS:
             return "405 Method Not Allowed", _TEXT, "GET and HEAD only\n"
         if path in self._pages:

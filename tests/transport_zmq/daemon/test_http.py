@@ -57,6 +57,14 @@ def test_status_and_probe_routes_respond_and_unknown_path_is_404(server):
     assert get(server, "/nothing")[::2] == (404, b"not found; available paths: /, /events, /livez, /readyz, /status\n")
 
 
+@pytest.mark.parametrize(("method", "path"), [("GET", "/openapi.json"), ("GET", "/v1/kv/a"), ("PUT", "/v1/kv/a")])
+def test_request_meant_for_the_gateway_is_told_to_run_one(server, method, path):
+    code, _, body = get(server, path, method)
+
+    assert code == 404
+    assert b"quorate gateway" in body
+
+
 def test_head_matches_get_without_the_body(server):
     code, head, body = get(server, "/status", "HEAD")
 
