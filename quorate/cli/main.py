@@ -103,10 +103,12 @@ def _show(error: click.ClickException) -> None:
 
 
 def _advice(error: click.ClickException) -> str:
-    """Return a hint to use `--` if an unknown option might be a value that starts with "-"; otherwise ""."""
+    """Return a hint if an unknown option might be a value that starts with "-"; otherwise ""."""
     if not isinstance(error, click.NoSuchOption) or error.possibilities or error.ctx is None:
         return ""
     command = error.ctx.command
+    if hint := getattr(command, "unknown_option_hint", None):
+        return f"{hint}\n"
     if not any(isinstance(each, click.Argument) for each in command.params):
         return ""
     values = " ".join(command.collect_usage_pieces(error.ctx)[1:])

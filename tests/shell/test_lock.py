@@ -67,6 +67,16 @@ def test_mistake_is_reported_without_waiting_for_the_lock(arguments, code, messa
     assert message in result.output
 
 
+def test_script_in_the_working_directory_is_suggested_with_its_path(tmp_path, monkeypatch):
+    (tmp_path / "nightly-backup.sh").touch()
+    monkeypatch.chdir(tmp_path)
+
+    result = CliRunner().invoke(cli, ["lock", "name", "--", "nightly-backup.sh"])
+
+    assert result.exit_code == 127
+    assert "write './nightly-backup.sh'" in result.output
+
+
 def test_lock_is_released_if_the_command_cannot_be_executed(shell, client, name):
     (shell.folder / "script").write_text("echo no interpreter line\n")
     (shell.folder / "script").chmod(0o755)

@@ -23,7 +23,11 @@ from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from .asking import REFUSED, UNKNOWN, USAGE, as_typed, connected, fail, read_value, tell, with_client_options
 
 
-@click.command("call")
+class _Call(click.Command):
+    unknown_option_hint = "Write an argument of the call as name=value, such as priority=3 or offset=-5."
+
+
+@click.command("call", cls=_Call)
 @click.argument("name", required=False)
 @click.argument("words", nargs=-1, metavar="[ARGUMENT]...")
 @click.option("--arguments", metavar="JSON", help="All arguments as one JSON object; - reads it from standard input.")

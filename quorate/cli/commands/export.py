@@ -60,6 +60,8 @@ def command(
       3  no answer in time
       5  refused; a retry would be refused too
     """
+    if file.endswith("/"):  # Path would drop the slash, and `export app/` would write every key to the file "app"
+        raise click.UsageError(f"{file} is not a file name; to export the keys that begin with it, use --prefix")
     with _output(file, force) as out, connected(endpoints, key_file, server_key, as_json) as client:
         count, first, last = _export(client, as_typed(prefix), out, timeout)
     when = f"at revision {first}"

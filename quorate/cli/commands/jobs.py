@@ -226,5 +226,7 @@ def _cannot_run(program: str, number: int | None, as_json: bool) -> NoReturn:
         errno.ENOEXEC: "it is not a program; a script must begin with a #! line",
     }
     reason = reasons.get(number) or os.strerror(number or errno.EIO)
+    if number == errno.ENOENT and os.sep not in program and os.path.isfile(program) and not shutil.which(program):
+        reason = f"it is not on PATH; for the file in this directory, write {'./' + program!r}"
     code = NOT_FOUND if number == errno.ENOENT else CANNOT_EXECUTE
     fail(CannotRun(f"cannot run {program!r}: {reason}"), as_json, code)

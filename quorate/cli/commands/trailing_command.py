@@ -11,6 +11,8 @@ class WithTrailingCommand(click.Command):
     A first argument that begins with a dash needs a `--` of its own: `watch -- -key -- COMMAND`.
     """
 
+    unknown_option_hint = "Put -- before the command to run, and another before a name or key that begins with a dash."
+
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         rest = super().parse_args(ctx, list(args))
         argv = ctx.params.get("argv")
