@@ -89,12 +89,13 @@ class WaitQueue:
             raise NotHeld(self.name)
         return hold.token
 
-    async def wait(self, value: bytes, timeout: float | None, caller: object) -> bool:
+    async def wait(self, value: bytes, timeout: float | None, caller: object, min_requests_s: float = 0.0) -> bool:
         """Join the queue with `value` as the key's value, and wait to become a holder. Implements `Lock.acquire`.
 
-        `caller` identifies the calling thread or task, see `Callers`.
+        `caller` identifies the calling thread or task, see `Callers`. The cluster gets at least `min_requests_s` to
+        respond, however short `timeout` is.
         """
-        waiting, requests = deadlines(timeout)
+        waiting, requests = deadlines(timeout, min_requests_s)
         if not await self._callers.enter(caller, waiting):
             return False
         self._begun_s = now_s()

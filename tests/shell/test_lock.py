@@ -4,12 +4,14 @@ import json
 import os
 import signal
 import subprocess
+from contextlib import contextmanager
 
 import pytest
 from click.testing import CliRunner
 
 from quorate import Lock
 from quorate.cli.main import cli
+from quorate.recipes import timeouts
 from tests.shell.shells import T, exit_code, state_of
 from tests.transport_zmq.daemon.daemons import free_ports, until
 
@@ -23,14 +25,25 @@ def queue(client, name):
     return client.prefix(f"{name}/", timeout=T).items
 
 
+@contextmanager
+def holding(client, name):
+    lock = Lock(client, name, ttl=600)
+    assert lock.acquire(3 * T)
+    try:
+        yield lock
+    finally:
+        lock.release(T)
+
+
 def are_dead(pids):
     return not any(map(state_of, pids))
 
 
 def test_command_gets_the_token_its_arguments_and_descriptors(shell, client, name):
-    with Lock(client, name, ttl=600) as earlier:
+    with holding(client, name) as earlier:
         earlier_token = earlier.token
-    script = 'echo "$QUORATE_LOCK_TOKEN" > token; quorate get --prefix "$QUORATE_LOCK_KEY" --json > entry; '
+    script = 'echo "$QUORATE_LOCK_TOKEN" > token; '
+    script += 'quorate get --timeout 60 --prefix "$QUORATE_LOCK_KEY" --json > entry; '
     script += 'cat - "$1" > input; printf %s "$2" > argument; exit 7'
     line = f'echo one | {" ".join(LOCK)} {name} -- sh -c "$0" sh <(echo two) "$1"'
 
@@ -87,8 +100,8 @@ def test_lock_is_released_if_the_command_cannot_be_executed(shell, client, name)
 
 
 def test_waiters_that_give_up_leave_the_queue_and_run_nothing(shell, client, name):
-    with Lock(client, name, ttl=600):
-        for option in ("--try", "--wait=6"):
+    with holding(client, name):
+        for option in ("--try", "--wait=0.1"):
             process = shell.start(*LOCK, option, "--json", name, "--", "touch", "ran", stdout=subprocess.PIPE)
             assert exit_code(process) == 75
             assert json.loads(process.communicate()[0])["error"] == "NotAcquired"
@@ -101,6 +114,17 @@ def test_waiters_that_give_up_leave_the_queue_and_run_nothing(shell, client, nam
 
     assert exit_code(patient) == 0
     assert not (shell.folder / "ran").exists()
+
+
+@pytest.mark.parametrize("option", ["--try", "--wait=1e-9"])
+def test_cluster_gets_the_whole_timeout_however_short_the_wait(daemon, client, name, option, monkeypatch):
+    monkeypatch.setattr(timeouts, "TRY_S", 0.0)
+    monkeypatch.setattr(timeouts, "MIN_REQUESTS_S", 0.0)
+
+    with holding(client, name):
+        result = CliRunner().invoke(cli, [*LOCK[1:], "--endpoints", daemon.client_address, option, name, "--", "true"])
+
+    assert result.exit_code == 75, result.output
 
 
 def test_signals_reach_the_whole_group_unless_they_are_ignored(shell, client, name):
@@ -120,10 +144,10 @@ def test_signals_reach_the_whole_group_unless_they_are_ignored(shell, client, na
 @pytest.mark.contract("G1")
 def test_lock_is_released_only_after_background_children_are_gone(shell, client, name):
     script = "trap '' TERM; sleep 600 & echo $! > pids"
-    process = shell.start("quorate", "lock", "--timeout", "60", "--ttl", "30", name, "--", "sh", "-c", script)
+    process = shell.start(*LOCK, name, "--", "sh", "-c", script)
     pids = shell.numbers("pids")
 
-    with Lock(client, name, ttl=600):
+    with holding(client, name):
         assert are_dead(pids)
     assert exit_code(process) == 0
     assert "terminated the processes that sh left running" in shell.read("stderr")
@@ -166,12 +190,13 @@ def test_group_dies_when_the_supervisor_is_killed(shell, client, name):
 
 @pytest.mark.contract("G1")
 def test_group_of_a_stopped_holder_dies_before_the_next_holder_starts(shell, client, name):
-    process = shell.start("quorate", "lock", "--timeout", "60", "--ttl", "15", name, "--", "sh", "-c", POLITE)
+    # SIGTERM is due 11 seconds before this lease can expire, so a shorter stall cannot reverse the order.
+    process = shell.start(*LOCK, "--ttl", "60", name, "--", "sh", "-c", POLITE)
     pids = shell.numbers("pids")
 
     os.killpg(process.pid, signal.SIGSTOP)
 
-    with Lock(client, name, ttl=600):
+    with holding(client, name):
         assert are_dead(pids[:2])
     process.send_signal(signal.SIGCONT)
     assert exit_code(process) == 76
@@ -180,7 +205,8 @@ def test_group_of_a_stopped_holder_dies_before_the_next_holder_starts(shell, cli
 
 @pytest.mark.contract("G1")
 def test_group_dies_when_the_cluster_stops_responding(shell, daemon, name):
-    process = shell.start("quorate", "lock", "--timeout", "60", "--ttl", "12", name, "--", "sh", "-c", STUBBORN)
+    # With this TTL, the command starts even after a stall of 12 seconds.
+    process = shell.start(*LOCK, "--ttl", "30", name, "--", "sh", "-c", STUBBORN)
     pids = shell.numbers("pids")
 
     daemon.signal(signal.SIGSTOP)

@@ -15,6 +15,7 @@ from actors.errors import Unavailable
 from quorate.cli.number_range import NumberRange
 from quorate.cli.supervisor import POLL_S, Outcome, now_s
 from quorate.client.client import Client
+from quorate.recipes.callers import this_thread
 from quorate.recipes.errors import NotHeld
 from quorate.recipes.lock import Lock
 from quorate.recipes.wait_queue import TTL_S
@@ -128,7 +129,7 @@ class _CommandLock(Lock):
 
     def acquire_unless_signaled(self, wait: float | None, signals: Signals, timeout: float) -> bool:
         """Like `acquire`, but a signal makes it leave the queue and return False."""
-        waiter = gevent.spawn(self._acquire_or_error, wait)
+        waiter = gevent.spawn(self._acquire_or_error, wait, timeout)
         lease = None
         while not waiter.ready() and not signals.caught:
             waiter.join(POLL_S)
@@ -162,9 +163,9 @@ class _CommandLock(Lock):
             if outcome is None or not outcome.has_survivors:
                 self.release(timeout)
 
-    def _acquire_or_error(self, wait: float | None) -> bool | Exception:
+    def _acquire_or_error(self, wait: float | None, timeout: float) -> bool | Exception:
         try:
-            if not self.acquire(wait):
+            if not self._client.run_here(self._queue.wait(self._owner, wait, this_thread(), timeout)):
                 return False
         except Exception as error:  # gevent would print it
             return error
