@@ -274,7 +274,8 @@ class Connection(HttpToolsProtocol):
             if self.cycle.response_started:
                 self._due_s = 0
                 return
-        response = Problem(status, _PROBLEMS[status], detail).response()
+        problem = Problem(status, _PROBLEMS[status], detail)
+        response = (problem.for_request(self.scope) if self._is_receiving else problem).response()
         headers = [b"%s: %s\r\n" % header for header in (*response.raw_headers, (b"connection", b"close"))]
         status_line = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\n".encode()
         self._due_s = self._listener.now_s + LINGER_S

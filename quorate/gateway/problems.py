@@ -32,9 +32,9 @@ MEDIA_TYPE = "application/problem+json"
 TYPE_PREFIX = "urn:quorate:problem:"
 MAX_DETAIL_CHARS = 2000  # a detail may quote the request
 MAX_REPORTED_FIELDS = 5
-EFFECT_IS_KNOWN = (
-    "quorate.effect_is_known"  # in the scope of a numbered request: whether earlier attempts are known too
-)
+
+EFFECT_IS_KNOWN = "quorate.effect_is_known"
+"""In the scope of a numbered request: whether its error also holds for all earlier attempts."""
 
 Effect = Literal["none", "unknown", "applied"]
 
@@ -125,7 +125,7 @@ class Problem(PortableError):
         for kind in type(error).__mro__:
             if kind in TABLE:
                 return cls(*TABLE[kind], str(error))
-        # The text of an unexpected exception may quote anything, so only the log gets it.
+        # The text of an unexpected exception may quote a value or a token.
         return cls(502, "internal-error", f"the gateway failed with {type(error).__name__}; see its log")
 
     def json(self) -> str:
@@ -149,8 +149,11 @@ class Problem(PortableError):
         }
         return _ProblemResponse(self, headers)
 
-    def of_repeat(self) -> Problem:
-        """Return this problem for a request that may have been sent before."""
+    def for_request(self, scope: Mapping[str, Any]) -> Problem:
+        """Return this problem as it applies to a request. A numbered one may have taken effect earlier."""
+        is_numbered = scope.get("method") not in ("GET", "HEAD") and b"quorate-session" in dict(scope["headers"])
+        if not is_numbered or scope.get(EFFECT_IS_KNOWN):
+            return self
         if self.status == 503:
             detail = f"this attempt had no effect, but an earlier one may have had: {self}"
             return Problem(504, "outcome-unknown", detail, _HEADERS[503] | dict(self.headers))
@@ -167,9 +170,7 @@ class _ProblemResponse(Response):
         self._problem = problem
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        is_numbered = scope["method"] not in ("GET", "HEAD") and b"quorate-session" in dict(scope["headers"])
-        response = self._problem.of_repeat().response() if is_numbered and not scope.get(EFFECT_IS_KNOWN) else self
-        await Response.__call__(response, scope, receive, send)
+        await Response.__call__(self._problem.for_request(scope).response(), scope, receive, send)
 
 
 def invalid(detail: str) -> Problem:

@@ -53,6 +53,20 @@ def test_machine_errors_say_whether_the_call_had_an_effect(shop, name):
     assert problem(shop.post("/v1/call/crash")) == (500, "command-failed", "applied")
 
 
+def test_command_whose_validators_protect_the_members_is_refused(tmp_path):
+    with (
+        one_member(tmp_path, "--machine", "tests.gateway.shop:StrictShop") as daemon,
+        served(daemon.client_address) as url,
+        connect(url) as http,
+    ):
+        for _ in range(2):  # the second call finds the description in the cache
+            response = http.post("/v1/call/divide", json={"share": {"parts": 0}})
+
+            assert problem(response) == (409, "refused", "none")
+            assert "bypasses the validation of Share" in response.json()["detail"]
+        assert http.post("/v1/call/add", json={"key": "lamp", "item": LAMP}).json() == 1
+
+
 @pytest.mark.parametrize(
     ("path", "body", "headers", "status", "detail"),
     [

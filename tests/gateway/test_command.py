@@ -107,10 +107,10 @@ def test_signal_ends_streams_and_waiting_requests(tmp_path, endpoints, name, num
         http.stream("GET", f"/v1/watch/{name}") as stream,
     ):
         unfinished.sendall(b"PUT /v1/kv/key HTTP/1.1\r\nContent-Length: 9\r\n\r\n")
-        holder, waiter = (http.post("/v1/leases", json={"ttl": 600}).json()["id"] for _ in range(2))
+        holder, waiter = (http.post("/v1/leases", json={"ttl": 36000}).json()["id"] for _ in range(2))
         http.post(f"/v1/locks/{name}", json={"lease": holder}).raise_for_status()
         waiting = threads.submit(http.post, f"/v1/locks/{name}", json={"lease": waiter, "wait": 600})
-        until(lambda: client.lease_info(int(waiter)).keys, "the second lease is in the queue")
+        until(lambda: client.lease_info(int(waiter), T).keys, "the second lease is in the queue")
 
         gateway.process.send_signal(number)
 

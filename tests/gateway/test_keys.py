@@ -109,11 +109,11 @@ def test_conditional_reads(http, name):
 
 
 def test_key_with_a_ttl_gets_a_lease(http, client, name):
-    http.put(f"/v1/kv/{name}?ttl=600.5", content="v")
+    http.put(f"/v1/kv/{name}?ttl=36000.5", content="v")
 
     lease = client.lease_info(int(http.get(f"/v1/kv/{name}").headers["quorate-lease"]), T)
 
-    assert (lease.ttl, lease.keys) == (600.5, [name.encode()])
+    assert (lease.ttl, lease.keys) == (36000.5, [name.encode()])
 
 
 @pytest.mark.parametrize(

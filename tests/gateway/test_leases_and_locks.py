@@ -13,10 +13,11 @@ import pytest
 from quorate import Lock, TooManyReads, Unavailable
 from quorate.client.watches import AsyncWatch
 from quorate.gateway import locks
+from quorate.recipes import timeouts
 from tests.gateway.served import T, connect, problem, served
 from tests.transport_zmq.daemon.daemons import until
 
-LONG_S = 3600
+LONG_S = 36000  # an expiry would change the revision of the shared cluster during another test
 NO_LEASE = (404, "lease-not-found", "none")
 HELD = (423, "lock-held", "none")
 NOT_HELD = (404, "lock-not-held", "none")
@@ -55,7 +56,7 @@ def start_waiting(pool, http, name, lease):
 @contextmanager
 def waiting_connection(http, name, lease):
     """Wait for a lock, and disconnect at the end of the block."""
-    body = json.dumps({"lease": lease, "wait": LONG_S})
+    body = json.dumps({"lease": lease, "wait": locks.MAX_WAIT_S})
     head = f"Host: {http.base_url.netloc.decode()}\r\nContent-Type: application/json\r\nContent-Length: {len(body)}"
     with socket.create_connection((http.base_url.host, http.base_url.port)) as connection:
         connection.sendall(f"POST /v1/locks/{name} HTTP/1.1\r\n{head}\r\n\r\n{body}".encode())
@@ -109,7 +110,8 @@ def test_lease_with_many_keys_ends_a_page(http, client, name):
 
 
 @pytest.mark.contract("G4")
-def test_lock_excludes_python_holders_in_both_directions(http, client, name, pool):
+def test_lock_excludes_python_holders_in_both_directions(http, client, name, pool, monkeypatch):
+    monkeypatch.setattr(timeouts, "TRY_S", T)
     lease, lock = grant(http), Lock(client, name, ttl=LONG_S, owner="python")
     first = acquire(http, name, lease, owner="curl").json()
     assert http.get(f"/v1/locks/{name}").json() == first

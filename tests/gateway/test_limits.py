@@ -126,6 +126,22 @@ def test_malformed_request_gets_problem_details(process, request_bytes):
     assert problem(exchange(process, request_bytes)) == (400, "malformed-request", "none")
 
 
+@pytest.mark.contract("G2")
+@pytest.mark.parametrize(
+    ("headers", "body", "status"),
+    [
+        (["Transfer-Encoding: chunked"], b"nonsense\r\n", 400),
+        (["Content-Length: 1", "Transfer-Encoding: chunked"], b"", 400),
+        (["Cookie: " + "x" * LIMITS.head_bytes], b"", 431),
+    ],
+    ids=["bad chunk", "two lengths", "large header"],
+)
+def test_unparsable_numbered_request_may_have_taken_effect_earlier(process, headers, body, status):
+    request = head("PUT", "/v1/kv/key", "Quorate-Session: 1", "Quorate-Sequence: 1", *headers) + body
+
+    assert problem(exchange(process, request))[::2] == (status, "unknown")
+
+
 def test_offer_of_http_2_does_not_lose_the_body(process, http, name):
     offer = ("Connection: Upgrade, HTTP2-Settings", "Upgrade: h2c", "HTTP2-Settings: AAMAAABk")
 
@@ -215,17 +231,18 @@ def test_connections_are_limited_and_silent_ones_go_first(tmp_path, endpoints):
 
 
 def test_slow_and_idle_connections_are_closed(tmp_path, endpoints, client, name):
-    client.put(name, bytes(MIB))
+    client.put(name, bytes(MIB), T)
     limits = {"head_s": 2, "body_s": 2, "idle_s": 2}
     with Gateway(tmp_path, endpoints, limits=limits) as gateway, ExitStack() as stack:
         gateway.process.send_signal(signal.SIGSTOP)  # or a stall of this test could make any connection a silent one
-        silent, idle, in_head, in_body = (
+        silent, idle, in_head, in_body, numbered = (
             stack.enter_context(dial(gateway, data))
             for data in (
                 b"",
                 head("GET", "/nowhere"),
                 b"GET /v1/health HTTP/1.1\r\n",
                 head("PUT", f"/v1/kv/{name}", "Content-Length: 9") + b"half",
+                head("PUT", f"/v1/kv/{name}", "Content-Length: 9", "Quorate-Session: 1", "Quorate-Sequence: 1"),
             )
         )
         gateway.process.send_signal(signal.SIGCONT)
@@ -234,7 +251,8 @@ def test_slow_and_idle_connections_are_closed(tmp_path, endpoints, client, name)
         assert read_to_end(idle).count(b"HTTP/1.1") == 1
         for connection in (in_head, in_body):
             assert problem(read_response(connection)) == (408, "request-timeout", "none")
-        assert client.get(name) == bytes(MIB)
+        assert problem(read_response(numbered)) == (408, "request-timeout", "unknown")
+        assert client.get(name, T) == bytes(MIB)
 
 
 def test_reader_that_stops_reading_loses_its_stream_and_delays_nobody(tmp_path, endpoints, name):
