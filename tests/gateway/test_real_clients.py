@@ -10,8 +10,8 @@ import pytest
 from tests import patience
 from tests.docs import pages
 from tests.gateway.programs import NODE_MODULES, SCHEMATHESIS, require_programs
-from tests.gateway.served import connect, one_member
-from tests.transport_zmq.daemon.daemons import CALM, free_ports, quorate, until
+from tests.gateway.served import Gateway, connect, one_member
+from tests.transport_zmq.daemon.daemons import CALM
 
 HERE = Path(__file__).parent
 MACHINE = "tests.gateway.laundry:Laundry"
@@ -25,18 +25,9 @@ def programs():
 @pytest.fixture
 def url(tmp_path):
     """The URL of a gateway process with a new cluster. The test fails if the gateway logs a traceback."""
-    (port,) = free_ports(1)
-    log = tmp_path / "gateway.log"
-    with one_member(tmp_path, "--machine", MACHINE) as member, log.open("w") as stderr:
-        options = ("--listen", f"127.0.0.1:{port}", "--endpoints", member.client_address, "--timeout", 60)
-        with quorate("gateway", *options, stderr=stderr) as process:
-            try:
-                until(lambda: process.poll() is not None or not pages.is_free(port), "the gateway listens")
-                assert process.poll() is None, log.read_text()
-                yield f"http://127.0.0.1:{port}"
-            finally:
-                process.kill()
-    assert "Traceback" not in log.read_text()
+    with one_member(tmp_path, "--machine", MACHINE) as member, Gateway(tmp_path, member.client_address) as gateway:
+        yield gateway.url
+    assert "Traceback" not in gateway.log.read_text()
 
 
 def run(*command, cwd, **variables):
@@ -46,14 +37,14 @@ def run(*command, cwd, **variables):
 def test_shell_and_curl_use_the_same_cluster(tmp_path):
     commands = [
         "printf '#!/bin/sh\\necho backed up; exit 7\\n' > backup.sh && chmod +x backup.sh",
-        'quorate lock nightly -- ./backup.sh || echo "exit code $?"',
-        "quorate call submit wash",
-        "quorate gateway --listen 127.0.0.1:7401 &",
+        'quorate lock --ttl 600 --timeout 60 nightly -- ./backup.sh || echo "exit code $?"',
+        "quorate call --timeout 60 submit wash",
+        "quorate gateway --listen 127.0.0.1:7401 --timeout 60 &",
         "curl -X PUT --data-binary hello http://127.0.0.1:7401/v1/kv/greeting",
         "curl http://127.0.0.1:7401/v1/kv/greeting",
         """curl --json '{"id": "wash"}' http://127.0.0.1:7401/v1/call/submit""",
         "curl http://127.0.0.1:7401/openapi.json",
-        "quorate get greeting",
+        "quorate get --timeout 60 greeting",
     ]
     setup = f"quorate serve --name n1 --data-dir d1 --peers n1=127.0.0.1:7101 --machine {MACHINE} 2> n1.log &\n"
 
