@@ -14,7 +14,7 @@ from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
 
 IDS = ("n1", "n2", "n3")
 ELECTION_TIMEOUT_S = 0.25
-QUICK = ("--election-timeout-ms", "250", "--heartbeat-interval-ms", "50", "--stop-timeout-ms", "500")
+QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "50", "--stop-timeout-ms", "500")
 KEY, VALUE = "greeting", "hello"
 LOOK_S = 0.1
 DISK_LOST = "another data directory"
