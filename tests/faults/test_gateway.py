@@ -120,7 +120,7 @@ class Caller:
 
 def send(http, gateways, method, path, repeats=None, **options):
     """Repeat a request until a gateway gives a final response, and count the causes in `repeats`."""
-    patience = Patience(T)
+    deadline = Patience(T)
     while True:
         try:
             response = http.request(method, random.choice(gateways).url + path, **options)
@@ -133,7 +133,7 @@ def send(http, gateways, method, path, repeats=None, **options):
             assert cause == ("outcome-unknown" if "headers" in options else "unavailable"), response.text
         if repeats is not None:
             repeats[cause] += 1
-        assert not patience.is_over, f"{method} {path}: {cause}"
+        assert not deadline.is_over, f"{method} {path}: {cause}"
         time.sleep(0.02)
 
 
