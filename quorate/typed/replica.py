@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from actors.log import logger
 from raft.errors import EntryTooLarge
+from raft.features import FEATURE_LEVEL
 
 from . import answers, snapshots
 from .alarms import Alarm, Alarms
@@ -36,15 +37,17 @@ class Replica:
         version: the active machine version.
         made_by: the machine version that produced the state; None until one is known.
         is_first: whether the feature level still selects encoding 1, under which exceptions are not caught.
+        level: the feature level at the entry that is being applied.
         now_ms: the log time.
     """
 
-    __slots__ = ("alarms", "failures", "is_first", "made_by", "now_ms", "version")
+    __slots__ = ("alarms", "failures", "is_first", "level", "made_by", "now_ms", "version")
 
     def __init__(self, version: int) -> None:
         self.version = version
         self.made_by: int | None = None
         self.is_first = False
+        self.level = FEATURE_LEVEL
         self.now_ms = 0
         self.alarms = Alarms()
         self.failures = Failures()
@@ -161,6 +164,7 @@ class Hooks:
         """Apply the next entry's feature level; return whether that changed the encoding of an existing state."""
         replica = self._replica
         was_first, replica.is_first = replica.is_first, level < LEVEL
+        replica.level = level
         return was_first and not replica.is_first and replica.now_ms > 0
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
