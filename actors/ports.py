@@ -11,6 +11,12 @@ from typing import Any, Protocol
 
 from pykka import ActorRef
 
+from raft.machines.protocols import EncodingMachine as EncodingMachine  # the first manual sends users here for these
+from raft.machines.protocols import ReadableMachine as ReadableMachine
+from raft.machines.protocols import SnapshotMachine as SnapshotMachine
+from raft.machines.protocols import StateMachine as StateMachine
+from raft.machines.protocols import TimedMachine as TimedMachine
+from raft.machines.protocols import WatchableMachine as WatchableMachine
 from raft.messages import Message, SnapshotChunk
 from raft.ready import Restored, Write
 from raft.snapshot import ChunkRequest, Snapshot

@@ -147,6 +147,14 @@ MOVED = {
 }
 """The modules that moved from one package to another: `name`, or `old=new` if the name changed too."""
 
+RENAMED = {
+    "actors.cluster.local_cluster:SETTLE_S": "quorate.cluster.local_core:FLUSH_S",
+    "raft.actor:RoomLeft": "raft.driver.actor:SpaceLeft",
+    "transport_zmq.client.cluster_connections:MOST_PROBE_S": "quorate.client.cluster_connections:MAX_PROBE_S",
+    "transport_zmq.client.cluster_connections:SETTLE_S": "quorate.client.cluster_connections:CONNECT_GRACE_S",
+}
+"""The names that a moved module had, and its successor lacks."""
+
 EXPORTED = {
     "actors": (
         "AlreadyRunning BackupFile Batch Change ChangeRefused ClientTracing ClusterClosed CommandRefused Compacted "
@@ -184,6 +192,9 @@ def forward_module(old: str) -> "Callable[[str], object]":
     module = import_module(moved_modules()[old])
 
     def find(name: str) -> object:
+        if renamed := RENAMED.get(f"{old}:{name}"):
+            home, _, new = renamed.partition(":")
+            return getattr(import_module(home), new)
         if name == "__all__" and not hasattr(module, name):
             return [name for name in vars(module) if not name.startswith("_")]
         if (name.startswith("__") and name != "__all__") or not hasattr(module, name):

@@ -513,3 +513,6 @@ def lost_acknowledged(leader: "Leader", follower: str, next_index: int, now: int
         bound[follower] = node.identity.draw()
         leader.append(CONFIGURATION, node.configuration.replaced(incarnations=bound).encode(), now)
     leader.beat(now)
+
+
+FAR_MS = _FAR_MS  # the name in 0.1

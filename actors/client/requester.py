@@ -251,3 +251,7 @@ class Requester:
         if leader is None or leader in members:
             return None
         return f"the client has no address for the leader, {leader}: add its endpoint, or set the members' client-peers"
+
+
+SHORTEST_READ_S = MIN_READ_S  # the name in 0.1
+patience_s = attempt_timeout_s  # the name in 0.1

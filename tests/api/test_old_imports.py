@@ -3,10 +3,13 @@
 import subprocess
 import sys
 from importlib import import_module
+from pathlib import Path
 
 import pytest
 
 from quorate.compat import moved_modules
+
+RELEASES = sorted((Path(__file__).parents[1] / "golden" / "api" / "modules").glob("*.txt"))
 
 
 def test_moved_modules_forward_every_name():
@@ -15,6 +18,15 @@ def test_moved_modules_forward_every_name():
         assert not hasattr(module, "__file__") or old == "storage", f"{old} still exists"
         for name in module.__all__:
             assert getattr(module, name) is getattr(import_module(new), name)
+
+
+@pytest.mark.parametrize("release", RELEASES, ids=lambda file: file.stem)
+def test_modules_that_a_manual_named_keep_their_names(release):
+    lost = []
+    for path, *names in map(str.split, release.read_text(encoding="utf-8").splitlines()):
+        module = import_module(path)
+        lost += [f"{path}.{name}" for name in names if not hasattr(module, name)]
+    assert lost == []
 
 
 @pytest.mark.system

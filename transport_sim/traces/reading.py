@@ -328,3 +328,7 @@ _FIELDS: dict[str, tuple[_Check, ...]] = {
     "cut": _check("links", _is_links, "a list of pairs of ids"),
     "violation": (*_names("promise"), *_check("message", lambda value: isinstance(value, str), "a string")),
 }
+
+
+LARGEST_NUMBER = MAX_NUMBER  # the name in 0.1
+MOST_MEMBERS = MAX_MEMBERS  # the name in 0.1

@@ -212,3 +212,6 @@ def _as_json(value: Any) -> Any:
         fields = {field: _as_json(getattr(value, field)) for field in value.FIELDS if field != "sender"}
         return {"type": type(value).__name__, **fields}
     return value
+
+
+LONGEST_TEXT = MAX_TEXT_LENGTH  # the name in 0.1
