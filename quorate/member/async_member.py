@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self, TypeVar, overload
 
 from actors.runtime import background
 from quorate.client.admin import AsyncClusterAdmin
@@ -15,7 +15,7 @@ from quorate.client.client_core import EndpointStatus
 from quorate.client.kv_calls import AsyncKeyValueCalls
 
 from .async_leadership import AsyncJobs, AsyncLead
-from .base import BaseMember, checked_timeout
+from .base import BaseMember, M, M_co, checked_timeout
 from .changes import TaskChanges
 from .dispatch import async_member_dispatcher
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 _Job = TypeVar("_Job", bound=Callable[[AsyncLead], Awaitable[object]])
 
 
-class AsyncMember(BaseMember, AsyncKeyValueCalls):
+class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
     """A member of a cluster that runs inside this program, for asyncio. It has the arguments and errors of `Member`.
 
         member = AsyncMember(Flags, name="n1", peers=peers, data_dir="data", secret=secret)
@@ -40,6 +40,28 @@ class AsyncMember(BaseMember, AsyncKeyValueCalls):
     """
 
     _changes: TaskChanges
+
+    @overload
+    def __init__(
+        self: AsyncMember[M],
+        machine: type[M],
+        *,
+        wait_ready: bool = True,
+        start_timeout: float | None = 60.0,
+        registry: CollectorRegistry | None = None,
+        **settings: Any,
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self: AsyncMember[Any],
+        machine: Callable[[], Any] | None = None,
+        *,
+        wait_ready: bool = True,
+        start_timeout: float | None = 60.0,
+        registry: CollectorRegistry | None = None,
+        **settings: Any,
+    ) -> None: ...
 
     def __init__(
         self,
@@ -58,7 +80,10 @@ class AsyncMember(BaseMember, AsyncKeyValueCalls):
 
     @cached_property
     def calls(self) -> AsyncCalls:
-        """The machine's commands and queries, as coroutines: `await member.calls.set("dark", True)`."""
+        """The machine's commands and queries, as coroutines: `await member.calls.set("dark", True)`.
+
+        Type checkers check only the form `await member.calls.call(Flags.set, "dark", True)`.
+        """
         calls: AsyncCalls = self._typed_machine().on(self)
         return calls
 

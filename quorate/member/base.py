@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar
 
 from actors.client.deadline import Deadline
 from quorate.client.client_core import EndpointStatus
@@ -20,8 +20,15 @@ from .local import LocalState, LocalStore, local_query, local_reads
 from .settings import settings_from
 
 if TYPE_CHECKING:
+    import typing_extensions  # type checkers bundle it
     from prometheus_client import CollectorRegistry
 
+    # The typed machine, or Any for a member without one. `typing` has defaults only from Python 3.13 on.
+    M_co = typing_extensions.TypeVar("M_co", covariant=True, default=Any)
+else:
+    M_co = TypeVar("M_co", covariant=True)
+
+M = TypeVar("M", bound=Machine)
 Callback = TypeVar("Callback", bound=Callable[[Any], object])
 
 
@@ -56,7 +63,7 @@ class MemberGate(Dispatcher[Core]):
         return self.inner
 
 
-class BaseMember:
+class BaseMember(Generic[M_co]):
     """The settings and the state of an embedded member. Subclasses add the calls, and start and close it."""
 
     _changes: Changes
@@ -100,7 +107,7 @@ class BaseMember:
         return self._lifecycle.failure
 
     @cached_property
-    def local(self) -> Any:
+    def local(self) -> M_co:
         """The machine's queries, run on this member's own copy of the state: `member.local.get("dark")`.
 
         They are plain synchronous calls that any thread may make. They need no network and no majority, and return
@@ -109,7 +116,8 @@ class BaseMember:
         A call raises `ReadFailed` until the member has caught up after its start, or if the state stays busy for 5
         seconds. It raises `MemberRemoved` on a member that was removed, and `UsageError` on a witness.
         """
-        return local_reads(self._state, self._machine)
+        reads: M_co = local_reads(self._state, self._machine)
+        return reads
 
     @cached_property
     def local_store(self) -> LocalStore:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Self, TypeVar, cast, overload
 
 import gevent
 
@@ -16,7 +16,7 @@ from quorate.client.client_core import EndpointStatus
 from quorate.client.kv_calls import KeyValueCalls
 from quorate.client.pipeline import Pipeline
 
-from .base import BaseMember, checked_timeout
+from .base import BaseMember, M, M_co, checked_timeout
 from .changes import ThreadChanges
 from .dispatch import MemberDispatcher, member_dispatcher
 from .leadership import Jobs, Lead
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 _Job = TypeVar("_Job", bound=Callable[[Lead], object])
 
 
-class Member(BaseMember, KeyValueCalls):
+class Member(BaseMember[M_co], KeyValueCalls):
     """A member of a cluster that runs inside this program, for threads and gevent.
 
         peers = "n1=10.0.0.1:7101,n2=10.0.0.2:7101,n3=10.0.0.3:7101"
@@ -58,6 +58,28 @@ class Member(BaseMember, KeyValueCalls):
 
     _changes: ThreadChanges
 
+    @overload
+    def __init__(
+        self: Member[M],
+        machine: type[M],
+        *,
+        wait_ready: bool = True,
+        start_timeout: float | None = 60.0,
+        registry: CollectorRegistry | None = None,
+        **settings: Any,
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self: Member[Any],
+        machine: Callable[[], Any] | None = None,
+        *,
+        wait_ready: bool = True,
+        start_timeout: float | None = 60.0,
+        registry: CollectorRegistry | None = None,
+        **settings: Any,
+    ) -> None: ...
+
     def __init__(
         self,
         machine: Callable[[], Any] | None = None,
@@ -73,9 +95,10 @@ class Member(BaseMember, KeyValueCalls):
         self._jobs: Jobs = Jobs(self._lifecycle.settings)
 
     @cached_property
-    def calls(self) -> Any:
+    def calls(self) -> M_co:
         """The machine's commands and queries, as methods: `member.calls.set("dark", True)`."""
-        return self._typed_machine().on(self)
+        calls: M_co = self._typed_machine().on(self)
+        return calls
 
     @cached_property
     def cluster(self) -> ClusterAdmin:

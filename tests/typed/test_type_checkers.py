@@ -1,4 +1,4 @@
-"""mypy and pyright check typed clients without a plugin."""
+"""mypy and pyright check typed clients and members without a plugin."""
 
 import re
 import subprocess
@@ -9,9 +9,9 @@ import pytest
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 PROGRAM = """
-from typing import assert_type
+from typing import Any, assert_type
 
-from quorate import Machine, command, query
+from quorate import AsyncMember, KeyValue, Lock, Machine, Member, command, query
 
 
 class Jobs(Machine):
@@ -47,6 +47,46 @@ async def awaited() -> None:
         await jobs.call(Jobs.submit, 1)  # wrong
         await jobs.call(Jobs.submit, "a", priority="high")  # wrong
         await jobs.call(Jobs.worker)  # wrong
+
+
+def embedded() -> None:
+    with Member(Jobs, name="n1") as member:
+        assert_type(member, Member[Jobs])
+        assert_type(member.calls.submit("a", timeout=3), int)
+        assert_type(member.calls.options(timeout=3).worker("a"), str | None)
+        assert_type(member.local.worker("a"), str | None)
+        member.calls.sumbit("a")  # wrong
+        member.calls.submit(1)  # wrong
+        member.local.wroker("a")  # wrong
+        member.local.worker(1)  # wrong
+        Lock(member, "jobs")
+        unspecified(member, AsyncMember(Jobs))
+
+
+async def embedded_in_asyncio() -> None:
+    async with AsyncMember(Jobs, name="n1") as member:
+        await member.calls.submit("a")
+        assert_type(await member.calls.call(Jobs.submit, "a"), int)
+        assert_type(member.local.worker("a"), str | None)
+        await member.calls.call(Jobs.submit, 1)  # wrong
+        member.local.wroker("a")  # wrong
+        member.local.worker(1)  # wrong
+
+
+class LowLevel:
+    def apply(self, command: bytes) -> bytes:
+        return command
+
+
+def unspecified(member: Member, other: AsyncMember) -> None:
+    assert_type(member.calls, Any)
+    assert_type(other.local, Any)
+    Member().local.get("key")
+    Member(KeyValue).local.get("key")
+    Member(LowLevel).local.read(b"")
+    Member(lambda: LowLevel()).local.read(b"")
+    AsyncMember(name="n1").local.get("key")
+    AsyncMember(LowLevel).local.read(b"")
 """
 
 
