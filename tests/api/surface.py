@@ -47,7 +47,8 @@ def lines():
             yield " ".join([path, *parameters(value)])
             for member in members(value) if inspect.isclass(value) else ():
                 method = getattr(value, member)
-                yield " ".join([f"{path}.{member}", *(parameters(method) if inspect.isroutine(method) else ())])
+                is_method = inspect.isroutine(method) and callable(method)  # a `cached_property` is a routine too
+                yield " ".join([f"{path}.{member}", *(parameters(method) if is_method else ())])
 
 
 if __name__ == "__main__":
