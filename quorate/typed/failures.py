@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import errno
 from typing import TYPE_CHECKING
 
 from actors.log import logger
 from actors.logging.stack import raised_at
 from actors.text import text_of
+from raft.features import SCHEMA_LEVEL
 
 if TYPE_CHECKING:
     from .machine import Machine
@@ -21,6 +23,18 @@ def is_environmental(error: Exception) -> bool:
     if isinstance(error, ExceptionGroup):
         return error.subgroup(_ENVIRONMENTAL) is not None
     return isinstance(error, _ENVIRONMENTAL)
+
+
+def stops_member(error: Exception, level: int) -> bool:
+    """Whether an exception from a command or an alarm must stop the member, at the entry's feature level."""
+    if level < SCHEMA_LEVEL:
+        return is_environmental(error)
+    if isinstance(error, ExceptionGroup):
+        return any(stops_member(each, level) for each in error.exceptions)
+    if isinstance(error, OSError):
+        # `OSError("a", "b")` has the errno "a". EOVERFLOW is how the C library rejects a timestamp.
+        return isinstance(error.errno, int) and error.errno != errno.EOVERFLOW
+    return is_environmental(error) and not isinstance(error, RecursionError)
 
 
 class Failures:

@@ -20,7 +20,7 @@ from .alarms import Alarm, Alarms
 from .difference import first_difference
 from .encoding import LEVEL, REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit, Unacceptable
 from .errors import Refused, WrongState
-from .failures import Failures, is_environmental
+from .failures import Failures, stops_member
 from .packing import pack, pack_state, unpack_request, unpacker
 from .records import initial
 from .references import Rows, Survey
@@ -92,7 +92,7 @@ class Replica:
             self.failures.add(machine, f"alarm {alarm.method}", error)
 
     def _contains(self, machine: Machine, error: Exception) -> bool:
-        return not (self.is_first or machine._stops_on_error or is_environmental(error))
+        return not (self.is_first or machine._stops_on_error or stops_member(error, self.level))
 
     # Snapshots
 

@@ -60,6 +60,12 @@ def at_level_4():
     return machine
 
 
+def at_level_5():
+    machine = Faulty()
+    machine.__quorate__.use_level(5)
+    return machine
+
+
 @pytest.mark.contract("T2")
 def test_exception_fails_the_call_and_keeps_its_partial_effect():
     machine = Faulty()
@@ -76,7 +82,14 @@ def test_exception_fails_the_call_and_keeps_its_partial_effect():
 @pytest.mark.contract("T2")
 @pytest.mark.parametrize(
     ("make", "error"),
-    [*[(Faulty, name) for name in list(ERRORS)[2:]], (Strict, "KeyError"), (at_level_4, "KeyError")],
+    [
+        *[(at_level_5, name) for name in list(ERRORS)[2:]],
+        (Faulty, "MemoryError"),
+        (Faulty, "ImportError"),
+        (Strict, "KeyError"),
+        (Strict, "OSError"),
+        (at_level_4, "KeyError"),
+    ],
 )
 def test_fatal_exceptions_stop_the_member(make, error):
     machine = make()
