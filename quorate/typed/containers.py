@@ -13,6 +13,7 @@ from typing import Any
 from .encoding import VALUE_2, Encoding, Misfit, Unacceptable, UnknownValue
 from .kinds import Composite, Kind
 from .packing import pack_state
+from .scalars import Choice, Plain, as_base
 from .type_names import canonical
 
 PLAIN = frozenset((type(None), bool, int, float, str, bytes))
@@ -43,11 +44,15 @@ class Natural(Composite):
         cls = type(value)
         if cls in PLAIN:
             return value
+        if cls is not list and cls is not dict and type(plain := as_base(value, encoding)) in PLAIN:
+            return plain
         inside = encoding.inside(value)
         if cls is list:
             return [item if type(item) in PLAIN else convert(item, inside) for item in value]
         if cls is dict and {str}.issuperset(map(type, value)):
             return {key: item if type(item) in PLAIN else convert(item, inside) for key, item in value.items()}
+        if cls is dict and {str}.issuperset(map(type, keys := [as_base(key, encoding) for key in value])):
+            return self._copy(dict(zip(keys, value.values(), strict=True)), convert, encoding)
         raise Misfit(self.text, value)
 
 
@@ -91,7 +96,12 @@ class Items(Composite):
         items: list[Any] = taken
         if not self._is_sorted:
             return items
-        if set(map(type, items)) in _COMPARABLE:
+        types = set(map(type, items))
+        item = self._item.inner[0] if isinstance(self._item, OrNone) else self._item
+        if not types <= PLAIN and isinstance(item, (Plain, Choice)):  # sort as a member that has restored the set does
+            items = [as_base(each, encoding) for each in items]
+            types = set(map(type, items))
+        if types in _COMPARABLE:
             return sorted(items)  # three times as fast, which matters because sorting blocks the member
         write = self._item.write
         return sorted(items, key=lambda item: pack_state(write(item, encoding)))
@@ -149,15 +159,16 @@ class Mapping(Composite):
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
         if type(value) is not self._class:
             raise Misfit(self.text, value)
-        if type(value) is defaultdict and not self._is_own(value.default_factory):
+        if type(value) is defaultdict and not self._is_own(value.default_factory, encoding):
             raise Unacceptable("must have the empty value of its items' type as its default")
         return _alternating(self._key.take_all(value, encoding), self._item.take_all(value.values(), encoding))
 
-    def _is_own(self, factory: Callable[[], Any] | None) -> bool:
+    def _is_own(self, factory: Callable[[], Any] | None, encoding: Encoding) -> bool:
         empty = self._item.empty
         if factory is None or empty is None or factory is empty:
             return factory is empty
-        return pack_state(self._item.encode(factory(), VALUE_2)) == pack_state(self._item.encode(empty(), VALUE_2))
+        alone = VALUE_2.strict if encoding.is_strict else VALUE_2
+        return pack_state(self._item.encode(factory(), alone)) == pack_state(self._item.encode(empty(), alone))
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
         return _alternating(self._key.write_all(taken[::2], encoding), self._item.write_all(taken[1::2], encoding))
@@ -267,7 +278,7 @@ class OneOf(Kind):
         if encoding.choices is None:
             return self.take(value, replace(encoding, choices={}))
         # Memoize: every enclosing alternative may visit this value again, which would take exponential time.
-        key = (self, id(value), encoding.depth)
+        key = (self, id(value), encoding.depth, encoding.is_strict)
         if key not in encoding.choices:
             try:
                 encoding.choices[key] = self._first_fit(value, encoding)
@@ -279,6 +290,11 @@ class OneOf(Kind):
         return choice
 
     def _first_fit(self, value: Any, encoding: Encoding) -> list[Any]:
+        if not encoding.is_strict:
+            try:
+                return self._first_fit(value, encoding.strict)  # `str | Stage` keeps a member of Stage
+            except Misfit:
+                pass
         problem = Misfit(self.text, value)
         for name, kind in (self._canonical if encoding.version else self._as_written).items():
             try:

@@ -16,6 +16,8 @@ def first_difference(original: Mapping[str, Any], restored: Mapping[str, Any]) -
     pending = deque((name, value, restored[name]) for name, value in original.items())
     while pending:
         path, one, other = pending.popleft()
+        if type(other) in (str, int, float, bytes) and type(other) in type(one).__mro__[1:] and one == other:
+            continue  # as documented, an instance of a subclass comes back as the plain value
         if type(one) is not type(other):
             return f"{path} is a {type(one).__name__}, and comes back as a {type(other).__name__}"
         if _is_mutable(one):

@@ -95,6 +95,7 @@ class Encoding:
         is_exact: whether to reject values that would lose information.
         version: if nonzero, the bytes depend only on the value and this machine version, not on field order, the
             spelling of annotations or the Python version.
+        is_strict: whether to reject an instance of a subclass, such as a `StrEnum` member where a str belongs.
         rows, objects: the shared objects of the snapshot being written or read, respectively.
         removed: checks snapshot fields that the class no longer has.
         choices: the alternatives chosen so far by recursive unions within one value.
@@ -107,6 +108,7 @@ class Encoding:
     has_zones: bool = False
     is_exact: bool = False
     version: int = 0
+    is_strict: bool = False
     rows: Rows | None = None
     objects: Objects | None = None
     removed: RemovedFields | None = None
@@ -117,6 +119,11 @@ class Encoding:
     def is_bounded(self) -> bool:
         """Whether to reject values that are expensive to process; true for requests, except in encoding 1."""
         return self.is_request and not self.is_first
+
+    @cached_property
+    def strict(self) -> Encoding:
+        """This encoding with `is_strict` set."""
+        return replace(self, is_strict=True)
 
     def inside(self, value: object) -> Encoding:
         """Return the encoding to use for a value's contents, one nesting level deeper.

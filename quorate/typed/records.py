@@ -64,12 +64,17 @@ class _Layout:
         self.converted = [(field.name, field.kind) for field in fields if not field.kind.types]
         self.seen: set[tuple[type, ...]] = set()  # combinations of types already validated
 
-    def check(self, types: tuple[type, ...], taken: Sequence[Any]) -> None:
+    def check(self, types: tuple[type, ...], taken: Sequence[Any], encoding: Encoding) -> Sequence[Any]:
+        """Check the fields of plain types. Return all values, with instances of subclasses converted."""
+        checked = []
         for field, value in zip(self.fields, taken, strict=True):
-            if field.kind.types and type(value) not in field.kind.types:
-                raise Misfit(field.kind.text, value).within(f".{field.name}")
-        if len(self.seen) < MAX_SEEN:
+            try:
+                checked.append(field.kind.write(value, encoding) if field.kind.types else value)
+            except Misfit as misfit:
+                raise misfit.within(f".{field.name}") from None
+        if len(self.seen) < MAX_SEEN and types == tuple(map(type, checked)):
             self.seen.add(types)
+        return checked
 
 
 class Named(Composite):
@@ -171,7 +176,7 @@ class Record(Named):
         layout = self._sorted if encoding.version else self._declared
         types = tuple(map(type, taken))
         if types not in layout.seen:
-            layout.check(types, taken)
+            taken = layout.check(types, taken, encoding)
         written = dict(zip(layout.names, taken, strict=True))
         for name, kind in layout.converted:
             try:
@@ -193,6 +198,7 @@ class Record(Named):
             encoding.has_zones,
             False,
             encoding.version,
+            encoding.is_strict,
         )
         if style not in self._omitted:
             self._omitted[style] = [

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from actors.log import logger
 from raft.errors import EntryTooLarge
-from raft.features import FEATURE_LEVEL
+from raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
 
 from . import answers, snapshots
 from .alarms import Alarm, Alarms
@@ -62,12 +62,14 @@ class Replica:
                 machine._typed.unknown_commands.met(request, self.version)
             return rejected.answer
         declared = shape.declared
+        encoding = VALUE_1 if is_first or shape.is_first else _canonical(self.version)
+        if self.level < SCHEMA_LEVEL and known.are_commands:
+            encoding = encoding.strict  # as earlier releases answered
         try:
             try:
                 result = declared.call(machine, *arguments)
             except Refused as refusal:
-                return answers.refused(refusal, VALUE_1 if is_first or shape.is_first else _canonical(self.version))
-            encoding = VALUE_1 if is_first or shape.is_first else _canonical(self.version)
+                return answers.refused(refusal, encoding)
             kind = declared.result
             try:
                 return pack(result if type(result) in kind.types else kind.encode(result, encoding))

@@ -24,9 +24,25 @@ PLAIN_TYPES: dict[type, tuple[type, ...]] = {
     bytes: (bytes,),
 }
 
+# Unlike `str(value)`, these run no code of a subclass.
+_BASES: dict[type, Callable[[Any], Any]] = {
+    str: str.__str__,
+    int: int.__int__,
+    float: float.__float__,
+    bytes: bytes.__bytes__,
+}
 _MICROSECOND = timedelta(microseconds=1)
 # Excludes time zone keys whose meaning depends on the host.
 _ZONE_KEY = re.compile(r"(?!localtime$|posix|right/)[\w+-]{1,32}(/[\w+-]{1,32}){0,3}", re.ASCII)
+
+
+def as_base(value: Any, encoding: Encoding) -> Any:
+    """Convert an instance of a subclass of str, int, float or bytes to that type. Return other values unchanged."""
+    if not encoding.is_strict and type(value) not in PLAIN_TYPES:
+        for base, convert in _BASES.items():
+            if issubclass(type(value), base):
+                return convert(value)
+    return value
 
 
 class Plain(Kind):
@@ -44,9 +60,11 @@ class Plain(Kind):
         self.types = frozenset(each for cls in self.declared for each in PLAIN_TYPES[cls])
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
-        if type(taken) not in self.types:
+        if type(taken) in self.types:
+            return taken
+        if type(plain := as_base(taken, encoding)) not in self.types:
             raise Misfit(self.text, taken)
-        return taken
+        return plain
 
     read = write
 
@@ -168,9 +186,10 @@ class Choice(Kind):
         self._values = {(type(value), value) for value in self.values}
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
-        if taken.__hash__ is None or (type(taken), taken) not in self._values:
+        plain = as_base(taken, encoding)
+        if plain.__hash__ is None or (type(plain), plain) not in self._values:
             raise Misfit(self.text, taken)
-        return taken
+        return plain
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
         try:
