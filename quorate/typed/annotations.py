@@ -10,17 +10,19 @@ import types
 from collections import Counter, OrderedDict, abc, defaultdict, deque
 from collections.abc import Callable, Iterator
 from copy import deepcopy
+from datetime import date, datetime
 from enum import Enum, Flag
 from functools import partial
 from operator import attrgetter
 from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin, get_type_hints
 
+from .addresses import ADDRESSES, Urls, is_url
 from .constants import example_of
 from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
 from .errors import InvalidMachine
 from .kinds import Composite, Kind, reachable
 from .records import Field, Models, Named, Record, Tuples, TypedDicts
-from .scalars import CONVERTED, PLAIN_TYPES, Choice, Member, Plain
+from .scalars import CONVERTED, PLAIN_TYPES, Choice, EnumValues, Member, Plain
 from .type_names import written
 
 NONE = type(None)
@@ -32,9 +34,17 @@ _COLLECTIONS = (*_MANY, *_DICTS, tuple, abc.Sequence, abc.MutableSequence, abc.M
 _QUALIFIERS = ("Required", "NotRequired", "ReadOnly")  # on TypedDict keys
 KNOWN = (
     "None, bool, int, float, str, bytes, list, tuple, set, frozenset, dict, deque, defaultdict, Counter, OrderedDict, "
-    "Sequence, Mapping, dataclasses, NamedTuple, TypedDict, pydantic models, enums, Literal, datetime, date, "
-    "timedelta, UUID, Decimal, unions of these, or Any for what JSON has"
+    "Sequence, Mapping, dataclasses, NamedTuple, TypedDict, pydantic models, enums, Literal, datetime, date, time, "
+    "timedelta, UUID, Decimal, Path, PurePosixPath, IP addresses and networks, pydantic's URLs, unions of these, or "
+    "Any for what JSON has"
 )
+# Annotations of pydantic that stand for values of another type. They are listed by name, because pydantic is optional.
+_PYDANTIC: dict[str, Any] = {
+    **dict.fromkeys(("AwareDatetime", "NaiveDatetime", "PastDatetime", "FutureDatetime"), datetime),
+    **dict.fromkeys(("PastDate", "FutureDate"), date),
+    "EmailStr": str,
+    "JsonValue": Any,
+}
 
 
 class Since(NamedTuple):
@@ -64,6 +74,12 @@ def _layers(annotation: Any) -> Iterator[Any]:
 
 def _is_alias(annotation: Any) -> bool:
     return type(annotation).__name__ == "TypeAliasType"
+
+
+def _name_in(annotation: Any, *packages: str) -> str:
+    """Return the name of a class or alias if one of the packages defines it, else ""."""
+    is_named = isinstance(annotation, type) or _is_alias(annotation)
+    return annotation.__name__ if is_named and str(annotation.__module__).partition(".")[0] in packages else ""
 
 
 def marks_of(annotation: Any) -> list[int]:
@@ -131,6 +147,7 @@ class Kinds:
         self._named: dict[type, Named] = {}
         self._hashed: list[tuple[str, Kind]] = []  # sets and dicts, with the kind of their items or keys
         self._aliases: list[Any] = []  # the aliases being resolved
+        self._uses_enum_values = False  # whether the model being resolved has that option
 
     def of(self, annotation: Any, is_whole: bool = True) -> Kind:
         """Return the `Kind` (serializer) for an annotation.
@@ -148,6 +165,8 @@ class Kinds:
             return self.of(parts[0], is_whole)
         if hasattr(annotation, "__supertype__"):  # NewType
             return self.of(annotation.__supertype__, False)
+        if (name := _name_in(annotation, "pydantic")) in _PYDANTIC:
+            return self.of(_PYDANTIC[name])
         if _is_alias(annotation):
             return self._alias(annotation, is_whole)
         if annotation is None:
@@ -228,6 +247,14 @@ class Kinds:
             return Plain(text, [cls], (lambda: None) if cls is NONE else cls)
         if cls in CONVERTED:
             return CONVERTED[cls]
+        if (name := _name_in(cls, "pathlib", "ipaddress", "pydantic")) in ADDRESSES:
+            return ADDRESSES[name]
+        if is_url(cls):
+            return Urls(text, cls)
+        if issubclass(cls, Enum) and self._uses_enum_values:
+            if issubclass(cls, Flag) or any(type(member.value) not in PLAIN_TYPES for member in cls):
+                raise InvalidMachine(f"use_enum_values needs an enum of strings or numbers, not {text}; turn it off")
+            return EnumValues(cls)
         if issubclass(cls, Flag):
             return Member(cls, lambda flag: flag.value, cls)
         if issubclass(cls, Enum):
@@ -240,8 +267,10 @@ class Kinds:
         kind, members = describe(cls)
         self._named[cls] = kind
         aliases, self._aliases = self._aliases, []  # an alias may refer to itself through a class
+        outer = self._uses_enum_values
+        self._uses_enum_values = isinstance(kind, Models) and cls.model_config.get("use_enum_values", False)
         fields = [self.field(cls.__name__, *member) for member in members]
-        self._aliases = aliases
+        self._aliases, self._uses_enum_values = aliases, outer
         for field in fields:
             check_default(f"{cls.__name__}.{field.name}", field.since, field.default is not None)
         kind.define(fields)
@@ -311,10 +340,6 @@ def _typed_dict(cls: Any) -> tuple[Named, list[_Member]]:
 def _model(cls: Any) -> tuple[Named, list[_Member]]:
     if cls.model_config.get("extra") == "allow" or cls.__private_attributes__:
         raise InvalidMachine(f"{cls.__name__} has extra or private attributes, which would be lost; make them fields")
-    if cls.model_config.get("use_enum_values"):
-        raise InvalidMachine(
-            f"with use_enum_values, {cls.__name__} holds values instead of enum members; turn that option off"
-        )
     if not cls.__pydantic_complete__ and not cls.model_rebuild(raise_errors=False):
         raise InvalidMachine(f"the annotations of {cls.__name__} cannot be resolved; call its model_rebuild() first")
     members: list[_Member] = []

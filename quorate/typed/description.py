@@ -3,7 +3,9 @@
 A description covers one version of the machine. Members describe the active version, so they agree during a rolling
 upgrade. Each type is a dict, whose "type" is one of:
 
-    None, bool, int, float, str, bytes, Any, datetime, date, timedelta, UUID, Decimal
+    None, bool, int, float, str, bytes, Any, datetime, date, time, timedelta, UUID, Decimal
+    Path, PurePath, PurePosixPath, and IPv4, IPv6 or IPvAny followed by Address, Interface or Network
+    Url        with the `name` of pydantic's class
     int        with `bits` if it is a `Flag`: those of all its members
     choice     an enum or a `Literal`, with its encoded `values`
     list       a collection `of` one type; `is_set` if it has no order
@@ -29,6 +31,7 @@ from itertools import count
 from operator import or_
 from typing import TYPE_CHECKING, Any
 
+from .addresses import Address, Urls
 from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
 from .encoding import REQUEST_2, Misfit
 from .kinds import Kind, reachable
@@ -123,7 +126,9 @@ class Describer:
                 return {"type": "choice", "name": kind.text, "values": list(kind.cls.__members__)}  # type: ignore[attr-defined]
             case Choice():
                 return {"type": "choice", "values": kind.values}
-            case Converted():
+            case Urls():
+                return {"type": "Url", "name": kind.text}
+            case Converted() | Address():
                 return {"type": kind.text}
             case Natural():
                 return {"type": "Any"}

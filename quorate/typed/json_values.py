@@ -10,13 +10,17 @@ import base64
 import math
 import re
 from collections.abc import Callable, Iterable
-from datetime import date, datetime, timedelta
+from contextlib import suppress
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
+from functools import lru_cache
 from typing import Any, NamedTuple
 from uuid import UUID
 
+from .addresses import ADDRESSES, Address
 from .description import Type
 from .encoding import REQUEST_2, VALUE_2, Misfit, Unacceptable, UnknownValue
+from .kinds import Kind
 from .records import UNSET
 from .scalars import CONVERTED
 from .type_names import canonical
@@ -29,6 +33,7 @@ _MAX_EXACT = 2**53  # a larger float may have been rounded, so it does not count
 _NOT_FINITE = {"NaN": math.nan, "Infinity": math.inf, "-Infinity": -math.inf}
 _INTEGER_KEY = "^(0|-?[1-9][0-9]{0,3999})$"
 _DATE = "[0-9]{4}-[0-9]{2}-[0-9]{2}"
+_TIME = "[0-9]{2}:[0-9]{2}(:[0-9]{2}([.][0-9]+)?)?(Z|[+-][0-9]{2}:[0-9:.]+)?"
 _BASE64 = "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$"
 _SHAPES = {
     type(None): "null",
@@ -76,9 +81,9 @@ def _write_bytes(data: bytes) -> str:
 
 
 def _converted(
-    cls: type, expected: str, schema: Schema, parse: Callable[[Any], Any], show: Callable[[Any], Any]
+    cls: type | Kind, expected: str, schema: Schema, parse: Callable[[Any], Any], show: Callable[[Any], Any]
 ) -> _Scalar:
-    kind = CONVERTED[cls]
+    kind = cls if isinstance(cls, Kind) else CONVERTED[cls]
 
     def read(value: Any) -> Any:
         plain = kind.encode(parse(value), REQUEST_2)
@@ -92,7 +97,26 @@ def _text(pattern: str, **keywords: str) -> Schema:
     return {"type": "string", "pattern": pattern, **keywords}
 
 
+def _address(kind: Address) -> _Scalar:
+    format_ = {"IPv4Address": "ipv4", "IPv6Address": "ipv6"}.get(kind.text, kind.text.lower())
+    return _converted(kind, f"a valid {kind.text}", {"type": "string", "format": format_}, kind.parse, str)
+
+
+@lru_cache(maxsize=64)
+def _url(name: str) -> _Scalar:
+    """Members accept a URL only in its normal form. Without pydantic, the caller must supply that form."""
+    scalar = _Scalar(f"a valid {name}", "string", {"type": "string", "format": "uri"})
+    with suppress(ImportError):
+        from pydantic import TypeAdapter, networks
+
+        if name.endswith(("Url", "Dsn")) and hasattr(networks, name):
+            adapter = TypeAdapter(getattr(networks, name))
+            return scalar._replace(read=lambda text: str(adapter.validate_python(text)))
+    return scalar
+
+
 _SCALARS = {
+    **{name: _address(kind) for name, kind in ADDRESSES.items()},
     "None": _Scalar("null", "null", {"type": "null"}),
     "bool": _Scalar("true or false", "boolean", {"type": "boolean"}),
     "int": _Scalar("an integer", "number", {"type": "integer"}, _read_int, _write_int),
@@ -111,13 +135,14 @@ _SCALARS = {
     "datetime": _converted(
         datetime,
         'a date and time such as "2030-01-31T09:00:00Z"',
-        _text(f"^{_DATE}[T ][0-9]{{2}}:[0-9]{{2}}(:[0-9]{{2}}([.][0-9]+)?)?(Z|[+-][0-9]{{2}}:[0-9:.]+)?$"),
+        _text(f"^{_DATE}[T ]{_TIME}$"),
         datetime.fromisoformat,
         datetime.isoformat,
     ),
     "date": _converted(
         date, 'a date such as "2030-01-31"', _text(f"^{_DATE}$", format="date"), date.fromisoformat, date.isoformat
     ),
+    "time": _converted(time, 'a time such as "09:30:00"', _text(f"^{_TIME}$"), time.fromisoformat, time.isoformat),
     "timedelta": _converted(
         timedelta,
         "a number of seconds",
@@ -250,6 +275,8 @@ class JsonTypes:
             Misfit: the value has no JSON form, or belongs to a later version of its type.
         """
         match type_["type"]:
+            case "choice" if type(plain) is list:  # see `EnumValues`
+                return _write_any(plain[0])
             case "Any" | "choice":
                 return _write_any(plain)
             case "optional":
@@ -411,7 +438,7 @@ def _pair(mapping: Type) -> Type:
 
 
 def _scalar(type_: Type) -> _Scalar:
-    return _SCALARS[type_["type"]]
+    return _url(type_["name"]) if type_["type"] == "Url" else _SCALARS[type_["type"]]
 
 
 def _read_scalar(scalar: _Scalar, value: Any) -> Any:

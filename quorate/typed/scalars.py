@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
-from datetime import date, datetime, timedelta, timezone
+from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from typing import Any
 from uuid import UUID
@@ -125,7 +125,7 @@ class Decimals(Converted):
 
 
 class Datetimes(Converted):
-    """The serializer for a datetime: ISO 8601, or [local time, fold, zone] if that would lose information.
+    """The serializer for a datetime or a time: ISO 8601, or [local time, fold, zone] if that would lose information.
 
     The zone is None, the key of a `ZoneInfo`, or a list of an offset in microseconds and a name.
     """
@@ -142,10 +142,10 @@ class Datetimes(Converted):
 
     def _zone(self, value: datetime, encoding: Encoding) -> str | list[Any] | None:
         zone, offset = value.tzinfo, value.utcoffset()
-        if zone is None or offset is None:
-            return None
         if type(zone) is ZoneInfo and _ZONE_KEY.fullmatch(zone.key or ""):
             return zone.key
+        if zone is None or offset is None:
+            return None
         is_fixed = zone.utcoffset(None) is not None
         if encoding.is_exact and not is_fixed:
             raise Unacceptable(
@@ -200,8 +200,29 @@ class Choice(Kind):
             raise
 
 
+class EnumValues(Choice):
+    """The serializer for an enum in a model with `use_enum_values`.
+
+    Such a field holds a value, or a member if pydantic has not validated it, as with a default. A member is encoded as
+    a list of its value.
+    """
+
+    def __init__(self, cls: Any) -> None:
+        super().__init__(cls.__name__, [member.value for member in cls])
+        self._class = cls
+
+    def write(self, taken: Any, encoding: Encoding, /) -> Any:
+        return [taken.value] if type(taken) is self._class else super().write(taken, encoding)
+
+    def read(self, plain: Any, encoding: Encoding, /) -> Any:
+        if type(plain) is list and len(plain) == 1 and type(plain[0]) is not list:
+            return self._class(super().read(plain[0], encoding))
+        return super().read(plain, encoding)
+
+
 CONVERTED: dict[type, Kind] = {
     datetime: Datetimes(datetime, datetime.isoformat, datetime.fromisoformat),
+    time: Datetimes(time, time.isoformat, time.fromisoformat),
     date: Converted(date, date.isoformat, date.fromisoformat),
     timedelta: Converted(
         timedelta, lambda span: span // _MICROSECOND, lambda count: timedelta(microseconds=count), timedelta
