@@ -220,13 +220,13 @@ class Machine:
             return description_of(cast("type", type(self)), self._inside.version, self._inside.is_first)
         if query == DESCRIBE_STATE:
             return state_description_of(cast("type", type(self)))
-        return self._inside.answer(self, self._typed.queries, query)
+        return self._typed.defaultdicts.answer(self, query)
 
     def watcher(self, query: bytes) -> Callable[[], bytes | None]:
         """Return a poll function for a blocking query: it returns the encoded result, or None if the query does."""
 
         def tell() -> bytes | None:
-            answer = self._inside.answer(self, self._typed.queries, query)
+            answer = self._typed.defaultdicts.answer(self, query)
             return None if answer == _NOTHING else answer
 
         return tell
@@ -259,7 +259,8 @@ class Machine:
 
     def snapshot(self) -> Iterator[bytes]:
         """Capture the state now, and return an iterator that encodes it incrementally."""
-        return self._inside.snapshot(self)
+        with self._typed.defaultdicts.lock:
+            return self._inside.snapshot(self)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         """Restore the state from a snapshot. Fields missing from the snapshot get their defaults."""

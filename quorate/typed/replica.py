@@ -17,6 +17,7 @@ from raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
 
 from . import answers, snapshots
 from .alarms import Alarm, Alarms
+from .determinism import Watchdog
 from .difference import first_difference
 from .encoding import LEVEL, REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit, Unacceptable
 from .errors import Refused, WrongState
@@ -41,7 +42,7 @@ class Replica:
         now_ms: the log time.
     """
 
-    __slots__ = ("alarms", "failures", "is_first", "level", "made_by", "now_ms", "version")
+    __slots__ = ("alarms", "failures", "is_first", "level", "made_by", "now_ms", "version", "watchdog")
 
     def __init__(self, version: int) -> None:
         self.version = version
@@ -51,6 +52,7 @@ class Replica:
         self.now_ms = 0
         self.alarms = Alarms()
         self.failures = Failures()
+        self.watchdog = Watchdog()
 
     def answer(self, machine: Machine, known: Requests, request: bytes) -> bytes:
         """Run a command or a query, and return its encoded answer."""
@@ -67,7 +69,10 @@ class Replica:
             encoding = encoding.strict  # as earlier releases answered
         try:
             try:
-                result = declared.call(machine, *arguments)
+                if known.are_commands:
+                    result = self.watchdog.run(machine, declared.name, declared.call, machine, *arguments)
+                else:
+                    result = declared.call(machine, *arguments)
             except Refused as refusal:
                 return answers.refused(refusal, encoding)
             kind = declared.result
@@ -85,7 +90,7 @@ class Replica:
         """Call the method of an alarm that is due."""
         method = getattr(machine, alarm.method)
         try:
-            method(*alarm.args)
+            self.watchdog.run(machine, alarm.method, method, *alarm.args)
         except Exception as error:
             if isinstance(error, Refused) and not self.is_first:
                 return
@@ -172,7 +177,8 @@ class Hooks:
     def comparable(self) -> tuple[int, Iterable[bytes]]:
         """Return a checksum of the field names, and the state in a canonical form for comparing replicas."""
         replica = self._replica
-        return self._machine._typed.layout(replica.version), replica.snapshot(self._machine, is_exact=False)
+        with self._machine._typed.defaultdicts.lock:
+            return self._machine._typed.layout(replica.version), replica.snapshot(self._machine, is_exact=False)
 
     def check(self, command: bytes) -> None:
         """Raise `EntryTooLarge` if a command's arguments exceed the decoding limits."""

@@ -10,6 +10,7 @@ from .annotations import Kinds, annotations_of
 from .constants import check_constants
 from .containers import Mapping
 from .declarations import mark_of
+from .defaultdicts import DefaultDicts
 from .encoding import VALUE_2, Misfit
 from .errors import InvalidMachine
 from .kinds import reachable
@@ -67,6 +68,7 @@ class Specification:
                 self.calls[name] = Declared(cls, getattr(cls, name), mark, kinds)
         kinds.finish()
         self.fields = {field.name: _with_default(cls, field, annotations[field.name]) for field in fields}
+        self.defaultdicts = DefaultDicts(fields)
         records = [kind for kind in reachable(field.kind for field in fields) if isinstance(kind, Record)]
         self.records = {kind.classes[0]: kind for kind in records}
         mappings = [kind for kind in reachable(field.kind for field in fields) if isinstance(kind, Mapping)]
