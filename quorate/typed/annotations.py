@@ -9,7 +9,7 @@ import sys
 import types
 from collections import Counter, OrderedDict, abc, defaultdict, deque
 from collections.abc import Callable, Iterator
-from copy import deepcopy
+from copy import copy, deepcopy
 from datetime import date, datetime
 from enum import Enum, Flag
 from functools import partial
@@ -17,6 +17,7 @@ from operator import attrgetter
 from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin, get_type_hints
 
 from .addresses import ADDRESSES, Urls, is_url
+from .bounds import Bounds, bounds_in
 from .constants import example_of
 from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
 from .errors import InvalidMachine
@@ -45,6 +46,7 @@ _PYDANTIC: dict[str, Any] = {
     "EmailStr": str,
     "JsonValue": Any,
 }
+_ZONES = {"AwareDatetime": {"timezone": "aware"}, "NaiveDatetime": {"timezone": "naive"}}
 
 
 class Since(NamedTuple):
@@ -162,11 +164,11 @@ class Kinds:
         if not is_whole and marks_of(annotation):
             raise InvalidMachine(f"Since in {text} marks only a part of a value; apply Since to the whole annotation")
         if origin is Annotated or getattr(origin, "_name", None) in _QUALIFIERS:
-            return self.of(parts[0], is_whole)
+            return _bounded(self.of(parts[0], is_whole), bounds_in(parts[1:]))
         if hasattr(annotation, "__supertype__"):  # NewType
             return self.of(annotation.__supertype__, False)
         if (name := _name_in(annotation, "pydantic")) in _PYDANTIC:
-            return self.of(_PYDANTIC[name])
+            return _bounded(self.of(_PYDANTIC[name]), _ZONES.get(name, {}))
         if _is_alias(annotation):
             return self._alias(annotation, is_whole)
         if annotation is None:
@@ -277,11 +279,20 @@ class Kinds:
         return kind
 
 
+def _bounded(kind: Kind, bounds: Bounds) -> Kind:
+    if bounds and not isinstance(kind, Named):
+        kind = copy(kind)  # other annotations may share it
+        kind.bounds = kind.bounds | bounds
+    return kind
+
+
 def _union(text: str, kinds: list[Kind], or_none: bool) -> Kind:
     plain = [kind for kind in kinds if isinstance(kind, Plain)]
     if len(plain) == len(kinds):
         declared = [cls for kind in plain for cls in kind.declared] + [NONE] * or_none
-        return Plain(text, declared, (lambda: None) if or_none else None)
+        union = Plain(text, declared, (lambda: None) if or_none else None)
+        union.merged = tuple(plain)
+        return union
     kind = kinds[0] if len(kinds) == 1 else OneOf(text, kinds)
     return OrNone(text, kind) if or_none else kind
 
@@ -299,6 +310,13 @@ def _inherited(cls: type) -> dict[str, Any]:
     return annotations
 
 
+def _with_bounds(annotation: Any, field: Any) -> Any:
+    """Put back the bounds that pydantic has moved from an annotation to its field."""
+    metadata = getattr(field, "metadata", [])
+    # As a list, they bypass the cache of `Annotated`, which may return a union in another order.
+    return Annotated[annotation, list(metadata)] if bounds_in(metadata) else annotation
+
+
 def _constant(value: Any) -> Callable[[], Any]:
     return lambda: value
 
@@ -310,7 +328,8 @@ def _dataclass(cls: Any) -> tuple[Named, list[_Member]]:
     for field in dataclasses.fields(cls):
         default = None if field.default is dataclasses.MISSING else _constant(field.default)
         factory = None if field.default_factory is dataclasses.MISSING else field.default_factory
-        members.append((field.name, annotations[field.name], factory or default, factory in (None, *_COLLECTIONS)))
+        annotation = _with_bounds(annotations[field.name], getattr(cls, "__pydantic_fields__", {}).get(field.name))
+        members.append((field.name, annotation, factory or default, factory in (None, *_COLLECTIONS)))
         has_defaults = has_defaults and (factory is not None or default is not None or not field.init)
     is_value = cls.__dataclass_params__.frozen and cls.__dataclass_params__.eq
     return Record(cls, cls if has_defaults else None, not is_value), members
@@ -347,7 +366,7 @@ def _model(cls: Any) -> tuple[Named, list[_Member]]:
         marks = [extra for extra in field.metadata if isinstance(extra, Since)]
         annotation = Annotated[field.annotation, marks[0]] if marks else field.annotation
         default = None if field.is_required() else partial(field.get_default, call_default_factory=True)
-        members.append((name, annotation, default, field.default_factory in (None, *_COLLECTIONS)))
+        members.append((name, _with_bounds(annotation, field), default, field.default_factory in (None, *_COLLECTIONS)))
     has_defaults = all(member[2] is not None for member in members)
     return Models(cls, cls if has_defaults else None, not cls.model_config.get("frozen")), members
 

@@ -16,7 +16,7 @@ upgrade. Each type is a dict, whose "type" is one of:
     record     refers to one of the description's records by `name`, which allows recursion
 
 A record's field and a call's argument have a `name` and a `type`. They may be omitted unless `is_required`, and may
-have an encoded `default`.
+have an encoded `default`. If they declare bounds, `bounded` repeats the type with `bounds` on the parts that have them.
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ from operator import or_
 from typing import TYPE_CHECKING, Any
 
 from .addresses import Address, Urls
+from .bounds import Bounds, applicable
 from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
 from .encoding import REQUEST_2, Misfit
 from .kinds import Kind, reachable
@@ -116,9 +117,20 @@ class Describer:
 
     def type(self, kind: Kind) -> Type:
         """Describe the values of a `Kind`."""
+        return self._type(kind, self.type, {})
+
+    def _bounded(self, kind: Kind, outer: Bounds | None = None) -> Type:
+        """Like `type`, but with bounds. Those of a union, given as `outer`, apply to each alternative."""
+        bounds = kind.bounds | (outer or {})
+        if isinstance(kind, Plain):
+            return self._type(kind, self.type, _plain_bounds(kind, bounds))
+        inner = partial(self._bounded, outer=bounds if isinstance(kind, (OrNone, OneOf)) else None)
+        return _with(self._type(kind, inner, {}), bounds)
+
+    def _type(self, kind: Kind, inner: Callable[[Kind], Type], plain_bounds: dict[str, Bounds]) -> Type:
         match kind:
             case Plain():
-                return _plain([written(cls) for cls in kind.declared])
+                return _plain([written(cls) for cls in kind.declared], plain_bounds)
             case Member() if issubclass(kind.cls, Flag):
                 values = [each.value for each in kind.cls.__members__.values() if each.value > 0]
                 return {"type": "int", "bits": reduce(or_, values, 0)}
@@ -133,15 +145,15 @@ class Describer:
             case Natural():
                 return {"type": "Any"}
             case Items():
-                return {"type": "list", "of": self.type(kind.inner[0]), "is_set": kind.classes[0] in (set, frozenset)}
+                return {"type": "list", "of": inner(kind.inner[0]), "is_set": kind.classes[0] in (set, frozenset)}
             case Row():
-                return {"type": "tuple", "of": [self.type(each) for each in kind.inner]}
+                return {"type": "tuple", "of": [inner(each) for each in kind.inner]}
             case Mapping():
-                return {"type": "dict", "key": self.type(kind.inner[0]), "of": self.type(kind.inner[1])}
+                return {"type": "dict", "key": inner(kind.inner[0]), "of": inner(kind.inner[1])}
             case OrNone():
-                return {"type": "optional", "of": self.type(kind.inner[0])}
+                return {"type": "optional", "of": inner(kind.inner[0])}
             case OneOf():
-                return {"type": "union", "of": {each.text: self.type(each) for each in kind.inner}, "is_tagged": True}
+                return {"type": "union", "of": {each.text: inner(each) for each in kind.inner}, "is_tagged": True}
         assert isinstance(kind, Named), kind
         return {"type": "record", "name": self._names.get(kind) or self._add_record(kind)}
 
@@ -155,11 +167,13 @@ class Describer:
 
     def _record_field(self, record: Named, field: Field) -> dict[str, Any]:
         if isinstance(record, TypedDicts):
-            return {"name": field.name, "type": self.type(field.kind), "is_required": field.default is None}
+            return self._field(field.name, field.kind, None) | {"is_required": field.default is None}
         return self._field(field.name, field.kind, field.default if field.is_optional else None)
 
     def _field(self, name: str, kind: Kind, default: Callable[[], Any] | None) -> dict[str, Any]:
         field = {"name": name, "type": self.type(kind), "is_required": True}
+        if (bounded := self._bounded(kind)) != field["type"]:
+            field["bounded"] = bounded
         if default is not None:
             with suppress(Misfit):  # nothing checks a record's defaults, and `name: str = None` is common
                 field.update(default=kind.encode(default(), REQUEST_2), is_required=False)
@@ -171,8 +185,23 @@ def ascii_name(name: str) -> str:
     return re.sub(r"\W", "_", name, flags=re.ASCII)
 
 
-def _plain(names: list[str]) -> Type:
-    others = {name: {"type": name} for name in names if name != "None"} or {"None": {"type": "None"}}
+def _with(described: Type, bounds: Bounds) -> Type:
+    bounds = applicable(described["type"], bounds)
+    return described | {"bounds": bounds} if bounds else described
+
+
+def _plain_bounds(kind: Plain, bounds: Bounds) -> dict[str, Bounds]:
+    """Return the bounds of each type in a plain union. A type that occurs twice keeps those that both have."""
+    found = {} if kind.merged else {written(kind.declared[0]): bounds}
+    for part in kind.merged:
+        for name, own in _plain_bounds(part, part.bounds | bounds).items():
+            found[name] = dict(own.items() & found.get(name, own).items())
+    return found
+
+
+def _plain(names: list[str], bounds: dict[str, Bounds]) -> Type:
+    others = {name: _with({"type": name}, bounds.get(name, {})) for name in names if name != "None"}
+    others = others or {"None": {"type": "None"}}
     described = {"type": "union", "of": others, "is_tagged": False} if len(others) > 1 else next(iter(others.values()))
     return {"type": "optional", "of": described} if len(set(names)) > len(others) else described
 

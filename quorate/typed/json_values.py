@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from .addresses import ADDRESSES, Address
+from .bounds import bounds_schema, check_bounds
 from .description import Type
 from .encoding import REQUEST_2, VALUE_2, Misfit, Unacceptable, UnknownValue
 from .kinds import Kind
@@ -179,8 +180,14 @@ class JsonTypes:
         """Convert parsed JSON to an encoded value.
 
         Raises:
-            Misfit: the JSON does not match the type.
+            Misfit: the JSON does not match the type, or is out of its bounds.
         """
+        plain = self._read(type_, value)
+        if "bounds" in type_:
+            check_bounds(type_, value, plain)
+        return plain
+
+    def _read(self, type_: Type, value: Any) -> Any:
         match type_["type"]:
             case "Any":
                 return value
@@ -222,7 +229,7 @@ class JsonTypes:
 
         The caller fills in defaults, as a Python client does. During an upgrade, members might disagree about them.
         """
-        types = {field["name"]: field["type"] for field in fields}
+        types = {field["name"]: _bounded(field) for field in fields}
         plain = {}
         for name, item in _shaped(value, dict).items():
             if name not in types:
@@ -317,6 +324,10 @@ class JsonTypes:
 
     def schema(self, type_: Type, prefix: str) -> Schema:
         """Return a type's JSON Schema, which refers to each record as `prefix` followed by the record's name."""
+        schema = self._schema(type_, prefix)
+        return schema | bounds_schema(type_, *shapes(type_)) if "bounds" in type_ else schema
+
+    def _schema(self, type_: Type, prefix: str) -> Schema:
         match type_["type"]:
             case "Any":
                 return {}
@@ -354,7 +365,7 @@ class JsonTypes:
 
     def fields_schema(self, fields: list[dict[str, Any]], prefix: str) -> Schema:
         """Return the JSON Schema of a record's fields, or of a call's arguments."""
-        properties = {field["name"]: self.schema(field["type"], prefix) for field in fields}
+        properties = {field["name"]: self.schema(_bounded(field), prefix) for field in fields}
         for field in fields:
             if "default" in field:
                 properties[field["name"]]["default"] = self.write(field["type"], field["default"])
@@ -416,15 +427,30 @@ def _alternatives(union: Type) -> dict[str, Type]:
     """Return a union's types without duplicates: a `Sequence` is a list, a tuple or a deque, which look the same."""
     found: dict[str, Type] = {}
     for name, each in union["of"].items():
-        if each not in found.values():
+        if not any(_is_same(each, other) for other in found.values()):
             found[name] = each
     return found
+
+
+def _is_same(one: Any, other: Any) -> bool:
+    """Whether two types are equal apart from their bounds, which do not affect the JSON form."""
+    if type(one) is dict and type(other) is dict:
+        return all(key == "bounds" or _is_same(one.get(key), other.get(key)) for key in one | other)
+    if type(one) is list and type(other) is list:
+        return len(one) == len(other) and all(map(_is_same, one, other))
+    return bool(one == other)
+
+
+def _bounded(field: dict[str, Any]) -> Type:
+    type_: Type = field.get("bounded", field["type"])
+    return type_
 
 
 def _needs_names(alternatives: dict[str, Type]) -> bool:
     """Whether the JSON type of a value is not enough to tell which of a union's types it has."""
     types = list(alternatives.values())
-    found = _all_shapes(each for each in types if each["type"] != "int" or {"type": "float"} not in types)
+    has_float = any(each["type"] == "float" for each in types)
+    found = _all_shapes(each for each in types if each["type"] != "int" or not has_float)
     return len(set(found)) < len(found)
 
 

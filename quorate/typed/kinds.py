@@ -28,6 +28,7 @@ class Kind:
         is_immutable: whether values are immutable, so that `take` need not copy them.
         is_versioned: whether some values may need a later machine version.
         inner: the kinds of a value's contents.
+        bounds: the declared bounds, which only JSON callers check.
     """
 
     types: frozenset[type] = frozenset()
@@ -38,6 +39,7 @@ class Kind:
     def __init__(self, text: str, empty: Callable[[], Any] | None = None) -> None:
         self.text = text
         self.empty = empty
+        self.bounds: dict[str, Any] = {}
 
     def encode(self, value: Any, encoding: Encoding) -> Any:
         """Convert a value to msgpack types.

@@ -50,9 +50,11 @@ class Plain(Kind):
 
     Attributes:
         declared: the annotated types. `types` adds the narrower ones that they accept, such as int for float.
+        merged: for a union, the kinds of its alternatives.
     """
 
     is_immutable = True
+    merged: tuple[Plain, ...] = ()
 
     def __init__(self, text: str, declared: Iterable[type], empty: Callable[[], Any] | None = None) -> None:
         super().__init__(text, empty)
