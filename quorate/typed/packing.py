@@ -17,6 +17,9 @@ _INTEGER = 1  # the extension type of an int that needs more than 64 bits
 _REFUSAL = 2
 _LINK = 3
 _MAX_NESTED_REFUSALS = 256
+_FEW_HEADERS = 1000
+_LENGTH_BYTES = {0xDC: 2, 0xDD: 4, 0xDE: 2, 0xDF: 4}  # of the headers of long arrays and maps
+_NOT_HEADERS = bytes(set(range(256)) - {*range(0x80, 0xA0), *_LENGTH_BYTES})
 
 # Safe to share between threads: it calls no Python code, so it holds the GIL throughout.
 _packer = msgpack.Packer()
@@ -100,7 +103,7 @@ def unpack_request(body: bytes, max_values: int) -> Any:
         Unacceptable: the arguments exceed a limit.
         ValueError, TypeError: the arguments are malformed.
     """
-    if len(body) > max_values:
+    if len(body) > max_values and not _has_few_values(body, max_values):
         _count_values(body, max_values)
     if len(body) > SMALL_BYTES:  # see `unpacker`
         scanner = msgpack.Unpacker(max_buffer_size=len(body))
@@ -112,6 +115,19 @@ def unpack_request(body: bytes, max_values: int) -> Any:
     return unpack_small(body)
 
 
+def _has_few_values(body: bytes, max_values: int) -> bool:
+    """Whether the limit holds even if every byte that could begin an array or a map does. Faster than counting."""
+    headers = body.translate(None, _NOT_HEADERS)
+    if len(headers) > _FEW_HEADERS:
+        return False
+    at, count = 0, 1
+    for first in headers:
+        at = body.index(first, at) + 1
+        length = int.from_bytes(body[at : at + _LENGTH_BYTES[first]], "big") if first >= 0xDC else first & 0x0F
+        count += length * (2 if first < 0x90 or first >= 0xDE else 1)
+    return count <= max_values
+
+
 def _count_values(body: bytes, max_values: int) -> None:
     """Add up the lengths of all arrays and maps, without building any of them."""
     scanner = msgpack.Unpacker(max_buffer_size=len(body))
@@ -121,6 +137,9 @@ def _count_values(body: bytes, max_values: int) -> None:
         while seen < count:
             seen += 1
             first = body[scanner.tell()]
+            if 0xA0 <= first < 0xDC or first < 0x80:  # the usual case, for speed
+                scanner.skip()
+                continue
             if 0x90 <= first <= 0x9F or first in (0xDC, 0xDD):
                 count += scanner.read_array_header()
             elif 0x80 <= first <= 0x8F or first in (0xDE, 0xDF):

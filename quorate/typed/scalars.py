@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from typing import Any
@@ -11,7 +12,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from .encoding import Encoding, Misfit, Unacceptable, UnknownValue
-from .kinds import Kind
+from .kinds import Kind, each
 
 MAX_DECIMAL_DIGITS = 4000  # also limits the exponent: int(Decimal("1e999999999")) takes minutes
 
@@ -31,6 +32,11 @@ _BASES: dict[type, Callable[[Any], Any]] = {
     float: float.__float__,
     bytes: bytes.__bytes__,
 }
+_MALFORMED = (ArithmeticError, AssertionError, AttributeError, LookupError, TypeError, ValueError)
+# Matches only what `isoformat` writes, given that `fromisoformat` accepts it, and is much faster than `isoformat`.
+_USUAL_DATETIME = re.compile(
+    r"\d{4}-\d\d-\d\dT(?!24)\d\d:\d\d:\d\d(?:\.(?!0{6})\d{6})?(?:(?!-00:00)[+-]\d\d:[0-5]\d)?", re.ASCII
+)
 _MICROSECOND = timedelta(microseconds=1)
 # Excludes time zone keys whose meaning depends on the host.
 _ZONE_KEY = re.compile(r"(?!localtime$|posix|right/)[\w+-]{1,32}(/[\w+-]{1,32}){0,3}", re.ASCII)
@@ -72,7 +78,11 @@ class Plain(Kind):
 
 
 class Converted(Kind):
-    """The serializer for a class whose instances each convert to one msgpack-native value."""
+    """The serializer for a class whose instances each convert to one msgpack-native value.
+
+    Args:
+        is_usual: a quick test of a readable value. If it holds, `write` would give the same value back.
+    """
 
     is_immutable = True
 
@@ -82,11 +92,13 @@ class Converted(Kind):
         write: Callable[[Any], Any],
         read: Callable[[Any], Any],
         empty: Callable[[], Any] | None = None,
+        is_usual: Callable[[Any], object] | None = None,
     ) -> None:
         super().__init__(cls.__name__, empty)
         self.cls = cls
         self._write = write
         self._read = read
+        self._is_usual = is_usual
 
     def write(self, taken: Any, encoding: Encoding, /) -> Any:
         if type(taken) is not self.cls:
@@ -98,6 +110,18 @@ class Converted(Kind):
         if encoding.is_bounded and self._write(value) != plain:  # Python versions differ on other spellings
             raise Misfit(self.text, plain)
         return value
+
+    def read_all(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        with suppress(*_MALFORMED):  # `read` finds the first bad value, and raises its error
+            values = list(map(self._read, plain))
+            if not encoding.is_bounded or self._are_acceptable(plain, values):
+                return values
+        return each(self.read, plain, encoding)
+
+    def _are_acceptable(self, plain: list[Any], values: list[Any]) -> bool:
+        if self._is_usual is not None and all(map(self._is_usual, plain)):
+            return True
+        return list(map(self._write, values)) == plain
 
 
 class Member(Converted):
@@ -124,6 +148,14 @@ class Decimals(Converted):
         if encoding.is_request and max(len(plain), abs(value.adjusted())) > MAX_DECIMAL_DIGITS:
             raise Unacceptable(f"has more than {MAX_DECIMAL_DIGITS:,} digits; round it")
         return value
+
+    def read_all(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        with suppress(*_MALFORMED):
+            if "".join(plain).isascii() and max(map(len, plain)) <= MAX_DECIMAL_DIGITS:
+                values = list(map(Decimal, plain))
+                if max(map(abs, map(Decimal.adjusted, values))) <= MAX_DECIMAL_DIGITS:
+                    return values
+        return each(self.read, plain, encoding)
 
 
 class Datetimes(Converted):
@@ -166,6 +198,16 @@ class Datetimes(Converted):
             offset, name = zone
             zone = timezone(offset * _MICROSECOND) if name is None else timezone(offset * _MICROSECOND, name)
         return super().read(text, encoding).replace(tzinfo=zone, fold=fold)
+
+    def read_all(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        if encoding.has_zones and {list}.issuperset(map(type, plain)):
+            with suppress(Misfit, *_MALFORMED):
+                texts, folds, keys = zip(*plain, strict=True)
+                if {str}.issuperset(map(type, texts + keys)):
+                    zones = {key: _named_zone(key) for key in dict.fromkeys(keys)}
+                    rows = zip(super().read_all(list(texts), encoding), folds, keys, strict=True)
+                    return [value.replace(tzinfo=zones[key], fold=fold) for value, fold, key in rows]
+        return super().read_all(plain, encoding)
 
 
 def _named_zone(key: str) -> ZoneInfo:
@@ -223,12 +265,12 @@ class EnumValues(Choice):
 
 
 CONVERTED: dict[type, Kind] = {
-    datetime: Datetimes(datetime, datetime.isoformat, datetime.fromisoformat),
+    datetime: Datetimes(datetime, datetime.isoformat, datetime.fromisoformat, is_usual=_USUAL_DATETIME.fullmatch),
     time: Datetimes(time, time.isoformat, time.fromisoformat),
     date: Converted(date, date.isoformat, date.fromisoformat),
     timedelta: Converted(
         timedelta, lambda span: span // _MICROSECOND, lambda count: timedelta(microseconds=count), timedelta
     ),
-    UUID: Converted(UUID, lambda id: id.bytes, lambda data: UUID(bytes=data)),
+    UUID: Converted(UUID, lambda id: id.bytes, lambda data: UUID(bytes=data), is_usual=bytes.__instancecheck__),
     Decimal: Decimals(Decimal, str, Decimal, Decimal),
 }
