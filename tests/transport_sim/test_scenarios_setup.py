@@ -2,6 +2,7 @@
 
 import pytest
 
+from raft.features import FEATURE_LEVEL
 from raft.machines.kv import KeyValue
 from raft.machines.kv_commands import put
 from raft.machines.kv_quota import DEFAULT_BYTES, set_quota
@@ -10,7 +11,7 @@ from transport_sim.scenario import Scenario
 from transport_sim.world.machine import sender_and_payload
 
 THREE = ("n1", "n2", "n3")
-OLD, NEW = 4, 5  # the feature levels of releases 0.1 and 0.2
+OLD, NEW = 4, FEATURE_LEVEL  # the feature levels of release 0.1 and of this one
 
 
 def new_cluster(**settings):
@@ -91,7 +92,7 @@ def test_upgraded_store_gets_no_quota(snapshots):
         cluster.elect()
         write(cluster, 30)
         for id in THREE:
-            cluster.upgrade(id)
+            cluster.upgrade(id, level=NEW)
             cluster.elect(id)
 
         assert final_quotas(cluster) == {None}

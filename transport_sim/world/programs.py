@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from raft.config import Config
-from raft.features import BASE_LEVEL
+from raft.features import BASE_LEVEL, FEATURE_LEVEL
 
-LATEST = 5
-"""The highest feature level in a simulation; it may exceed the level that the real release supports."""
+LATEST = FEATURE_LEVEL
+"""The highest feature level in a simulation; it must be at least the level that the real release supports."""
 
 SETUP_LEVEL = 5
 """The feature level of the first release whose leaders set up a new cluster's state machine."""
