@@ -71,8 +71,9 @@ class Board(Actor):
         self.now_ms = now_ms
         restored = storage.load()
         if configuration is not None and machine is not None and not restored.entries and not restored.snapshot:
-            # A new mesh has no older boards to wait for, and must be usable before its last board is switched on.
-            configuration = configuration.replaced(feature_level=config.feature_level)
+            # A new mesh must be usable before its last board is switched on. It starts no higher than the map needs,
+            # because that board may run an older release.
+            configuration = configuration.replaced(feature_level=min(config.feature_level, LEVEL))
         self.node = Node(id, configuration, config, restored, int.from_bytes(drawn[:4], "big") >> 2, now_ms())
         self.machine = machine
         self.local = Replica(self, storage)

@@ -1,4 +1,4 @@
-"""The two releases and the working tree: each runs daemons, commands and clients of its own."""
+"""The three releases and the working tree: each runs daemons, commands and clients of its own."""
 
 import fcntl
 import os
@@ -12,9 +12,11 @@ from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, quorate, until
 
 FIRST = "229e916ab4f95871a5f853692a78b9f8b9e3dce2"
 PREVIOUS = "e54d83baa9ac4c1a5c87d1ea70e27261b4b25d1c"
+LATEST = "30ecb349311fee3de0a946494b3ab9c4f436858e"
 LEVEL = 1
 """The highest feature level that the first release supports."""
 PREVIOUS_LEVEL = 4
+LEVELS = {FIRST: LEVEL, PREVIOUS: PREVIOUS_LEVEL, LATEST: 5}
 
 INSTALL_S = 300.0
 PIPES = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}

@@ -8,7 +8,7 @@ import pytest
 from tests.micro.mixed_cluster import Board, Writer, addresses, create, interpreter, mesh_of_three, servers  # noqa: F401
 from tests.transport_zmq.daemon.daemons import CHECKOUT, Daemon, free_ports, quorate, until
 from tests.transport_zmq.daemon.operated import QUICK
-from tests.upgrade.programs import PREVIOUS
+from tests.upgrade.programs import LATEST, PREVIOUS
 
 
 def test_previous_release_skips_a_board_and_reports_it(released, interpreter, tmp_path, closing):  # noqa: F811
@@ -43,15 +43,18 @@ def test_previous_release_skips_a_board_and_reports_it(released, interpreter, tm
     assert writer.missing() == []
 
 
-@pytest.fixture(scope="module")
-def previous_modules(tmp_path_factory):
-    """A folder with what the previous release installs on a board."""
-    folder = tmp_path_factory.mktemp("previous")
+def modules_of(commit, folder):
+    """Fill a folder with what a release installs on a board."""
     archive = subprocess.run(
-        ["git", "-C", CHECKOUT, "archive", PREVIOUS, "micro", "raft"], capture_output=True, check=True
+        ["git", "-C", CHECKOUT, "archive", commit, "micro", "raft"], capture_output=True, check=True
     )
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
     return folder
+
+
+@pytest.fixture(scope="module")
+def previous_modules(tmp_path_factory):
+    return modules_of(PREVIOUS, tmp_path_factory.mktemp("previous"))
 
 
 def eventually(board, line, answer):
@@ -97,3 +100,21 @@ def test_mesh_upgrades_board_by_board_under_writes(previous_modules, interpreter
         eventually(board, "await get()", repr(sorted(stored)))
         assert board.ask("[local.get(key) for key in local.get()]") == repr([stored[key] for key in sorted(stored)])
         assert board.ask("status()['map_bytes'], status()['problem']") == "(1000, None)"
+
+
+@pytest.mark.contract("M10")
+@pytest.mark.parametrize("new", [0, 2], ids=["old mesh", "new mesh with an old board"])
+def test_boards_of_30ecb34_serve_beside_todays_and_upgrade(new, interpreter, tmp_path, tmp_path_factory, closing):  # noqa: F811
+    modules = modules_of(LATEST, tmp_path_factory.mktemp("latest"))
+    boards = mesh_of_three(tmp_path, interpreter)
+    for number, board in enumerate(boards):
+        if number == 2:  # the first two have bootstrapped the mesh
+            eventually(boards[0], "await put('setpoint', 21.5)", "None")
+        closing(board.start(CHECKOUT if number < new else modules))
+    eventually(boards[2], "await get('setpoint')", "21.5")
+
+    for number, board in enumerate(boards):
+        board.kill()
+        eventually(board.start(), f"await put('up', {number})", "None")
+    for board in boards:
+        eventually(board, "await get('setpoint'), await get('up')", "(21.5, 2)")
