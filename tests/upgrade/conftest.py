@@ -21,8 +21,14 @@ def released():
 
 @pytest.fixture(scope="session")
 def previous():
-    """The previous release, e54d83b."""
+    """The second release, e54d83b."""
     return programs.released(programs.PREVIOUS)
+
+
+@pytest.fixture(scope="session", params=[programs.PREVIOUS, programs.LATEST], ids=lambda commit: commit[:7])
+def typed_release(request):
+    """Each release that has typed machines."""
+    return programs.released(request.param)
 
 
 class Keys:

@@ -1,4 +1,4 @@
-"""A rolling upgrade from the previous release, under load from clients of both versions."""
+"""A rolling upgrade from each release, under load from clients of both versions."""
 
 import signal
 from pathlib import Path
@@ -8,7 +8,8 @@ import pytest
 from raft.features import FEATURE_LEVEL
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, trio, until
 from tests.transport_zmq.daemon.test_siege import refused
-from tests.upgrade.programs import LEVEL, TODAYS
+from tests.upgrade import programs
+from tests.upgrade.programs import LEVELS, TODAYS
 from transport_sim.histories import KV, check, read_history
 from transport_zmq.refusal import VERSION
 
@@ -131,7 +132,9 @@ class Cluster:
 
 
 @pytest.mark.contract("M10", "C3", "N6", "M4")
-def test_cluster_keeps_serving_during_a_rolling_upgrade(released, keys, tmp_path, closing):
+@pytest.mark.parametrize("commit", LEVELS, ids=lambda commit: commit[:7])
+def test_cluster_keeps_serving_during_a_rolling_upgrade(commit, keys, tmp_path, closing):
+    released = programs.released(commit)
     cluster = Cluster(tmp_path, closing, released, keys)
     cluster.go_on()
     last = leader_of(cluster.initial_members)
@@ -144,7 +147,7 @@ def test_cluster_keeps_serving_during_a_rolling_upgrade(released, keys, tmp_path
     cluster.serve_under(last, "n4", joining=TODAYS)
     cluster.restart(second, TODAYS)
     cluster.serve_under(first, "n5", joining=released)
-    assert {member.status["feature_level"] for member in cluster.initial_members} == {LEVEL}
+    assert {member.status["feature_level"] for member in cluster.initial_members} == {LEVELS[commit]}
 
     cluster.restart(last, TODAYS)
     until(

@@ -1,4 +1,4 @@
-"""A cluster with a typed machine goes from e54d83b to today's release, and then to another Python, member by member."""
+"""A cluster with a typed machine goes from each release to today's, and then to another Python, member by member."""
 
 import json
 import os
@@ -21,7 +21,7 @@ NEWER = TODAYS._replace(python=os.environ.get("QUORATE_NEWER_PYTHON", TODAYS.pyt
 
 @pytest.mark.contract("T1", "M10")
 @pytest.mark.parametrize("snapshot_entries", [20, 100_000], ids=["with snapshots", "without"])
-def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, previous, tmp_path, closing):
+def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, typed_release, tmp_path, closing):
     shutil.copy(PROGRAM, tmp_path)
     options = ("--machine", "typed_program:Catalog", "--snapshot-entries", snapshot_entries)
     members = [closing(member) for member in trio(tmp_path, options)]
@@ -43,12 +43,12 @@ def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, previous, t
             write(*clients)
 
     for member in members:
-        start(member, previous)
-    write(previous, TODAYS)
-    previous.run("backup", tmp_path / "backup", "--endpoints", endpoints)
-    roll(TODAYS, previous, TODAYS)
+        start(member, typed_release)
+    write(typed_release, TODAYS)
+    typed_release.run("backup", tmp_path / "backup", "--endpoints", endpoints)
+    roll(TODAYS, typed_release, TODAYS)
     until(lambda: {member.status["feature_level"] for member in members} == {FEATURE_LEVEL}, "the level")
-    write(previous)
+    write(typed_release)
     roll(NEWER, NEWER)
 
     assert sizes == [15 * number for number in range(1, 13)]
@@ -56,6 +56,25 @@ def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, previous, t
     restore(tmp_path / "backup", tmp_path / "restored", {"n1": ""})
     with LocalCluster(machine=Catalog, directory=tmp_path / "restored") as cluster:
         assert Catalog.on(cluster).size(timeout=T) == 30
+
+
+@pytest.mark.contract("T1", "M10")
+@pytest.mark.parametrize("snapshot_entries", [20, 100_000], ids=["with snapshots", "without"])
+def test_directories_open_whole_when_all_members_upgrade_together(snapshot_entries, typed_release, tmp_path, closing):
+    shutil.copy(PROGRAM, tmp_path)
+    options = ("--machine", "typed_program:Catalog", "--snapshot-entries", snapshot_entries)
+    members = [closing(member) for member in trio(tmp_path, options)]
+    endpoints = ",".join(member.client_address for member in members)
+
+    # The last start reads what today's release has stored.
+    for number, program in enumerate([typed_release, typed_release, TODAYS, TODAYS], 1):
+        for member in members:
+            member.start(**{**program.place, "folder": tmp_path})
+        until(lambda: all(member.is_ready for member in members), "are all members ready")
+        if program is TODAYS:
+            until(lambda: {member.status["feature_level"] for member in members} == {FEATURE_LEVEL}, "the level")
+        assert int(program.run_file(PROGRAM, endpoints, number).splitlines()[-1]) == 15 * number
+        assert [member.stop() for member in members] == [0, 0, 0]
 
 
 def test_call_finds_the_one_member_that_can_describe_the_machine(previous, tmp_path, closing):
