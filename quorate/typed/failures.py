@@ -53,7 +53,10 @@ class Failures:
 
     def add(self, machine: Machine, call: str, error: Exception) -> None:
         self.count += 1
-        cause = type(error).__name__, raised_at(error.__traceback__ and error.__traceback__.tb_next)
+        trace = error.__traceback__
+        while trace and trace.tb_next and trace.tb_frame.f_globals.get("__package__") == __package__:
+            trace = trace.tb_next  # our own frames differ between a command's first calls and later ones
+        cause = type(error).__name__, raised_at(trace)
         self.last = f"{cause[0]}: {text_of(error)} ({cause[1]})"
         if self.is_silent or cause in self._logged or len(self._logged) == MAX_LOGGED:
             return
