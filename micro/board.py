@@ -70,10 +70,12 @@ class Board(Actor):
         storage = make_storage(self.report)
         self.now_ms = now_ms
         restored = storage.load()
+        if machine is not None and config.feature_level > LEVEL:
+            # Higher levels give a mesh nothing, and would lock out older boards. A witness follows its servers.
+            config = config.replaced(feature_level=LEVEL)
         if configuration is not None and machine is not None and not restored.entries and not restored.snapshot:
-            # A new mesh must be usable before its last board is switched on. It starts no higher than the map needs,
-            # because that board may run an older release.
-            configuration = configuration.replaced(feature_level=min(config.feature_level, LEVEL))
+            # A new mesh has no older boards to wait for, and must be usable before its last board is switched on.
+            configuration = configuration.replaced(feature_level=config.feature_level)
         self.node = Node(id, configuration, config, restored, int.from_bytes(drawn[:4], "big") >> 2, now_ms())
         self.machine = machine
         self.local = Replica(self, storage)

@@ -104,7 +104,7 @@ def test_mesh_upgrades_board_by_board_under_writes(previous_modules, interpreter
 
 @pytest.mark.contract("M10")
 @pytest.mark.parametrize("new", [0, 2], ids=["old mesh", "new mesh with an old board"])
-def test_boards_of_30ecb34_serve_beside_todays_and_upgrade(new, interpreter, tmp_path, tmp_path_factory, closing):  # noqa: F811
+def test_boards_of_30ecb34_upgrade_and_roll_back(new, interpreter, tmp_path, tmp_path_factory, closing):  # noqa: F811
     modules = modules_of(LATEST, tmp_path_factory.mktemp("latest"))
     boards = mesh_of_three(tmp_path, interpreter)
     for number, board in enumerate(boards):
@@ -117,4 +117,8 @@ def test_boards_of_30ecb34_serve_beside_todays_and_upgrade(new, interpreter, tmp
         board.kill()
         eventually(board.start(), f"await put('up', {number})", "None")
     for board in boards:
-        eventually(board, "await get('setpoint'), await get('up')", "(21.5, 2)")
+        eventually(board, "await get('setpoint')", "21.5")
+        eventually(board, "await get('up')", "2")
+
+    boards[0].kill()
+    eventually(boards[0].start(modules), "await get('up')", "2")
