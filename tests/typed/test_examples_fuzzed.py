@@ -17,6 +17,7 @@ from examples.rate_limiter import RateLimiter
 from examples.scheduler import Scheduler
 from examples.users import Users
 from quorate import CommandFailed, Config, LocalCluster, Refused
+from raft.features import FEATURE_LEVEL
 from tests.actors.clusters import T, level, wait_until
 
 SECONDS = float(os.environ.get("QUORATE_FUZZ_SECONDS", "2"))
@@ -50,7 +51,7 @@ def test_random_well_typed_commands_stop_no_member(machine):
     names = sorted(machine._typed.calls)
     with LocalCluster(3, machine=machine, config=Config(snapshot_entries=200)) as cluster:
         calls, end_s = machine.on(cluster).options(timeout=T), time.monotonic() + SECONDS
-        wait_until(lambda: {status.raft.feature_level for status in cluster.status()} >= {5})
+        wait_until(lambda: {status.raft.feature_level for status in cluster.status()} == {FEATURE_LEVEL})
         while time.monotonic() < end_s:
             for name in rng.choices(names, k=300):
                 with suppress(Refused, CommandFailed):
