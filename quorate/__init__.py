@@ -54,7 +54,7 @@ _EXPORTS = {
     "quorate.recipes.election": "AsyncElection Election Leader",
     "quorate.recipes.lock": "AsyncLock AsyncSemaphore Lock Semaphore",
     "quorate.typed.calls": "AsyncCalls",
-    "quorate.typed.declarations": "Since command query",
+    "quorate.typed.declarations": "Since Was command query",
     "quorate.typed.machine": "Machine",
     "raft.changes": "Change LEARNER REMOVED VOTER",
     "raft.config": "Config",

@@ -50,6 +50,7 @@ from quorate.recipes.lock import Lock as Lock
 from quorate.recipes.lock import Semaphore as Semaphore
 from quorate.typed.calls import AsyncCalls as AsyncCalls
 from quorate.typed.declarations import Since as Since
+from quorate.typed.declarations import Was as Was
 from quorate.typed.declarations import command as command
 from quorate.typed.declarations import query as query
 from quorate.typed.machine import Machine as Machine
@@ -128,6 +129,7 @@ from quorate.typed.errors import CommandFailed as CommandFailed
 from quorate.typed.errors import InvalidMachine as InvalidMachine
 from quorate.typed.errors import NeedsVersion as NeedsVersion
 from quorate.typed.errors import Refused as Refused
+from quorate.typed.errors import SchemaDiffers as SchemaDiffers
 from quorate.typed.errors import UnknownCommand as UnknownCommand
 from quorate.typed.errors import WrongArgument as WrongArgument
 from quorate.typed.errors import WrongState as WrongState
@@ -156,6 +158,7 @@ from raft.errors import ProposalRefused as ProposalRefused
 from raft.errors import QuorateError as QuorateError
 from raft.errors import RaftError as RaftError
 from raft.errors import ReadFailed as ReadFailed
+from raft.errors import ReplayDiffers as ReplayDiffers
 from raft.errors import SilentVoters as SilentVoters
 from raft.errors import StateDiffers as StateDiffers
 from raft.errors import StorageFailed as StorageFailed

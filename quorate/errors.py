@@ -29,13 +29,14 @@ _EXPORTS = {
     "quorate.member.errors": "MemberClosed MemberFailed MemberNotReady MemberNotStarted",
     "quorate.recipes.errors": "AlreadyHeld NotANumber NotHeld PlaceLost",
     "quorate.typed.errors": (
-        "CommandFailed InvalidMachine NeedsVersion Refused UnknownCommand WrongArgument WrongState"
+        "CommandFailed InvalidMachine NeedsVersion Refused SchemaDiffers UnknownCommand WrongArgument WrongState"
     ),
     "raft.errors": (
         "ChangeInProgress ChangeRefused CommittedEntryConflict EntryTooLarge FatalError InvalidChange InvalidCommand "
         "InvalidConfig InvalidRestore LastVoter MachineDiffers MalformedConfiguration MemberRemoved MemberTooOld "
         "NoEffect NoSpace NotCaughtUp NotLeader OutcomeUnknown Overloaded ProgramTooOld ProposalRefused QuorateError "
-        "RaftError ReadFailed SilentVoters StateDiffers StorageFailed TermNotCommitted TooManyReads TransferFailed "
+        "RaftError ReadFailed ReplayDiffers "
+        "SilentVoters StateDiffers StorageFailed TermNotCommitted TooManyReads TransferFailed "
         "TransferInProgress TransferRefused UsageError WitnessMajority WrongKind"
     ),
     "raft.machines.errors": "OutOfBounds UnsupportedResult",

@@ -45,13 +45,20 @@ class Features:
         level: the level in force, once it is committed and on the local disk; after a restart it starts at the newest
             snapshot's level. The effect of an entry must not depend on this value, because members apply the same entry
             at different times.
+        is_held: whether this node keeps the level from rising, because its state machine is not fit for that.
     """
 
     def __init__(self, node: "Node") -> None:
         self._node = node
+        self.is_held = False
         self.check(node.configuration)
         self._known_index = node.log.appliable_index
         self.level = node.log.configurations.at(self._known_index).feature_level
+
+    @property
+    def offered(self) -> int:
+        """The highest level that this node agrees to."""
+        return (self._node.configuration if self.is_held else self._node.config).feature_level
 
     def check(self, configuration: "Configuration") -> None:
         """Stop the node if it does not support the configuration's feature level.
@@ -111,5 +118,5 @@ class Upgrade:
         """
         leader = self._leader
         if member == leader.node.id:
-            return leader.node.config.feature_level
+            return leader.node.features.offered
         return leader.progress[member].feature_level if leader.hears(member, now) else 0

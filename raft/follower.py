@@ -146,7 +146,7 @@ class Follower(Role):
             node.snapshots.report_restoring(message.sender, node.snapshots.restoring)
         promise_ms = node.eligibility.promise(now)
         echo = HeartbeatEcho(
-            node.id, node.term, message.round, node.log.appliable_index, promise_ms, node.config.feature_level
+            node.id, node.term, message.round, node.log.appliable_index, promise_ms, node.features.offered
         )
         node.outbox.send_in_term(message.sender, echo)
 

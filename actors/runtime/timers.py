@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from typing import Any
 
@@ -22,6 +23,16 @@ class MonotonicClock:
 
     def now_ms(self) -> int:
         return time.clock_gettime_ns(_CLOCK) // 1_000_000
+
+
+class SystemWall:
+    """The real source of a `raft.members.wall_clock.WallClock`."""
+
+    def wall_ms(self) -> int:
+        return time.time_ns() // 1_000_000
+
+    def seed(self) -> bytes:
+        return os.urandom(16)
 
 
 class ClusterClock:

@@ -7,7 +7,7 @@ proposal fails with an unknown outcome, or is rejected if it was still in the ma
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
@@ -18,8 +18,9 @@ from actors.machine import is_store, with_sessions
 from actors.machine_guard import MachineGuard
 from actors.metrics.node import NodeMetrics
 from actors.ports import Clock, Observer, Storage, Transport
+from actors.replay_check import Notes, ReplayCheck
 from actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, describe
-from actors.runtime.timers import GeventTimer
+from actors.runtime.timers import GeventTimer, SystemWall
 from actors.tracing.ports import TracedMachine, TracedStorage
 from raft.config import Config
 from raft.driver.actor import Tick
@@ -30,6 +31,8 @@ from raft.machines.protocols import StateMachine
 from raft.machines.revocations import Revocations
 from raft.machines.session_table import SessionLimits
 from raft.machines.side_store import new_store
+from raft.members.checksum_comparison import ChecksumReport
+from raft.members.state_comparison import PROMPT_LEVEL
 from raft.members.tenure import Tenure, Tenures
 from raft.members.witness import WitnessMachine
 from raft.membership import Configuration
@@ -57,6 +60,7 @@ class NodeActor(GeventActor):
         metrics: the node's metrics, if any. Their counters are updated only if they also receive the node's events.
         on_down: called with the exception if the node failed, or with None if it was stopped. Not called after `crash`.
         tracing: optional; notified of the entries that the node stores and applies.
+        notes, accepted: for a typed machine; see `ReplayCheck`.
 
     Raises:
         InvalidConfig: the id is not a member.
@@ -89,6 +93,8 @@ class NodeActor(GeventActor):
         on_down: Callable[[BaseException | None], None],
         metrics: NodeMetrics | None = None,
         tracing: MemberTracing | None = None,
+        notes: Notes | None = None,
+        accepted: Collection[str] = (),
     ) -> None:
         super().__init__()
         self.id = id
@@ -120,6 +126,9 @@ class NodeActor(GeventActor):
         self._hooks = getattr(machine, "__quorate__", None)
         if tracing is not None:
             applies = TracedMachine(applies, tracing)
+        self._replay: ReplayCheck | None = None
+        if self._sessions is not None and self._sessions.hooks is not None:
+            applies = self._replay = ReplayCheck(self._node, applies, self._sessions, notes, accepted)
         self.machine: Any = machine
         self.state_lock = StateLock()
         # Entries are applied only once they are on disk, so an earlier run got no further than this. A node that waits
@@ -128,7 +137,8 @@ class NodeActor(GeventActor):
         self.has_replayed = False
         self._restorer = GeventRestorer(self.actor_ref.tell, self.state_lock)
         ports = (clock, self._timer, transport, storage, applies, observer, self._restorer)
-        self._raft = server_actor(self._node, *ports, self.is_late, self.state_lock)
+        wall = None if self._replay is None else SystemWall()
+        self._raft = server_actor(self._node, *ports, self.is_late, self.state_lock, wall)
         self.actor_inbox.may_wait = partial(can_defer, self._node)
         self._tenures = Tenures(self._node)
         self._metrics = metrics
@@ -230,7 +240,25 @@ class NodeActor(GeventActor):
         """The members that failed their last state comparison; known only to the leader (contract M16)."""
         if self._sessions is None or self._node.leading is None:
             return ()
-        return tuple(id for id in self._sessions.state.diverged if id in self._node.configuration.members)
+        diverged = [*self._sessions.state.diverged, *getattr(self._node.extensions.get(ChecksumReport), "diverged", ())]
+        return tuple(id for id in self._node.configuration.members if id in diverged)
+
+    def why_machine_not_ready(self) -> str:
+        """Return why a typed machine keeps this member from being ready, or ""."""
+        return "" if self._replay is None else self._replay.why_not_ready()
+
+    def take_last_snapshot(self) -> bool:
+        """Ask for a snapshot of a typed machine, so that the next start replays nothing; return whether to wait."""
+        node, scheduler = self._node, self._raft.snapshots
+        if self._replay is None or scheduler is None or scheduler.failure is not None:
+            return False
+        if node.features.level < PROMPT_LEVEL or not self._replay.allows_snapshot(True):
+            return False  # earlier snapshots lose shared references
+        if not scheduler.is_last:
+            scheduler.is_last, node.snapshots.goal = True, node.log.applied_index
+            self.actor_ref.tell(Tick())
+        newest = node.snapshots.newest
+        return node.snapshots.is_due and (newest is None or newest.index < node.snapshots.goal)
 
     @property
     def receipt(self) -> str:

@@ -15,6 +15,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import gevent
+
 from actors.client.deadline import Deadline
 from actors.debugging import insides
 from actors.debugging.flight_recorder import FlightRecorder
@@ -29,6 +31,7 @@ from actors.runtime.gevent_actor import describe
 from actors.runtime.timers import MonotonicClock
 from actors.storage import first_limits
 from actors.storage.directory import DirectoryStorage
+from actors.storage.notes_file import NotesFile
 from actors.storage.ownership import check_may_begin, identity_of
 from actors.storage.policy import NEVER
 from actors.supervision.node import NodeActor
@@ -72,6 +75,7 @@ if TYPE_CHECKING:
     from .http import HttpServer
 
 READY_POLL_S = 0.05  # how often a member that is not ready checks again
+SNAPSHOT_POLL_S = 0.005
 SEED_BITS = 30
 ANSWER_TIMEOUTS = 2  # a connected board answers within this many election timeouts
 LIMITS = SessionLimits()  # not configurable: these apply until an entry in the log sets the limits
@@ -160,6 +164,7 @@ class MemberRuntime:
             may_wait=True,
             limits=LIMITS,
         )
+        self._notes = NotesFile(settings.data_dir)
         self._next_check_s = 0.0  # when to next check the peers and the disk
         self._disk_watch = DiskWatch(settings.data_dir, lambda: self._storage.hangs_s)
         self._actor: NodeActor | None = None  # unlike `actor`, kept for the dump once the node is down
@@ -282,6 +287,8 @@ class MemberRuntime:
         self._streams.history.note(ENDING)
         hand_over(self.supervisor, deadline)
         all_answered = self.clients.drain(deadline.left_s)
+        while self.actor is not None and self.actor.take_last_snapshot() and deadline.left_s:
+            gevent.sleep(SNAPSHOT_POLL_S)
         if self.supervisor.running:
             self.supervisor.stop()
         return all_answered
@@ -344,6 +351,7 @@ class MemberRuntime:
         self.clients.release()
         self._transport.release()
         self._addresses.close()
+        self._notes.close()
         try:
             self._storage.settle()
         finally:
@@ -380,6 +388,8 @@ class MemberRuntime:
             on_down=down,
             metrics=metrics,
             tracing=tracing,
+            notes=self._notes,
+            accepted=self.settings.accept_changes,
         )
         actor.on_turn = self._after_turn
         self.actor = self._actor = actor

@@ -502,6 +502,14 @@ OPTIONS = (
     Option(
         "machine", class_name, "actors:KeyValue", "MODULE:CLASS", "Class of the state machine, the same on all members."
     ),
+    Option(
+        "accept-changes",
+        lambda text: tuple(map(one_of("results", "schema", "skipped"), parts(text))),
+        "",
+        "LIST",
+        "Start although a typed machine's class has changed: results if replaying the log gives other results, "
+        "skipped if it skips calls, or, in a cluster of one, schema for any change. Each may lose data.",
+    ),
     Option("stop-timeout-ms", integer(0, MAX_MS), "10000", "MS", "Maximum time for a clean shutdown, in milliseconds."),
     Option(
         "statsd",

@@ -97,6 +97,7 @@ class Settings:
     session_reply_bytes: int
     reply_bytes: int
     machine: str
+    accept_changes: tuple[str, ...]
     stop_timeout_ms: int
     statsd: str | None
     statsd_tags: bool

@@ -88,7 +88,7 @@ class State:
         staleness_ms = self._actor.staleness_ms()
         if staleness_ms is None or staleness_ms > 2 * self._settings.election_timeout_ms:
             return f"it has not caught up with {status.leader}"
-        return ""
+        return self._actor.why_machine_not_ready()
 
     @property
     def waits_to_be_added(self) -> bool:

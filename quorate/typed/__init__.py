@@ -4,7 +4,7 @@ Start reading at `machine.py`. docs/typed-commands.md shows how to use them.
 """
 
 from .calls import AsyncCalls
-from .declarations import Since, command, query
+from .declarations import Since, Was, command, query
 from .errors import CommandFailed, InvalidMachine, NeedsVersion, Refused, UnknownCommand, WrongArgument, WrongState
 from .machine import Machine
 
@@ -17,6 +17,7 @@ __all__ = [
     "Refused",
     "Since",
     "UnknownCommand",
+    "Was",
     "WrongArgument",
     "WrongState",
     "command",

@@ -2,8 +2,22 @@
 
 from __future__ import annotations
 
+import inspect
 from heapq import heapify, heappop, heappush
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from raft.features import SCHEMA_LEVEL
+
+from .annotations import annotations_of
+from .containers import PLAIN
+from .encoding import LEAN, VALUE_2, Misfit
+from .kinds import Kind
+from .packing import pack_state, unpacker
+
+if TYPE_CHECKING:
+    from .machine import Machine
+
+TYPED = "()"  # ends the method's name in an alarm whose one argument holds all arguments, encoded by their annotations
 
 MAX_ALARMS = 1_000_000
 SPARE = 64  # cancelled alarms allowed in the heap, beyond one per live alarm
@@ -14,6 +28,45 @@ class Alarm(NamedTuple):
 
     method: str
     args: tuple[Any, ...]
+
+
+def alarm_of(machine: Machine, method: Any, args: tuple[Any, ...]) -> Alarm:
+    """Return the identity of a call; raise `TypeError` if other members could not make it."""
+    name = getattr(method, "__name__", "")
+    if getattr(method, "__self__", None) is not machine or not callable(getattr(type(machine), name, None)):
+        raise TypeError(f"{method!r} is not a method of this machine, so other members could not call it")
+    if PLAIN.issuperset(map(type, args)):
+        return Alarm(name, args)
+    if machine._inside.level < SCHEMA_LEVEL:
+        raise TypeError(
+            f"below feature level 6, an alarm's arguments must be None, bool, int, float, str or bytes: {name}"
+        )
+    try:
+        encoded = [kind.encode(each, LEAN) for kind, each in zip(_kinds(machine, name, len(args)), args, strict=True)]
+    except Misfit as misfit:
+        raise TypeError(f"{misfit.describe(f'an argument of the alarm {name}')}; annotate it with its type") from None
+    return Alarm(name + TYPED, (pack_state(encoded),))
+
+
+def call_of(machine: Machine, alarm: Alarm) -> tuple[str, tuple[Any, ...]]:
+    """Return the name of an alarm's method, and its arguments."""
+    name = alarm.method.removesuffix(TYPED)
+    if name == alarm.method:
+        return name, alarm.args
+    encoded = next(unpacker(alarm.args))
+    kinds = _kinds(machine, name, len(encoded))
+    return name, tuple([kind.read(each, VALUE_2) for kind, each in zip(kinds, encoded, strict=True)])
+
+
+def _kinds(machine: Machine, name: str, count: int) -> list[Kind]:
+    view = machine._inside.schema.view
+    if (name, count) not in view.alarm_kinds:
+        function = getattr(view.machine, name)
+        annotations = annotations_of(function, function.__module__)
+        names = [*list(inspect.signature(function).parameters)[1:], *[""] * count][:count]
+        view.alarm_kinds[name, count] = [view.kinds.of(annotations.get(each, Any)) for each in names]
+        view.kinds.finish()
+    return view.alarm_kinds[name, count]
 
 
 class Alarms:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from copy import copy, deepcopy
 from datetime import date, datetime
 from enum import Enum, Flag
-from functools import partial
+from functools import cache, partial
 from operator import attrgetter
 from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin, get_type_hints
 
@@ -59,6 +59,35 @@ class Since(NamedTuple):
     version: int
 
 
+class Was(NamedTuple):
+    """Declares a renamed argument or field: `cents: Annotated[int, Was("amount")]`.
+
+    The log, snapshots and JSON callers keep using the first name, so the mark must stay.
+    """
+
+    name: str
+
+
+def stored_name(annotation: Any, name: str) -> str:
+    """Return the name under which an annotated argument or field is stored."""
+    extras = [extra for layer in _layers(annotation) if get_origin(layer) is Annotated for extra in get_args(layer)]
+    return checked_name(next((extra.name for extra in extras if isinstance(extra, Was)), name))
+
+
+def checked_name(name: object) -> str:
+    """Return an earlier name; raise `InvalidMachine` unless it is an identifier."""
+    if not (isinstance(name, str) and name.isidentifier()):
+        raise InvalidMachine(f"the earlier name {name!r} must be a Python identifier")
+    return name
+
+
+def check_unique(owner: str, names: list[str]) -> None:
+    """Raise `InvalidMachine` if two parts would be stored under one name."""
+    for name, count in Counter(names).items():
+        if count > 1:
+            raise InvalidMachine(f"{owner} stores two things as {name}; an earlier name cannot be used again")
+
+
 def _layers(annotation: Any) -> Iterator[Any]:
     """Yield an annotation and each inner layer, unwrapping qualifiers, aliases and `| None`."""
     while True:
@@ -95,8 +124,9 @@ def since_of(annotation: Any) -> int:
     return next((version for layer in _layers(annotation) for version in marks_of(layer)), 1)
 
 
+@cache
 def annotations_of(thing: Any, module: str) -> dict[str, Any]:
-    """Return the annotations of a class or function, with string annotations evaluated.
+    """Return the annotations of a class or function, with string annotations evaluated once: a reload may rebind names.
 
     Raises:
         InvalidMachine: a name in an annotation cannot be resolved.
@@ -196,7 +226,8 @@ class Kinds:
         kind = in_place(f"{owner}.{name}", partial(self.of, annotation))
         since = since_of(annotation)
         self.latest = max(self.latest, since)
-        return Field(name, kind, default, since, bool(marks_of(annotation)), is_optional or since > 1)
+        stored = stored_name(annotation, name) if name.isidentifier() else name
+        return Field(stored, kind, default, since, bool(marks_of(annotation)), is_optional or since > 1, name)
 
     def finish(self) -> None:
         """Finalize the kinds by detecting recursive classes.
@@ -275,6 +306,9 @@ class Kinds:
         self._aliases, self._uses_enum_values = aliases, outer
         for field in fields:
             check_default(f"{cls.__name__}.{field.name}", field.since, field.default is not None)
+        check_unique(cls.__name__, [field.name for field in fields])
+        if isinstance(kind, TypedDicts) and any(field.name != field.attribute for field in fields):
+            raise InvalidMachine(f"the keys of {cls.__name__} are data, so they cannot be renamed with Was")
         kind.define(fields)
         return kind
 
@@ -363,8 +397,8 @@ def _model(cls: Any) -> tuple[Named, list[_Member]]:
         raise InvalidMachine(f"the annotations of {cls.__name__} cannot be resolved; call its model_rebuild() first")
     members: list[_Member] = []
     for name, field in cls.model_fields.items():
-        marks = [extra for extra in field.metadata if isinstance(extra, Since)]
-        annotation = Annotated[field.annotation, marks[0]] if marks else field.annotation
+        marks = [extra for extra in field.metadata if isinstance(extra, Since | Was)]
+        annotation = Annotated[field.annotation, *marks] if marks else field.annotation
         default = None if field.is_required() else partial(field.get_default, call_default_factory=True)
         members.append((name, _with_bounds(annotation, field), default, field.default_factory in (None, *_COLLECTIONS)))
     has_defaults = all(member[2] is not None for member in members)

@@ -13,7 +13,7 @@ from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.errors import InvalidConfig
 from raft.machines.kv import KeyValue, Result
 
-from .errors import UnknownCommand
+from .errors import NeedsVersion, UnknownCommand
 
 if TYPE_CHECKING:
     from .declarations import Command, Consistency
@@ -130,12 +130,17 @@ class _RealMethod(_Method):
         super().__init__(declared, client, options)
 
     async def _send(self, send: Send, timeout: float | None, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        """Send a call. If the members are too old to accept time zones, resend it with UTC offsets."""
+        """Send a call. If the members are too old to accept time zones, resend it with UTC offsets.
+
+        If an addition is not in force yet, resend it without the arguments and fields that have their defaults.
+        """
         declared = self._declared
         try:
             return self._decode(await send(declared.encode(args, kwargs), timeout))
         except UnknownCommand as error:
             request = declared.without_zones(args, kwargs, error)
+        except NeedsVersion as error:
+            request = declared.lean(args, kwargs, error)
         return self._decode(await send(request, timeout))
 
     def _decode(self, result: Any) -> Any:

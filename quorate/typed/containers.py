@@ -310,7 +310,10 @@ class OneOf(Kind):
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
         name, written = plain
-        return self._kind(name).read(written, encoding)
+        kind = self._kind(name)
+        if self.pending and encoding.is_request and canonical(kind.text) in self.pending:
+            raise UnknownValue(name)
+        return kind.read(written, encoding)
 
     def needs(self, plain: Any, encoding: Encoding) -> int:
         name, written = plain

@@ -6,10 +6,10 @@ import inspect
 from collections.abc import Callable
 from typing import Any, Concatenate, Literal, NamedTuple, ParamSpec, Protocol, TypeVar, overload
 
-from .annotations import Since
+from .annotations import Since, Was, checked_name
 from .errors import InvalidMachine
 
-__all__ = ["Since", "command", "query"]
+__all__ = ["Since", "Was", "command", "query"]
 
 P = ParamSpec("P")
 R_co = TypeVar("R_co", covariant=True)
@@ -58,6 +58,7 @@ class Mark(NamedTuple):
 
     is_command: bool
     since: int
+    was: str | None = None
 
 
 @overload
@@ -65,10 +66,12 @@ def command(method: Callable[Concatenate[Any, P], R], /) -> Command[P, R]: ...
 
 
 @overload
-def command(*, since: int) -> Callable[[Callable[Concatenate[Any, P], R]], Command[P, R]]: ...
+def command(
+    *, since: int = 1, was: str | None = None
+) -> Callable[[Callable[Concatenate[Any, P], R]], Command[P, R]]: ...
 
 
-def command(method: Any = None, /, *, since: int = 1) -> Any:
+def command(method: Any = None, /, *, since: int = 1, was: str | None = None) -> Any:
     """Mark a method of a `Machine` as a command, which every member applies in the same order.
 
     Annotate every argument and the result. The method may change the machine's fields. It must be deterministic: no
@@ -77,8 +80,9 @@ def command(method: Any = None, /, *, since: int = 1) -> Any:
 
     Args:
         since: the machine version that added the command.
+        was: the command's first name, if you have renamed it. The log and JSON callers keep using that name.
     """
-    return _marked(method, Mark(True, since))
+    return _marked(method, Mark(True, since, was and checked_name(was)))
 
 
 @overload

@@ -38,7 +38,7 @@ class DefaultDicts:
         kinds = set(reachable(field.kind for field in fields))
         own = {kind for kind in kinds if isinstance(kind, Mapping) and defaultdict in kind.classes}
         self._holders = {kind for kind in kinds if own and not own.isdisjoint(reachable([kind]))}
-        self._fields = [(field.name, field.kind) for field in fields if field.kind in self._holders]
+        self._fields = [(field.attribute, field.kind) for field in fields if field.kind in self._holders]
         self.lock: Any = original("_thread", "RLock")() if own else nullcontext()
 
     def answer(self, machine: Machine, query: bytes) -> bytes:
@@ -110,7 +110,7 @@ class DefaultDicts:
 def _contents(kind: Kind, at: int, values: list[Any]) -> Iterable[Any]:
     """Return the parts of the values that `kind.inner[at]` describes."""
     if isinstance(kind, Named):
-        name = kind.fields[at].name
+        name = kind.fields[at].attribute
         return [value.get(name) if type(value) is dict else getattr(value, name, None) for value in values]
     if isinstance(kind, Row):
         return [value[at] for value in values if type(value) is tuple and at < len(value)]

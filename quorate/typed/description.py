@@ -42,8 +42,8 @@ from .scalars import Choice, Converted, Member, Plain
 from .type_names import written
 
 if TYPE_CHECKING:
-    from .machine import Machine
     from .requests import Declared
+    from .specification import Specification
 
 DESCRIBE = b"describe"
 """The query that a typed machine answers with its description. It names no version, so release 0.1 rejects it."""
@@ -57,10 +57,13 @@ Type = dict[str, Any]
 
 
 @lru_cache(maxsize=16)
-def description_of(machine: type[Machine], version: int, is_upgrading: bool) -> bytes:
+def description_of(specification: Specification, version: int, is_upgrading: bool) -> bytes:
     """Return the answer to `DESCRIBE`. While `is_upgrading` from 0.1, an exception in a command stops members."""
     describer = Describer(version)
-    calls = {name: describer.call(each) for name, each in machine._typed.calls.items() if each.mark.since <= version}
+    machine = specification.machine
+    calls = {
+        each.stored_name: describer.call(each) for each in specification.calls.values() if each.mark.since <= version
+    }
     return pack_state(
         {
             "format": FORMAT,
@@ -77,10 +80,10 @@ def description_of(machine: type[Machine], version: int, is_upgrading: bool) -> 
 
 
 @lru_cache(maxsize=16)
-def state_description_of(machine: type[Machine]) -> bytes:
+def state_description_of(specification: Specification) -> bytes:
     """Return the answer to `DESCRIBE_STATE`. It covers the newest version, whose fields a snapshot may already hold."""
-    describer = Describer(machine.version)
-    fields = [describer.state_field(each) for each in machine._typed.fields.values()]
+    describer = Describer(specification.machine.version)
+    fields = [describer.state_field(each) for each in specification.fields.values()]
     return pack_state({"format": FORMAT, "fields": fields, "records": describer.records})
 
 
@@ -99,6 +102,7 @@ class Describer:
     def call(self, declared: Declared) -> dict[str, Any]:
         """Describe a command or a query. "validated" names the records in its arguments that may have validators."""
         parameters = [each for each in declared.parameters if each.since <= self._version]
+        parameters = [each for each in parameters if each.name not in declared.pending]
         kinds = reachable([each.kind for each in parameters], self._version)
         return {
             "is_command": declared.mark.is_command,

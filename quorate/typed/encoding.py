@@ -96,6 +96,7 @@ class Encoding:
         version: if nonzero, the bytes depend only on the value and this machine version, not on field order, the
             spelling of annotations or the Python version.
         is_strict: whether to reject an instance of a subclass, such as a `StrEnum` member where a str belongs.
+        is_lean: whether to omit every field that equals its default.
         rows, objects: the shared objects of the snapshot being written or read, respectively.
         removed: checks snapshot fields that the class no longer has.
         choices: the alternatives chosen so far by recursive unions within one value.
@@ -109,6 +110,7 @@ class Encoding:
     is_exact: bool = False
     version: int = 0
     is_strict: bool = False
+    is_lean: bool = False
     rows: Rows | None = None
     objects: Objects | None = None
     removed: RemovedFields | None = None
@@ -146,3 +148,5 @@ REQUEST_1 = Encoding(MAX_DEPTH_1, is_first=True, is_request=True)
 REQUEST_2 = Encoding(MAX_ARGUMENT_DEPTH, is_request=True, has_zones=True)
 VALUE_1 = Encoding(MAX_DEPTH_1, is_first=True)
 VALUE_2 = Encoding(MAX_STATE_DEPTH, has_zones=True)
+LEAN = Encoding(MAX_STATE_DEPTH, has_zones=True, version=1, is_lean=True)
+"""Encodes a value in a way that stays the same when its classes gain fields."""

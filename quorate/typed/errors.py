@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from actors.errors import TookEffect
-from raft.errors import NoEffect, UsageError
+from raft.errors import FatalError, NoEffect, UsageError
 
 
 class InvalidMachine(UsageError, TypeError):
@@ -16,6 +18,13 @@ class WrongArgument(UsageError, TypeError):
 
 class WrongState(UsageError, TypeError):
     """A field holds a value that its annotation does not allow, so a snapshot could not be restored."""
+
+
+class SchemaDiffers(FatalError):
+    """The class does not fit the schema in force, so the member does not start. The previous release still does."""
+
+    def __init__(self, machine: str, problems: Sequence[str]) -> None:
+        super().__init__(f"{machine} does not fit the data that the cluster holds: {'. Also, '.join(problems[:20])}")
 
 
 class CommandFailed(TookEffect):
@@ -47,6 +56,8 @@ class NeedsVersion(Refused):
         super().__init__(
             f"{command} needs version {needed} of the machine, and the cluster uses version {in_force}; the cluster "
             "switches as soon as every member runs the new version"
+            if needed != in_force
+            else f"{command} uses an addition that takes effect as soon as every member has it; try again then"
         )
         self.needed = needed
         self.in_force = in_force

@@ -28,6 +28,7 @@ class Kind:
         is_immutable: whether values are immutable, so that `take` need not copy them.
         is_versioned: whether some values may need a later machine version.
         inner: the kinds of a value's contents.
+        pending: see `restrict`.
         bounds: the declared bounds, which only JSON callers check.
     """
 
@@ -35,6 +36,7 @@ class Kind:
     is_immutable = False
     is_versioned = False
     inner: tuple[Kind, ...] = ()
+    pending: Collection[str] = ()
 
     def __init__(self, text: str, empty: Callable[[], Any] | None = None) -> None:
         self.text = text
@@ -72,6 +74,10 @@ class Kind:
     def inner_at(self, version: int | None) -> Iterable[Kind]:
         """Return the `inner` kinds that exist in a machine version, or all of them if `version` is None."""
         return self.inner
+
+    def restrict(self, pending: Collection[str]) -> None:
+        """Reject, in requests, the alternatives that are not in force. See `schema.py` for their names."""
+        self.pending = pending
 
     # Bulk methods
 

@@ -9,16 +9,17 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overload
 
-from .alarms import MAX_ALARMS, Alarm
-from .containers import PLAIN
+from .alarms import MAX_ALARMS, alarm_of
 from .description import DESCRIBE, DESCRIBE_STATE, description_of, state_description_of
 from .packing import pack
 from .records import initial
-from .replica import Hooks, Replica
+from .replica import HELPERS, Hooks, Replica
 from .specification import Specification
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+    from datetime import datetime
+    from uuid import UUID
 
     from quorate.client.async_client import AsyncClient
     from quorate.client.client import Client
@@ -84,8 +85,10 @@ class Machine:
     def __new__(cls, *args: Any, **kwargs: Any) -> Self:
         """Create the state, so that a subclass needs no `super().__init__()`."""
         machine = super().__new__(cls)
-        vars(machine)["_inside"] = Replica(cls.version)
-        vars(machine).update((name, initial(field)) for name, field in cls._typed.fields.items())
+        vars(machine)["_inside"] = inside = Replica(cls._typed)
+        # Not methods of `Machine`, because users' own fields and methods, also those of mixins, take precedence.
+        vars(machine).update((name, getattr(inside.wall, name)) for name in HELPERS if not hasattr(cls, name))
+        vars(machine).update((name, initial(field)) for name, field in cls._typed.attributes.items())
         return machine
 
     # For commands
@@ -113,12 +116,13 @@ class Machine:
         Args:
             after_ms: the delay in milliseconds, at least 1.
             method: the method to call; later versions of the class must keep it.
-            args: the method's arguments, each of them None, bool, int, float, str or bytes.
+            args: the method's arguments, of the types that commands take; only None, bool, int, float, str and
+                bytes need no annotation.
 
         Raises:
             OverflowError: a million alarms are already pending.
         """
-        inside, alarm = self._inside, _alarm_of(self, method, args)
+        inside, alarm = self._inside, alarm_of(self, method, args)
         due_ms = inside.now_ms + max(1, int(after_ms))
         # Cancel before rescheduling: `set` would keep the old arguments, which may be equal but differ in snapshots (1
         # and 1.0).
@@ -128,7 +132,7 @@ class Machine:
 
     def cancel_alarm(self, method: Callable[[*Args], object], *args: *Args) -> bool:
         """Cancel an alarm and return whether it was pending."""
-        return self._inside.alarms.cancel(_alarm_of(self, method, args))
+        return self._inside.alarms.cancel(alarm_of(self, method, args))
 
     def migrate(self, before: int) -> None:
         """Override this to convert the state when the cluster moves from version `before` to `version_in_force`.
@@ -187,6 +191,16 @@ class Machine:
         return calls_on(cls, client)
 
     if TYPE_CHECKING:
+
+        def now(self) -> datetime:
+            """Return the leader's wall clock as an aware UTC datetime. It never goes back, and it counts downtime."""
+
+        def uuid(self) -> UUID:
+            """Return a random UUID that is the same on every member."""
+
+        def random(self) -> float:
+            """Return a random number in [0, 1) that is the same on every member."""
+
         # Client methods, declared here because type checkers treat the client as the machine.
 
         def __enter__(self) -> Self: ...
@@ -202,7 +216,7 @@ class Machine:
     else:
 
         def __setattr__(self, name: str, value: object) -> None:
-            if name not in self._typed.fields:
+            if name not in self._typed.attributes:
                 raise AttributeError(
                     f"{type(self).__name__} has no field {name}: annotate it in the class, so that snapshots include it"
                 )
@@ -212,14 +226,14 @@ class Machine:
 
     def apply(self, command: bytes) -> bytes:
         """Apply an encoded command and return its encoded result."""
-        return self._inside.answer(self, self._typed.commands, command)
+        return self._inside.apply(self, command)
 
     def read(self, query: bytes) -> bytes:
         """Answer an encoded query."""
         if query == DESCRIBE:
-            return description_of(cast("type", type(self)), self._inside.version, self._inside.is_first)
+            return description_of(self._inside.schema.view, self._inside.version, self._inside.is_first)
         if query == DESCRIBE_STATE:
-            return state_description_of(cast("type", type(self)))
+            return state_description_of(self._inside.schema.view)
         return self._typed.defaultdicts.answer(self, query)
 
     def watcher(self, query: bytes) -> Callable[[], bytes | None]:
@@ -241,6 +255,7 @@ class Machine:
         """Advance log time and fire the alarms that are due."""
         inside = self._inside
         inside.now_ms = now_ms
+        inside.wall.advance(now_ms)
         alarms = inside.alarms
         while alarms.due_ms is not None and alarms.due_ms <= now_ms:
             inside.ring(self, alarms.take())
@@ -282,15 +297,6 @@ class Machine:
     def decode_answer(self, command: bytes, answer: bytes) -> object:
         """Return the result or error that the command's caller gets, for the simulator's failure reports."""
         return self._typed.commands.answered(command, answer)
-
-
-def _alarm_of(machine: Machine, method: Callable[..., object], args: tuple[Any, ...]) -> Alarm:
-    name = getattr(method, "__name__", "")
-    if getattr(method, "__self__", None) is not machine or not callable(getattr(type(machine), name, None)):
-        raise TypeError(f"{method!r} is not a method of this machine, so other members could not call it")
-    if not PLAIN.issuperset(map(type, args)):
-        raise TypeError(f"the arguments of an alarm must be None, bool, int, float, str or bytes: {name}")
-    return Alarm(name, args)
 
 
 _RESERVED = frozenset(name for name in dir(Machine) if not name.startswith("_")) - _SETTINGS | {"close"}

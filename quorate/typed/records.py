@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import MISSING
 from functools import cached_property
 from operator import attrgetter
@@ -14,6 +15,7 @@ from typing import Any, NamedTuple
 
 from .encoding import Encoding, Misfit, Unacceptable
 from .kinds import Composite, Kind, each
+from .packing import pack_state
 
 MAX_SEEN = 256  # cached combinations of valid field types
 
@@ -31,6 +33,7 @@ class Field(NamedTuple):
         is_marked_directly: whether `Since` is outermost in the field's annotation; encoding 1 ignores a nested `Since`.
         is_optional: whether a request may omit the field. A default factory such as `uuid4` would give each member a
             different value.
+        attribute: the field's name in Python; `name` is the one under which it is stored.
     """
 
     name: str
@@ -39,6 +42,7 @@ class Field(NamedTuple):
     since: int = 1
     is_marked_directly: bool = True
     is_optional: bool = True
+    attribute: str = ""
 
     def since_in(self, encoding: Encoding) -> int:
         """Return the machine version that added the field, according to the given serialization format."""
@@ -56,7 +60,8 @@ class _Layout:
 
     def __init__(self, fields: Sequence[Field]) -> None:
         self.fields = fields
-        self.names = names = tuple(field.name for field in fields)
+        self.names = tuple(field.name for field in fields)
+        names = tuple(field.attribute for field in fields)
         self.values: Callable[[Any], tuple[Any, ...]] = (
             attrgetter(*names) if len(names) > 1 else lambda value: tuple([getattr(value, name) for name in names])
         )
@@ -95,9 +100,17 @@ class Named(Composite):
         self.classes = (cls,)
         self.is_mutable = is_mutable
         self.fields: Sequence[Field] = ()
+        self.all_fields: Sequence[Field] = ()  # also those that are not in force
+        self.ignored: dict[str, bytes | None] = {}  # the fields in force that the class lacks, with their defaults
+
+    def restrict(self, pending: Collection[str]) -> None:
+        """Act like a class without the fields that are not in force, but give them their defaults."""
+        self.pending = pending
+        self.define(self.all_fields)
 
     def define(self, fields: Sequence[Field]) -> None:
-        self.fields = fields
+        self.all_fields = fields
+        self.fields = fields = [field for field in fields if field.name not in self.pending]
         self.inner = tuple(field.kind for field in fields)
         self._by_name = {field.name: field for field in fields}
         self._versioned_fields = [field for field in fields if field.since > 1]
@@ -118,7 +131,8 @@ class Named(Composite):
         return encoding.inside(value).inside(value)
 
     def _check_unknown(self, plain: dict[str, Any], missing: Sequence[Field], encoding: Encoding) -> None:
-        if encoding.is_request:
+        unknown = plain.keys() - self._by_name.keys()
+        if encoding.is_request and any(self.ignored.get(name) != pack_state(plain[name]) for name in unknown):
             raise Misfit(self.text, plain)
         if encoding.removed is not None:
             for name in sorted(plain.keys() - self._by_name.keys()):
@@ -131,9 +145,13 @@ class Record(Named):
     def define(self, fields: Sequence[Field]) -> None:
         super().define(fields)
         self._class: Any = self.classes[0]
-        self._declared = _Layout(fields)
-        self._sorted = _Layout(sorted(fields, key=attrgetter("name")))
-        self._readers = [(field.name, field.kind.types, field) for field in fields]
+        self._declared = _Layout(self.fields)
+        self._sorted = _Layout(sorted(self.fields, key=attrgetter("name")))
+        self._readers = [
+            (None if field.name in self.pending else field.name, field.attribute, field.kind.types, field)
+            for field in fields
+        ]
+        self._attributes = {field.attribute: field.name for field in fields}
         self._omitted: dict[tuple[object, ...], list[tuple[str, Any]]] = {}
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
@@ -164,11 +182,11 @@ class Record(Named):
         """Reject instances with attributes other than their fields, which a restore would lose."""
         # Avoid `vars`, which materializes a permanent dict. Without that dict, an instance refers only to its field
         # values and its class.
-        count = len(self.fields)
+        count = len(self.all_fields)
         if count > 1 and {count + 1}.issuperset(map(len, map(gc.get_referents, values))):
             return
         for value in values:
-            for name in getattr(value, "__dict__", {}).keys() - self._by_name.keys() - {"__orig_class__"}:
+            for name in getattr(value, "__dict__", {}).keys() - self._attributes.keys() - {"__orig_class__"}:
                 if self.is_mutable or not isinstance(getattr(self._class, name, None), cached_property):
                     raise Unacceptable(f"has a {self.text} with the attribute {name}, which is not a field of it")
 
@@ -183,7 +201,7 @@ class Record(Named):
                 written[name] = kind.write(written[name], encoding)
             except Misfit as misfit:
                 raise misfit.within(f".{name}") from None
-        if self._versioned_fields:
+        if self._versioned_fields or encoding.is_lean:
             for name, default in self._defaults(encoding):
                 if written[name] == default:
                     del written[name]
@@ -199,13 +217,15 @@ class Record(Named):
             False,
             encoding.version,
             encoding.is_strict,
+            encoding.is_lean,
         )
         if style not in self._omitted:
-            self._omitted[style] = [
-                (field.name, field.kind.encode(field.default(), Encoding(*style)))
-                for field in self._versioned_fields
-                if field.default is not None and field.may_be_omitted(encoding)
-            ]
+            omitted = self._omitted[style] = []  # set first: a default may be an instance of this class
+            for field in self.fields:
+                is_lean = encoding.is_lean and (field.is_optional or not encoding.is_request)
+                if field.default is not None and (is_lean or (field.since > 1 and field.may_be_omitted(encoding))):
+                    with suppress(Misfit):  # nothing checks a record's defaults
+                        omitted.append((field.name, field.kind.encode(field.default(), Encoding(*style))))
         return self._omitted[style]
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
@@ -220,20 +240,20 @@ class Record(Named):
         if self.is_recursive:
             encoding = self._inside(plain, encoding)
         missing: tuple[Field, ...] = ()
-        for name, types, field in self._readers:
+        for name, attribute, types, field in self._readers:
             item = plain.get(name, MISSING)
             if type(item) in types:
-                _set(value, name, item)
+                _set(value, attribute, item)
             elif item is not MISSING:
                 try:
-                    _set(value, name, field.kind.read(item, encoding))
+                    _set(value, attribute, field.kind.read(item, encoding))
                 except Misfit as misfit:
                     raise misfit.within(f".{name}") from None
-            elif field.default is None or (encoding.is_bounded and not field.is_optional):
+            elif field.default is None or (encoding.is_bounded and not field.is_optional and name is not None):
                 raise Misfit(f"{self.text} with a value for {name}, which has no default", plain)
             else:
                 missing += (field,)
-                _set(value, name, field.default())
+                _set(value, attribute, field.default())
         if len(plain) + len(missing) != len(self._readers):
             self._check_unknown(plain, missing, encoding)
 
@@ -263,12 +283,12 @@ class Models(Record):
 
     def check_attributes(self, values: Collection[Any]) -> None:
         """Reject instances with attributes other than their fields."""
-        if any(len(vars(value)) != len(self.fields) for value in values) and self.is_mutable:
+        if any(len(vars(value)) != len(self.all_fields) for value in values) and self.is_mutable:
             raise Unacceptable(f"has a {self.text} with an attribute that is not a field of it")
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
         written = super().write_inline(taken[0], encoding)
-        if unset := sorted(written.keys() - taken[1]):
+        if unset := sorted(written.keys() - map(self._attributes.get, taken[1])):
             written[UNSET] = unset
         return written
 
@@ -284,7 +304,9 @@ class Models(Record):
         value.__setstate__(
             {
                 "__dict__": dict(vars(draft)),
-                "__pydantic_fields_set__": (given.keys() & self._by_name.keys()).difference(unset),
+                "__pydantic_fields_set__": {
+                    field.attribute for field in self.fields if field.name in given and field.name not in unset
+                },
                 "__pydantic_extra__": None,
                 "__pydantic_private__": None,
             }
@@ -300,6 +322,8 @@ class TypedDicts(Named):
         self._required = {field.name for field in fields if field.default is None}
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
+        if self.pending and type(value) is dict:
+            value = {name: item for name, item in value.items() if name not in self.pending}
         if type(value) is dict and not value.keys() <= self._by_name.keys():
             raise Unacceptable(f"has a key that {self.text} lacks")
         return self._converted(value, "take", encoding)

@@ -72,7 +72,7 @@ class Survey:
                     alike = _unseen(alike, seen, self.shared)
                 if record is not None:
                     self._instances.append((field, record, alike))
-                    changing = [each.name for each in record.fields if not each.kind.is_immutable]
+                    changing = [each.attribute for each in record.fields if not each.kind.is_immutable]
                     pending += [(list(map(attrgetter(name), alike)), False) for name in changing]
                     continue
                 if self._walks_keys or cls not in _DICTS:

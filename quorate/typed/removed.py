@@ -19,12 +19,14 @@ class RemovedFields:
         version: the version that was active when the snapshot was taken; 0 if the snapshot may omit fields of that
             version.
         since: the version that added each snapshot field, if above 1.
+        has_schema: whether the snapshot has a schema, which has already allowed the class to lack these fields.
 
     Attributes:
         dropped: the fields whose data was dropped. Record fields begin with a dot.
     """
 
-    def __init__(self, oldest: int, version: int, since: Mapping[str, int]) -> None:
+    def __init__(self, oldest: int, version: int, since: Mapping[str, int], has_schema: bool = False) -> None:
+        self._has_schema = has_schema
         self.dropped: set[str] = set()
         self._oldest = oldest
         self._version = version
@@ -36,7 +38,7 @@ class RemovedFields:
         Raises:
             Unacceptable: the field holds data that a supported version still uses, or it appears to have been renamed.
         """
-        if plain is None or plain == []:
+        if self._has_schema or plain is None or plain == []:
             return
         problem = f"has data in the field {name.lstrip('.')}, which the class lacks"
         since = self._since.get(name, 1)

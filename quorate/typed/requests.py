@@ -13,7 +13,7 @@ A rejected request gets the same answer from every member, even from one whose c
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -21,7 +21,7 @@ from actors.errors import ResultNotKept
 from actors.log import logger
 from raft.errors import PortableError
 
-from .annotations import Kinds, annotations_of, check_default, in_place, marks_of, since_of
+from .annotations import Kinds, annotations_of, check_default, check_unique, in_place, marks_of, since_of, stored_name
 from .answers import RAISED, REFUSED, TOO_EARLY, UNFIT, UNKNOWN, refusal_from
 from .declarations import Mark
 from .encoding import REQUEST_2, VALUE_2, Encoding, Misfit, Unacceptable, UnknownValue
@@ -33,6 +33,7 @@ from .packing import SMALL_BYTES, Refusal, pack, pack_refusal, unpack, unpack_re
 MAX_COMMAND_VALUES = 1 << 20
 MAX_QUERY_VALUES = 1 << 17  # lower, because decoding time is the only limit on the query rate
 
+_LEAN = replace(REQUEST_2, is_lean=True)
 _WITHOUT_ZONES = replace(REQUEST_2, has_zones=False)
 
 OWN_ARGUMENTS = frozenset(("timeout", "consistency"))  # reserved for the client's own use
@@ -48,6 +49,7 @@ class Parameter(NamedTuple):
     Attributes:
         since: the version that added the argument.
         first_since: `since` for encoding 1, which only sees an outermost `Since`.
+        keyword: the argument's name in Python; `name` is the one in requests.
     """
 
     name: str
@@ -56,6 +58,7 @@ class Parameter(NamedTuple):
     is_required: bool
     default: Any
     first_since: int
+    keyword: str
 
 
 class Declared:
@@ -72,6 +75,7 @@ class Declared:
 
     def __init__(self, machine: Any, function: Any, mark: Mark, kinds: Kinds) -> None:
         self.name: str = function.__name__
+        self.stored_name = mark.was or self.name
         self.doc: str = function.__doc__ or ""
         self.mark = mark
         self.machine_name = machine.__name__
@@ -90,6 +94,8 @@ class Declared:
         self.result = in_place(f"the result of {place}", lambda: kinds.of(annotations["return"]))
         self.parameters = parameters = [_parameter(place, each, annotations, kinds) for each in given]
         self._names = tuple(each.name for each in parameters)
+        check_unique(place, list(self._names))
+        self.pending: Collection[str] = ()
         self._types = tuple(each.kind.types for each in parameters)
         self._by_place = sum(each.kind is not each.KEYWORD_ONLY for each in given)
         self.call = function if self._by_place == len(given) else self._calling_by_name(function)
@@ -114,7 +120,7 @@ class Declared:
                 raise InvalidMachine(f"{self.place}: the default of {misfit.describe(each.name)}") from None
 
     def _calling_by_name(self, function: Any) -> Any:
-        names, by_place = self._names[self._by_place :], self._by_place
+        names, by_place = [each.keyword for each in self.parameters[self._by_place :]], self._by_place
 
         def call(machine: Any, *args: Any) -> Any:
             return function(machine, *args[:by_place], **dict(zip(names, args[by_place:], strict=True)))
@@ -122,7 +128,7 @@ class Declared:
         return call
 
     def _head_for(self, needs: int, names: Iterable[str]) -> bytes:
-        return head_of(needs, self.name, names)
+        return head_of(needs, self.stored_name, names)
 
     # For callers
 
@@ -139,12 +145,23 @@ class Declared:
                 values = self._encoded(values, encoding)
                 break
         head = self._head
-        if self._is_versioned:
+        if self._is_versioned or encoding.is_lean:
             head, values = self._without_defaults(values, encoding)
         try:
             return head + pack(values)
         except UnicodeEncodeError as error:
             raise WrongArgument(f"{self.place}: a str cannot be encoded: {error.reason}") from None
+
+    def lean(self, args: tuple[Any, ...], kwargs: dict[str, Any], error: NeedsVersion) -> bytes:
+        """Re-encode a rejected request without the values that equal their defaults, which may not be in force yet.
+
+        Raises:
+            NeedsVersion: that leaves nothing out, or cannot help.
+        """
+        request = self.encode(args, kwargs, _LEAN)
+        if error.needed != error.in_force or request == self.encode(args, kwargs):
+            raise error
+        return request
 
     def without_zones(self, args: tuple[Any, ...], kwargs: dict[str, Any], error: UnknownCommand) -> bytes:
         """Re-encode a rejected request with UTC offsets, since members before encoding 2 reject time zones.
@@ -170,7 +187,7 @@ class Declared:
             bound = self._signature.bind(*args, **kwargs).arguments
         except TypeError as error:
             raise WrongArgument(f"{self.place}: {error}") from None
-        return [bound.get(each.name, each.default) for each in self.parameters]
+        return [bound.get(each.keyword, each.default) for each in self.parameters]
 
     def _encoded(self, values: list[Any], encoding: Encoding) -> list[Any]:
         encoded = []
@@ -178,7 +195,7 @@ class Declared:
             try:
                 encoded.append(parameter.kind.encode(value, encoding))
             except Misfit as misfit:
-                raise WrongArgument(f"{self.place}: {misfit.describe(parameter.name)}") from None
+                raise WrongArgument(f"{self.place}: {misfit.describe(parameter.keyword)}") from None
         return encoded
 
     def _without_defaults(self, values: list[Any], encoding: Encoding) -> tuple[bytes, list[Any]]:
@@ -186,7 +203,8 @@ class Declared:
         sent = [
             (each, value)
             for each, value in zip(self.parameters, values, strict=True)
-            if each.since == 1 or value != each.kind.encode(each.default, encoding)
+            if (each.is_required if encoding.is_lean else each.since == 1)
+            or value != each.kind.encode(each.default, encoding)
         ]
         needs = max([self.mark.since, *[max(each.since, each.kind.needs(value, encoding)) for each, value in sent]])
         return self._head_for(needs, [each.name for each, _ in sent]), [value for _, value in sent]
@@ -328,7 +346,7 @@ class Requests:
     def __init__(self, declared: Iterable[Declared], are_commands: bool) -> None:
         self.are_commands = are_commands
         self.max_values = MAX_COMMAND_VALUES if are_commands else MAX_QUERY_VALUES
-        self._declared = {each.name.encode(): each for each in declared}
+        self.declared = self._declared = {each.stored_name.encode(): each for each in declared}
         self._shapes: dict[bytes, Shape] = {}  # by the request's head, up to the closing parenthesis
 
     def parse(self, request: bytes, version: int, encoding: Encoding) -> tuple[Shape, list[Any]]:
@@ -404,7 +422,7 @@ class Requests:
         if declared is None or declared.mark.since > version:
             raise Rejected(UNKNOWN, "")
         names = [each.decode(errors="replace") for each in listed.split(b",", MAX_NAMES)] if listed else []
-        known = {each.name: each for each in declared.parameters}
+        known = {each.name: each for each in declared.parameters if each.name not in declared.pending}
         for each in names:
             if each not in known or (known[each].first_since if encoding.is_first else known[each].since) > version:
                 raise Rejected(UNKNOWN, each[:MAX_NAME_LENGTH])
@@ -430,4 +448,5 @@ def _parameter(place: str, each: inspect.Parameter, annotations: dict[str, Any],
     is_required = each.default is each.empty
     check_default(f"{place}: {name}", since, not is_required)
     first_since = since if marks_of(annotations[name]) else 1
-    return Parameter(name, kind, since, is_required, None if is_required else each.default, first_since)
+    default = None if is_required else each.default
+    return Parameter(stored_name(annotations[name], name), kind, since, is_required, default, first_since, name)

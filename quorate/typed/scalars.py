@@ -128,6 +128,10 @@ class Member(Converted):
     """The serializer for an enum: members are encoded by name, or by value for a `Flag`."""
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
+        if self.pending and encoding.is_request:
+            members = [self.cls.__members__[name] for name in self.pending]  # type: ignore[attr-defined]
+            if any(plain == each.name or (type(plain) is int and plain & each.value) for each in members):
+                raise Misfit(self.text, plain)
         try:
             return self._read(plain)
         except (KeyError, ValueError):
@@ -236,6 +240,8 @@ class Choice(Kind):
         return plain
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
+        if self.pending and encoding.is_request and repr(plain) in self.pending:
+            raise Misfit(self.text, plain)
         try:
             return self.write(plain, encoding)
         except Misfit:

@@ -12,6 +12,8 @@ from dataclasses import replace
 from itertools import islice
 from typing import Any, NamedTuple
 
+from raft.errors import PortableError
+
 from .encoding import VALUE_1, VALUE_2, Encoding, Misfit
 from .errors import WrongState
 from .kinds import Kind
@@ -111,6 +113,14 @@ def _wrong(machine: str, name: str, misfit: Misfit) -> WrongState:
     )
 
 
+class UnreadableField(PortableError, ValueError):
+    """A field of a snapshot does not match the class."""
+
+    def __init__(self, field: str, problem: str) -> None:
+        super().__init__(f"in the snapshot, {problem}")
+        self.field = field
+
+
 class Contents(NamedTuple):
     """The decoded contents of a snapshot.
 
@@ -128,8 +138,12 @@ class Contents(NamedTuple):
     dropped: Sequence[str]
 
 
-def read(chunks: Iterable[bytes], fields: Mapping[str, Field], oldest: int) -> Contents:
-    """Read a snapshot for a class that has the given fields and supports version `oldest` and later.
+def read(
+    chunks: Iterable[bytes], fields_for: Callable[[int, dict[str, Any]], Mapping[str, Field]], oldest: int
+) -> Contents:
+    """Read a snapshot for a class that supports version `oldest` and later.
+
+    `fields_for` returns the class's fields, given the snapshot's version and the rest of its header.
 
     Raises:
         ValueError: the snapshot is malformed, does not match the fields, or holds data that would be lost.
@@ -140,8 +154,9 @@ def read(chunks: Iterable[bytes], fields: Mapping[str, Field], oldest: int) -> C
             is_first = "encoding" not in more
         case _:
             raise ValueError("the snapshot was not written by a typed machine, or comes from a later release")
+    fields = fields_for(version, more)
     since: Any = more.get("since", {})
-    removed = RemovedFields(oldest, 0 if is_first else version, since)
+    removed = RemovedFields(oldest, 0 if is_first else version, since, has_schema="schema" in more)
     objects = Objects()
     encoding = replace(VALUE_1 if is_first else VALUE_2, objects=objects, removed=removed)
     collected: dict[str, Any] = {}
@@ -169,9 +184,9 @@ def read(chunks: Iterable[bytes], fields: Mapping[str, Field], oldest: int) -> C
         for each, plain in unknown.items():
             removed.check(each, plain, [field for field in fields.values() if field.name not in values])
     except Misfit as misfit:
-        raise ValueError(f"in the snapshot, {misfit.describe(name)}") from None
+        raise UnreadableField(name, misfit.describe(name)) from None
     except (ArithmeticError, AttributeError, LookupError, TypeError) as error:
-        raise ValueError(f"in the snapshot, {name} is malformed, or its type has changed") from error
+        raise UnreadableField(name, f"{name} is malformed, or its type has changed") from error
     return Contents(is_first, version, now_ms, values, sorted(removed.dropped))
 
 

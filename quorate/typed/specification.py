@@ -3,22 +3,29 @@
 from __future__ import annotations
 
 import binascii
-from functools import partial
-from typing import Any, ClassVar, Final, get_origin
+import inspect
+from functools import cache, cached_property, partial
+from typing import TYPE_CHECKING, Any, ClassVar, Final, get_origin
 
-from .annotations import Kinds, annotations_of
+from .annotations import Kinds, annotations_of, check_unique
+from .bytecode import ANYTHING, names_by_method
 from .constants import check_constants
 from .containers import Mapping
 from .declarations import mark_of
 from .defaultdicts import DefaultDicts
 from .encoding import VALUE_2, Misfit
 from .errors import InvalidMachine
-from .kinds import reachable
+from .kinds import Kind, reachable
+from .packing import unpacker
 from .records import Field, Named, Record
 from .requests import Declared, Requests
+from .schema import COMMANDS, FIELDS, OPTIONAL, Extraction
 from .snapshots import ALARMS
 from .strangers import UnknownCommandLog
 from .type_names import written
+
+if TYPE_CHECKING:
+    from .compatibility import Compatibility
 
 _ALARMS = list[tuple[int, str, tuple[None | bool | int | float | str | bytes, ...]]]  # due time, method, args
 _WITHOUT_FIELDS = frozenset(("quorate.typed.machine", "builtins", "abc", "typing"))
@@ -45,9 +52,13 @@ class Specification:
     """
 
     def __init__(self, cls: type, version: int, reserved: frozenset[str], settings: frozenset[str]) -> None:
+        self.machine: Any = cls
+        self._arguments = version, reserved, settings
+        self._views: dict[object, Specification] = {}
+        self.alarm_kinds: dict[tuple[str, int], list[Kind]] = {}
         self.calls: dict[str, Declared] = {}
         self.unknown_commands = UnknownCommandLog(cls.__name__)
-        kinds = Kinds()
+        self.kinds = kinds = Kinds()
         self.alarms = Field(ALARMS, kinds.of(_ALARMS), list)
         fields = []
         annotations = _annotations(cls)
@@ -67,18 +78,15 @@ class Specification:
                     )
                 self.calls[name] = Declared(cls, getattr(cls, name), mark, kinds)
         kinds.finish()
-        self.fields = {field.name: _with_default(cls, field, annotations[field.name]) for field in fields}
+        self.fields = {field.name: _with_default(cls, field, annotations[field.attribute]) for field in fields}
+        self.attributes = {field.attribute: self.fields[field.name] for field in fields}
+        check_unique(cls.__name__, [field.name for field in fields])
+        check_unique(cls.__name__, [each.stored_name for each in self.calls.values()])
         self.defaultdicts = DefaultDicts(fields)
-        records = [kind for kind in reachable(field.kind for field in fields) if isinstance(kind, Record)]
-        self.records = {kind.classes[0]: kind for kind in records}
-        mappings = [kind for kind in reachable(field.kind for field in fields) if isinstance(kind, Mapping)]
-        self.has_composite_keys = any(not kind.inner[0].is_immutable for kind in mappings)
-        self.has_links = any(kind.is_linked for kind in records)
+        self._index()
         declared = self.calls.values()
         for each in declared:
             each.check_defaults()
-        self.commands = Requests((each for each in declared if each.mark.is_command), are_commands=True)
-        self.queries = Requests((each for each in declared if not each.mark.is_command), are_commands=False)
         latest = max(
             [kinds.latest]
             + [since for each in declared for since in (each.mark.since, *[one.since for one in each.parameters])]
@@ -88,6 +96,69 @@ class Specification:
                 f"{cls.__name__} uses since={latest} or Since({latest}) but declares version {version}; write "
                 f"version = {latest}"
             )
+
+    def _index(self) -> None:
+        kinds = list(reachable(field.kind for field in self.fields.values()))
+        self.records = {kind.classes[0]: kind for kind in kinds if isinstance(kind, Record)}
+        self.has_composite_keys = any(not kind.inner[0].is_immutable for kind in kinds if isinstance(kind, Mapping))
+        self.has_links = any(kind.is_linked for kind in self.records.values())
+        self.commands = Requests((each for each in self.calls.values() if each.mark.is_command), are_commands=True)
+        self.queries = Requests((each for each in self.calls.values() if not each.mark.is_command), are_commands=False)
+
+    @cached_property
+    def extraction(self) -> Extraction:
+        """The class's schema."""
+        return Extraction(self)
+
+    @cached_property
+    def field_users(self) -> dict[str, list[str]]:
+        """For each field, the commands and other methods that may refer to it."""
+        methods = {
+            self.calls[name].stored_name if name in self.calls else name: names
+            for name, names in names_by_method(self.machine).items()
+            if name not in self.calls or self.calls[name].mark.is_command
+        }
+        return {
+            name: sorted(method for method, names in methods.items() if names & {field.attribute, ANYTHING})
+            for name, field in self.fields.items()
+        }
+
+    @cache  # noqa: B019 (classes live as long as the process)
+    def check_call(self, method: str, count: int) -> None:
+        """Raise `TypeError` unless a method takes this many positional arguments."""
+        inspect.signature(getattr(self.machine, method)).bind(None, *range(count))
+
+    def restricted(self, fit: Compatibility) -> Specification:
+        """Return the class as far as it is in force: without its pending parts, and with the defaults in force."""
+        key = frozenset(fit.pending), frozenset(fit.defaults.items()), frozenset(fit.ignored.items())
+        if not any(key):
+            return self
+        if key not in self._views:
+            view = self._views[key] = Specification(self.machine, *self._arguments)
+            view._restrict(fit)
+        return self._views[key]
+
+    def _restrict(self, fit: Compatibility) -> None:
+        def pending(owner: str) -> set[str]:
+            return {name for each, name in fit.pending if each == owner}
+
+        for owner, kinds in self.extraction.kinds.items():
+            for kind in kinds:
+                if isinstance(kind, Named):
+                    kind.ignored = {name: default for (each, name), default in fit.ignored.items() if each == owner}
+                    kind.all_fields = [_as_in_force(field, fit, owner) for field in kind.all_fields]
+                kind.restrict(pending(owner))
+        for declared in self.commands.declared.values():
+            owner = f"{declared.stored_name}()"
+            declared.pending = pending(owner)
+            for at, each in enumerate(declared.parameters):
+                if (owner, each.name) in fit.defaults:
+                    default = _as_in_force(Field(each.name, each.kind, None), fit, owner).default
+                    declared.parameters[at] = each._replace(is_required=default is None, default=default and default())
+        self.fields = {name: field for name, field in self.fields.items() if name not in pending(FIELDS)}
+        self.calls = {name: each for name, each in self.calls.items() if each.stored_name not in pending(COMMANDS)}
+        self.kinds.finish()
+        self._index()
 
     def since(self, version: int) -> dict[str, int]:
         """Map each field of `version` to the version that added it, omitting fields from version 1."""
@@ -103,6 +174,13 @@ class Specification:
         inside = [kind for kind in reachable((field.kind for field in own), version) if isinstance(kind, Named)]
         names = [(f".{field.name}", field.since) for kind in inside for field in kind.fields if field.since <= version]
         return sorted(names + [(field.name, field.since) for field in own])
+
+
+def _as_in_force(field: Field, fit: Compatibility, owner: str) -> Field:
+    packed = fit.defaults.get((owner, field.name), OPTIONAL)
+    if packed == OPTIONAL:
+        return field
+    return field._replace(default=packed and (lambda: field.kind.read(next(unpacker([packed])), VALUE_2)) or None)
 
 
 def _annotations(cls: type) -> dict[str, Any]:
@@ -125,8 +203,8 @@ def _check_name(cls: type, name: str, reserved: frozenset[str]) -> None:
 
 def _with_default(cls: type, field: Field, annotation: Any) -> Field:
     """Return the field with its default: the class attribute, or else its type's empty value."""
-    if hasattr(cls, field.name):
-        default = getattr(cls, field.name)
+    if hasattr(cls, field.attribute):
+        default = getattr(cls, field.attribute)
         try:
             field.kind.encode(default, VALUE_2)
         except Misfit as misfit:

@@ -31,11 +31,8 @@ class UnknownCommandLog:
         self._names.add(name)
         logger.error(
             "{} does not know the command {} as it was sent for version {}, which is in force; if the class of another "
-            "member does, their states differ: raise version in that class, and mark the command with since={}, or its "
-            "new argument with Since({})",
+            "member does, their states differ: run the same class on all members until the feature level is 6",
             self._machine,
             name,
             version,
-            version + 1,
-            version + 1,
         )

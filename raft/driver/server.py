@@ -1,9 +1,13 @@
 """The actor as servers run it: with every optional feature. Boards build a bare `RaftActor` to save memory."""
 
+from ..errors import StateDiffers
+from ..members.checksum_comparison import ChecksumComparison
 from ..members.leader_loss import FastFailover
 from ..members.machine_setup import MachineSetup
 from ..members.machine_versions import MachineVersions
+from ..members.schema_changes import SchemaChanges
 from ..members.state_comparison import StateComparison
+from ..members.wall_clock import WallClock
 from ..node import Node
 from .actor import RaftActor
 from .restoring import Restoration
@@ -32,25 +36,64 @@ class SharingActor(RaftActor):
             self._lock.end_change(is_complete)
 
 
+class TypedActor(SharingActor):
+    """The actor of a typed machine, which must be wrapped in an `actors.replay_check.ReplayCheck`."""
+
+    def __init__(self, wall_clock: WallClock, *args, **features) -> None:
+        super().__init__(*args, **features)
+        self._wall_clock = wall_clock
+
+    def _propose(self, proposal, now: int) -> None:
+        self._wall_clock.settle(now)
+        super()._propose(proposal, now)
+
+    def _settle(self, first: int, answers: "list[object]") -> None:
+        self._machine.flush()
+        super()._settle(first, answers)
+
+    def on_drained(self) -> None:
+        """End the batch, and note its results."""
+        try:
+            super().on_drained()
+        except StateDiffers:
+            self._machine.forget()
+            raise
+        self._machine.flush()
+
+
 def server_actor(
-    node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late, lock=None
+    node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late, lock=None, wall=None
 ) -> RaftActor:
     """Return an actor that uses these ports (see `ports.py`).
 
     `is_late` is described in `RaftActor`. `lock` guards a state machine that other threads read; the restorer must
-    hold it too.
+    hold it too. `wall` is the source of a `WallClock`, given only for a typed machine; see `TypedActor`.
     """
     snapshots = SnapshotScheduler(node, machine, storage, clock)
     duties: "list[object]" = []
-    if hasattr(machine, "version"):
+    if wall is not None:
+        sessions = machine.sessions
+        wall_clock = WallClock(node, wall, sessions.hooks.uses_clock)
+        snapshots.is_allowed = machine.allows_snapshot
+        machine.state.is_cheap = lambda: not snapshots.is_long
+        duties += [
+            wall_clock,
+            machine,
+            SchemaChanges(node, sessions, machine.is_verified),
+            MachineVersions(node, machine.version, sessions.max_version),
+            StateComparison(node, machine.state, sessions.digest_done),
+            ChecksumComparison(node, sessions),
+        ]
+    elif hasattr(machine, "version"):
         duties.append(MachineVersions(node, machine.version))
     if getattr(machine, "setup", None) is not None:
         duties.append(MachineSetup(node, machine.setup))
-    if hasattr(machine, "state"):
+    if wall is None and hasattr(machine, "state"):
         machine.state.is_cheap = lambda: not snapshots.is_long
         duties.append(StateComparison(node, machine.state))
-    return SharingActor(
-        lock,
+    make, first = (SharingActor, (lock,)) if wall is None else (TypedActor, (wall_clock, lock))
+    return make(  # type: ignore[no-any-return]
+        *first,
         node,
         clock,
         timer,

@@ -46,11 +46,15 @@ class SnapshotScheduler:
     Attributes:
         size_bytes: the size of the newest snapshot's content; 0 if unknown.
         failure: the exception that made the last attempt fail, or None.
+        is_allowed: returns whether a snapshot may be taken; it is told whether the thresholds do not ask for one.
+        is_last: whether the node is about to stop, so that a snapshot must not wait for its slot.
         handlers: maps each mailbox message class that this object handles to its handler.
     """
 
     def __init__(self, node: "Node", machine, storage, clock) -> None:
         self.size_bytes = 0
+        self.is_allowed = lambda is_extra: True
+        self.is_last = False
         self.failure: "Exception | None" = None
         self.handlers = {SnapshotSaved: self._on_saved, SnapshotAborted: self._on_failed}
         self._node = node
@@ -72,7 +76,11 @@ class SnapshotScheduler:
         """Start saving a snapshot that is due, unless it should be deferred."""
         if self._is_busy or now < self._retries.due_ms:
             return
-        if self._should_wait(now) if self.is_long else self._is_early():  # each case has its own slots
+        if not self.is_allowed(not self._has_grown(1)):
+            return
+        if self.is_last:
+            pass
+        elif self._should_wait(now) if self.is_long else self._is_early():  # each case has its own slots
             return
         self._has_handed_over = False
         self._covered_bytes = self._node.log.applied_bytes

@@ -15,6 +15,8 @@
 - `STORE`, `STORE_SESSION`: like `PLAIN` and `SESSION`, but the command is for the store beside the state machine (see
   `side_store.py`). A session may have commands of both kinds.
 - `TOKENS`: revokes, reinstates or lists client tokens, from feature level 5 on; `revocations.py` decodes it.
+- `SCHEMA`, `CLOCK`, `CHECK`, `VERDICT`: proposed by the leader for a typed machine; see `schema_changes.py`,
+  `wall_clock.py` and `checksum_comparison.py` in `raft/members`. For any other machine they are invalid.
 
 Releases at feature level 1 treat `LIMITS`, `CLOSE` and `OPEN` as invalid, so none is proposed below `CLOSING_LEVEL`.
 The same holds for `MACHINE`, `COMPARE` and `EXPECT` below `MACHINE_LEVEL`, and for the store's kinds below
@@ -42,6 +44,11 @@ STORE = 10
 STORE_SESSION = 11
 STORE_KINDS = (b"\x0a", b"\x0b")  # the first byte of a command for the store
 TOKENS = 12
+SCHEMA = 13
+CLOCK = 14
+CHECK = 15
+VERDICT = 16
+TYPED_KINDS = (b"\x0d", b"\x0e", b"\x0f", b"\x10")
 
 CLOSING_LEVEL = 2  # the feature level (see `raft.features`) that introduces `LIMITS`, `CLOSE` and `OPEN`
 STORE_LEVEL = 5  # the feature level that introduces `STORE` and `STORE_SESSION`
@@ -130,6 +137,26 @@ def compare() -> bytes:
 def expect_state(index: int, digest: int) -> bytes:
     """Encode a command that stops every member whose state digest at a given entry differs from the expected one."""
     return struct.pack(">BQQ", EXPECT, index, digest)
+
+
+def set_schema(payload: bytes) -> bytes:
+    """Encode a command that changes a typed machine's schema."""
+    return b"\x0d" + payload
+
+
+def set_clock(wall_ms: int, seed: bytes) -> bytes:
+    """Encode a command that ties log time to the wall clock, in milliseconds since 1970, and seeds random values."""
+    return b"\x0e" + wall_ms.to_bytes(6, "big") + seed
+
+
+def check() -> bytes:
+    """Encode a command that makes all members compare their results."""
+    return b"\x0f"
+
+
+def verdict(kind: int, index: int, has_majority: bool, table: bytes) -> bytes:
+    """Encode a command by which members judge their checksums at an index."""
+    return struct.pack(">BBQB", VERDICT, kind, index, has_majority) + table
 
 
 def close(session: int) -> bytes:

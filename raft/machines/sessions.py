@@ -6,13 +6,15 @@ before, under any leader, the wrapper returns the original reply, and the state 
 """
 
 from raft.errors import ReadFailed
-from raft.features import BASE_LEVEL, FEATURE_LEVEL
+from raft.features import BASE_LEVEL, FEATURE_LEVEL, SCHEMA_LEVEL
 from raft.members.state_comparison import PROMPT_LEVEL
 
 from . import result_codec, revocations, sections
 from .chunks import chunks_of
 from .machine_version import MachineVersion
 from .session_commands import (
+    CHECK,
+    CLOCK,
     CLOSE,
     CLOSING_LEVEL,
     COMPARE,
@@ -24,11 +26,13 @@ from .session_commands import (
     OPEN,
     PLAIN,
     REGISTER,
+    SCHEMA,
     STAMP,
     STORE,
     STORE_KINDS,
     STORE_LEVEL,
     STORE_SESSION,
+    TYPED_KINDS,
     StoreBytes,
     decode,
     numbers_in,
@@ -75,6 +79,8 @@ class SessionMachine:
         sections: the replicated state that has a section in the snapshot, by name.
         version: the version of the state machine.
         state: the digest of the state, for comparison with other members.
+        hooks: those of a typed machine; None for another machine.
+        on_digest: called with the index and the table of each digest of a typed machine's state.
         skipped: the term of each entry that an operator has skipped, by index.
         has_failed_in_time: whether `pass_time` has raised; if so, the failure was not caused by a command.
     """
@@ -98,6 +104,8 @@ class SessionMachine:
         self.skipped: dict[int, int] = {}
         self.has_failed_in_time = False
         self._hooks: Hooks | None = getattr(machine, "__quorate__", None)
+        self.hooks: Any = self._hooks if hasattr(self._hooks, "schema") else None
+        self.on_digest: Callable[[int, bytes], None] = lambda index, table: None
         self._use_level: Callable[[int], bool | None] | None = (
             getattr(machine, "__quorate_level__", None) if self._hooks is None else self._hooks.use_level
         )
@@ -141,6 +149,8 @@ class SessionMachine:
             table.expire(entry.stamp_ms)
         if self._level < FEATURE_LEVEL:
             self._follow_level(entry.index)
+        if self.hooks is not None and entry.data[0:1] == b"\x0e":  # first, because alarms that are due read the clock
+            self.hooks.set_clock(entry.data[1:], entry.stamp_ms)
         if self._pass_time is not None:
             try:
                 self._pass_time(entry.stamp_ms)
@@ -256,6 +266,8 @@ class SessionMachine:
         """Apply an entry that does not belong to a client session."""
         if entry.data[:1] == revocations.PREFIX and self._level_at(entry.index) >= revocations.REVOCATION_LEVEL:
             return self.revocations.apply(entry.data[1:])
+        if self.hooks is not None and entry.data[:1] in TYPED_KINDS:
+            return self._apply_to_typed(entry.data[0], entry.data[1:], entry.index)
         table = self._table
         has_version = False
         try:
@@ -294,9 +306,13 @@ class SessionMachine:
         if command.kind == MACHINE:
             if level < MACHINE_LEVEL:
                 return self.version.begin(command.payload)
+            if int.from_bytes(command.payload[:4], "big") > self.max_version(level):
+                return False
             return self.version.agree(entry.index, command.payload)
         if level < MACHINE_LEVEL:
             raise ValueError(f"this needs feature level {MACHINE_LEVEL}")
+        if command.kind == COMPARE and self.compares_checksums:
+            self.hooks.check_results(entry.index)
         if command.kind == EXPECT:
             self.state.expect(int.from_bytes(command.payload[:8], "big"), int.from_bytes(command.payload[8:], "big"))
         elif self.state.is_outdated(entry.index, entry.stamp_ms):
@@ -306,6 +322,39 @@ class SessionMachine:
         else:
             self.state.begin(entry.index)
         return False
+
+    def max_version(self, level: int) -> int:
+        """Return the highest machine version that may take effect: that of a typed machine must be in its schema."""
+        if self.hooks is None or level < SCHEMA_LEVEL:
+            return 1 << 32
+        return int(max(self.version.in_force, self.hooks.schema.max_version))
+
+    @property
+    def compares_checksums(self) -> bool:
+        """Whether replicas are compared as in `raft.members.checksum_comparison`."""
+        return self.hooks is not None and self.state.is_possible and self.hooks.schema.schema is not None
+
+    def digest_done(self) -> bool:
+        """Handle a state digest that is complete; return whether `checksum_comparison` reports it."""
+        if self.hooks is not None:
+            self.on_digest(self.state.index, self.hooks.state_table(self.state.index, self.state.value))
+        return self.compares_checksums
+
+    def _apply_to_typed(self, kind: int, payload: bytes, index: int) -> Reply:
+        """Apply one of `TYPED_KINDS`. Raises `SchemaDiffers` or `StateDiffers` if this member must stop."""
+        if kind != CLOCK and self._level_at(index) < SCHEMA_LEVEL:
+            return Reply(INVALID, f"there is no kind {kind}")
+        needs_snapshot = False
+        if kind == SCHEMA:
+            needs_snapshot = self.hooks.change_schema(payload)
+        elif kind == CHECK:
+            self.hooks.check_results(index)
+        elif kind != CLOCK and len(payload) > 10:
+            at = int.from_bytes(payload[1:9], "big")
+            needs_snapshot = self.hooks.checksums.judge(payload[0], at, payload[9] == 1, payload[10:])
+        if needs_snapshot:
+            self.version.raised_index = index  # new members must get a snapshot instead of the earlier entries
+        return Reply(APPLIED)
 
     def _comparable(self) -> "tuple[int, Iterable[bytes]]":
         assert self._hooks is not None

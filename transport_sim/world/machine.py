@@ -409,7 +409,7 @@ class SnapshotMachine(Machine):
         fields = {}
         if self.typed is not None:
             contents = self._contents(self._measure(SNAPSHOT, self.typed.inner.comparable)[1])
-            fields = self._measure(COMPARISON, self.typed.inner.checksums, contents)
+            fields = self._measure(COMPARISON, self.typed.inner.field_checksums, contents)
         state: bytes = self._measure(COMPARISON, digest, contents)
         self._agreement.reached(self._owner, self._position, len(self.commands), state, restored, fields)
 

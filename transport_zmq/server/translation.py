@@ -20,6 +20,7 @@ from raft.machines.session_commands import (
     SESSION,
     STORE_KINDS,
     STORE_SESSION,
+    TYPED_KINDS,
     StoreBytes,
     close,
     compare,
@@ -72,7 +73,7 @@ BATCHABLE_COMMAND = re.compile(
 _PLAIN = plain(b"")  # the prefix of a command without a session
 _SESSIONLESS = _PLAIN, plain(StoreBytes())
 _LIMITS = set_limits(b"")
-_OF_MEMBERS = set_machine(b""), compare(), expect_state(0, 0)[:1]
+_OF_MEMBERS = set_machine(b""), compare(), expect_state(0, 0)[:1], *TYPED_KINDS
 _REGISTER = register()
 
 

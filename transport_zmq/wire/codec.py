@@ -25,7 +25,9 @@ import msgpack
 
 from raft.entries import Entry
 from raft.errors import MalformedConfiguration
+from raft.members.checksum_comparison import ChecksumReport
 from raft.members.machine_versions import MachineNote
+from raft.members.schema_changes import SchemaNote
 from raft.members.state_comparison import DigestReport
 from raft.membership import Configuration
 from raft.messages import (
@@ -80,6 +82,8 @@ KINDS: dict[int, type[Any]] = {
     18: NotMember,  # since version 2
     19: MachineNote,  # since version 4
     20: DigestReport,  # since version 4
+    21: SchemaNote,  # since version 5
+    22: ChecksumReport,  # since version 5
 }
 
 

@@ -1,0 +1,266 @@
+"""Guards a typed machine across restarts and deploys (contract T5).
+
+A member notes a checksum of each result, its state digests, its schema and a fingerprint of its code. After a restart
+it checks the replay against these notes. They are never synced: after a power failure some may be missing, and the
+entries that they covered are then replayed unchecked.
+"""
+
+from __future__ import annotations
+
+import binascii
+import struct
+from collections.abc import Collection, Iterator
+from typing import TYPE_CHECKING, Any, Protocol
+
+from actors.log import logger
+from raft.driver.ports import MachineWrapper
+from raft.errors import ReplayDiffers
+from raft.features import SCHEMA_LEVEL
+
+if TYPE_CHECKING:
+    from raft.entries import Entry
+    from raft.node import Node
+
+RESULTS, SCHEMA, SKIPPED = ACCEPTABLE = ("results", "schema", "skipped")
+
+TRIAL_MS = 2000  # after a write, until the state is saved on trial
+TRIAL_BYTES = 1 << 16  # the pause grows by `TRIAL_MS` for this much state, which keeps the cost near 0.1 % of a core
+
+_CODE, _DIGEST, _RESULTS, _SCHEMA = b"c", b"d", b"r", b"s"
+_FRAME = struct.Struct("<II")  # size and CRC-32
+_RESULT = struct.Struct("<QQI")  # index, term, checksum
+_ENTRY = struct.Struct("<QQ")  # index, term
+
+
+class Notes(Protocol):
+    """A file that is never synced. Its methods do not raise."""
+
+    def read(self) -> bytes: ...
+
+    def append(self, data: bytes) -> None: ...
+
+    def replace(self, data: bytes) -> None: ...
+
+
+class ReplayCheck(MachineWrapper):
+    """Wraps a typed machine's `SessionMachine`. It is also a duty; see `raft.driver.log_timer`.
+
+    Args:
+        machine: `sessions`, or a wrapper of it.
+        notes: None to keep none.
+        accepted: the losses that the user has accepted, from `ACCEPTABLE`.
+
+    Raises:
+        SchemaDiffers: the class does not fit the schema in the notes.
+    """
+
+    def __init__(
+        self, node: Node, machine: Any, sessions: Any, notes: Notes | None, accepted: Collection[str] = ()
+    ) -> None:
+        super().__init__(machine)
+        self.sessions = sessions
+        self._node, self._apply, self._notes, self._accepted = node, machine.apply, notes, accepted
+        self._hooks = hooks = self.sessions.hooks
+        self._checksums = hooks.checksums
+        self._stored_index = node.log.last_index
+        self._latest: dict[bytes, bytes] = {}  # the last note of each kind but results
+        self._frames: list[tuple[int, bytes]] = []  # the results in the file, with the last index of each frame
+        self._unwritten: list[bytes] = []
+        self._expected: dict[int, tuple[int, int]] = {}
+        self._covered = 0  # the snapshot up to which the notes were trimmed
+        self._generation = -1
+        self._contradicted: set[str] = set()
+        self._has_skipped = self._has_started = False
+        self._trial: Iterator[bytes] | None = None
+        self._trial_ms: int | None = None
+        self._trial_bytes = self._tried_index = 0
+        self._is_saveable = not self._stored_index
+        self._read()
+        if SCHEMA in accepted and len(node.configuration.members) == 1:
+            hooks.schema.accepts_any = True
+        if _SCHEMA in self._latest:
+            hooks.check_schema(self._latest[_SCHEMA])
+        digest_index = _ENTRY.unpack_from(self._latest[_DIGEST])[0] if _DIGEST in self._latest else 0
+        self._until = max([digest_index, *self._expected])
+        self._is_replaying = True
+        self.sessions.on_digest = self._note_digest
+        self._hold_level()
+
+    # Applying entries
+
+    def apply(self, entry: Entry) -> Any:
+        """Apply an entry, and note its result.
+
+        Raises:
+            ReplayDiffers: the result contradicts the notes, and the code has changed since they were written.
+        """
+        reply = self._apply(entry)
+        latest, self._checksums.latest = self._checksums.latest, None
+        if (not self._is_replaying or self._check(entry, latest)) and latest is not None:
+            self._unwritten.append(_RESULT.pack(entry.index, entry.term, latest[1]))
+        return reply
+
+    def _check(self, entry: Entry, latest: tuple[str, int] | None) -> bool:
+        """Check an entry that this member may have applied before; return whether its result must be noted."""
+        digest = self._latest.get(_DIGEST, b"")
+        if digest.startswith(_ENTRY.pack(entry.index, entry.term)):
+            self._contradict(entry.index, self._hooks.state_difference(digest[_ENTRY.size :]))
+        skipped = self._hooks.take_skipped()
+        term, checksum = self._expected.pop(entry.index, (0, 0))
+        if latest is not None and term == entry.term:
+            if checksum != latest[1]:
+                self._contradict(entry.index, f"the result of {skipped or latest[0]}")
+            return checksum != latest[1]
+        if skipped and entry.index <= self._stored_index and not (self._has_skipped or SKIPPED in self._accepted):
+            self._has_skipped = True
+            logger.error(
+                "{} has skipped entry {}, a call of {} that its class cannot run; if that call once worked, its effect "
+                "is lost: start the class that wrote the log. This member holds the feature level back until then, or "
+                "until you set accept-changes to skipped",
+                self._hooks.name,
+                entry.index,
+                skipped,
+            )
+        return True
+
+    def _contradict(self, index: int, what: str) -> None:
+        if not what:
+            return
+        is_accepted = RESULTS in self._accepted or self._hooks.schema.accepts_any
+        has_changed = self._latest.get(_CODE) != self._hooks.fingerprint
+        if what not in self._contradicted:
+            self._contradicted.add(what)
+            cause = "its code has changed" if has_changed else "it is not deterministic"
+            logger.error("replaying entry {} changes {} in {}, because {}", index, what, self._hooks.name, cause)
+        if has_changed and not is_accepted:
+            raise ReplayDiffers(self._hooks.name, index, what)
+
+    def is_verified(self) -> bool:
+        """Whether the replay has passed every note."""
+        log = self._node.log
+        return log.applied_index >= min(self._until, log.last_index) and self._node.snapshots.restoring is None
+
+    def allows_snapshot(self, is_extra: bool) -> bool:
+        """Whether a snapshot is safe. It would make the effects of a class that may yet be refused permanent."""
+        return self.is_verified() and not self._hooks.schema.is_lacking and not (is_extra and self._has_skipped)
+
+    def why_not_ready(self) -> str:
+        """Return why the machine keeps this member from being ready, or ""."""
+        node, schema = self._node, self._hooks.schema
+        if where := next(filter(None, self._checksums.disputes.values()), ""):
+            return f"it has diverged from the leader in {where}; see Diverged replicas in docs/runbook.md"
+        if not self._has_started:
+            is_alone = node.configuration.members == (node.id,)
+            level = node.features.offered if is_alone else node.configuration.feature_level
+            if not self.is_verified() or (is_alone and self._is_replaying) or (is_alone and self._trial is not None):
+                return "it is replaying its log"
+            if level >= SCHEMA_LEVEL and not schema.is_known:
+                return "it waits for the members to compare their classes"
+            self._has_started = True
+        return ""
+
+    # The notes
+
+    def _read(self) -> None:
+        data, at = b"" if self._notes is None else self._notes.read(), 0
+        while at + _FRAME.size < len(data):
+            size, checksum = _FRAME.unpack_from(data, at)
+            note = data[at + _FRAME.size : at + _FRAME.size + size]
+            if not note or binascii.crc32(note) != checksum:
+                break
+            at += _FRAME.size + size
+            if note[:1] != _RESULTS:
+                self._latest[note[:1]] = note[1:]
+                continue
+            results = {index: (term, value) for index, term, value in _RESULT.iter_unpack(note[1:])}
+            self._frames.append((max(results), _framed(note)))
+            self._expected |= results
+        if self._notes is not None and at < len(data):
+            self._notes.replace(data[:at])
+
+    def flush(self) -> None:
+        """Write the results so far, before their callers get them."""
+        if self._hooks.schema.generation != self._generation and self.is_verified():
+            self._generation = self._hooks.schema.generation
+            self._note(_CODE, self._hooks.fingerprint)
+            self._note(_SCHEMA, self._hooks.saved_schema())
+        if self._unwritten:
+            if self._notes is not None and not self._has_skipped:  # a note would vouch for the skipped entry
+                frame = _framed(_RESULTS + b"".join(self._unwritten))
+                self._frames.append((_RESULT.unpack(self._unwritten[-1])[0], frame))
+                self._notes.append(frame)
+            self._unwritten.clear()
+
+    def _note_digest(self, index: int, table: bytes) -> None:
+        term = self._node.log.term_at(index)
+        if term is not None and self.is_verified():
+            self._note(_DIGEST, _ENTRY.pack(index, term) + table)
+
+    def _note(self, kind: bytes, content: bytes) -> None:
+        if self._notes is not None and self._latest.get(kind) != content:
+            self._latest[kind] = content
+            self._notes.append(_framed(kind + content))
+
+    def forget(self) -> None:
+        """Drop the notes of a member that has diverged, so that they do not contradict the right class."""
+        if self._notes is not None:
+            self._notes.replace(b"")
+        self._notes = None
+
+    def _trim(self, index: int) -> None:
+        self._covered = index
+        self._frames = [each for each in self._frames if each[0] > index]
+        if self._notes is not None:
+            latest = [_framed(kind + content) for kind, content in self._latest.items()]
+            self._notes.replace(b"".join(latest + [frame for _, frame in self._frames]))
+
+    # As a duty
+
+    def deadline(self, now: int) -> int | None:
+        """Return when to save the state on trial, which shows early if a snapshot would fail."""
+        node = self._node
+        newest = node.snapshots.newest
+        if newest is not None and newest.index > self._covered:
+            self._trim(newest.index)
+        if self._is_replaying:
+            if node.snapshots.restoring is not None or node.log.applied_index < min(
+                self._stored_index, node.log.last_index
+            ):
+                return None
+            self._is_replaying, self._expected = False, {}
+            self._trial_ms = now if node.features.is_held else None
+            self.state.wants_snapshot |= bool(self._contradicted)
+            self.flush()
+        if self._trial_ms is None and node.log.applied_index != self._tried_index:
+            self._trial_ms = now + TRIAL_MS * (1 + self._trial_bytes // TRIAL_BYTES)
+        return self._trial_ms
+
+    def settle(self, now: int) -> None:
+        """Encode the next piece of the trial."""
+        if self._trial_ms is None or self._trial_ms > now:
+            return
+        if self._trial is None:
+            self._tried_index, self._trial_ms = self._node.log.applied_index, None
+            if self._node.snapshots.restoring is not None or not (self.state.is_cheap() or self._node.features.is_held):
+                return
+            self._trial, self._trial_bytes, self._trial_ms = self._hooks.trial(), 0, now
+        try:
+            self._trial_bytes += len(next(self._trial))
+            return
+        except StopIteration:
+            self._is_saveable = True
+        except Exception as error:
+            if self._is_saveable or self._node.features.is_held:
+                logger.error("the state cannot be saved, so backups fail and the feature level cannot rise: {}", error)
+            self._is_saveable = False
+        self._trial = self._trial_ms = None
+        self._hold_level()
+
+    def _hold_level(self) -> None:
+        node = self._node
+        can_rise = node.configuration.feature_level < node.config.feature_level
+        node.features.is_held = can_rise and (self._has_skipped or not self._is_saveable)
+
+
+def _framed(note: bytes) -> bytes:
+    return _FRAME.pack(len(note), binascii.crc32(note)) + note

@@ -1,0 +1,56 @@
+"""The file in a data directory that holds the notes of `actors.replay_check`."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from pathlib import Path
+
+from actors.log import logger
+
+FILE = "results"
+
+
+class NotesFile:
+    """Implements `actors.replay_check.Notes`. They are only a check, so a failed write does not stop the member."""
+
+    def __init__(self, directory: Path) -> None:
+        self._path = directory / FILE
+        self._file: int | None = None
+        self._size = 0
+        self._has_failed = False
+
+    def read(self) -> bytes:
+        """Return the content. Call this before the first write."""
+        with suppress(OSError):
+            data = self._path.read_bytes()
+            self._size = len(data)
+            return data
+        return b""
+
+    def append(self, data: bytes) -> None:
+        """Add to the content."""
+        self._write(data, self._size)
+
+    def replace(self, data: bytes) -> None:
+        """Replace the content."""
+        self._write(data, 0)
+        if self._file is not None:
+            with suppress(OSError):
+                os.ftruncate(self._file, self._size)
+
+    def _write(self, data: bytes, offset: int) -> None:
+        try:
+            if self._file is None:
+                self._file = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+            self._size = offset + (len(data) if os.pwrite(self._file, data, offset) == len(data) else 0)
+        except OSError as error:
+            if not self._has_failed:
+                logger.warning("cannot write {}: {}; after a crash, the replay is not checked", self._path, error)
+            self._has_failed = True
+
+    def close(self) -> None:
+        """Close the file."""
+        file, self._file = self._file, None
+        if file is not None:
+            os.close(file)

@@ -1,0 +1,129 @@
+"""What a machine's bytecode reveals: whether its code has changed, and which fields each method may use.
+
+Bytecode is what runs. The source may be missing, or a deploy may already have replaced it.
+"""
+
+from __future__ import annotations
+
+import dis
+import hashlib
+import sys
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import date, timedelta
+from decimal import Decimal
+from enum import Enum
+from functools import lru_cache
+from itertools import islice, pairwise
+from types import CodeType, FunctionType, ModuleType
+from typing import Any
+
+ANYTHING = "__dict__"
+"""Among a method's names, this means that the method may use any attribute."""
+
+MAX_PIECES = 200_000  # of a fingerprint; bounds the walk through a large library or table
+
+_LIBRARIES = sys.stdlib_module_names | {"quorate", "raft", "actors", "pydantic", "loguru"}
+_CONSTANTS = (type(None), int, float, str, bytes, Decimal, date, timedelta, Enum)
+_LOADS = ("LOAD_FAST", "LOAD_DEREF", "STORE_FAST_LOAD_FAST")
+_ACCESSES = ("LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR", "STORE_ATTR", "DELETE_ATTR", "COPY")
+
+
+@lru_cache(maxsize=16)
+def names_by_method(cls: type) -> dict[str, set[str]]:
+    """Return, for each method, the attribute names in its code and in that of the methods that it mentions."""
+    direct: dict[str, set[str]] = {}
+    for base in filter(_is_users, cls.__mro__):
+        for name, value in vars(base).items():
+            for function in _functions(value):
+                direct.setdefault(name, set()).update(_names(function.__code__))
+    closed = {}
+    for method in direct:
+        names: set[str] = set()
+        pending = [method]
+        while pending:
+            found = direct.get(pending.pop(), set()) - names
+            names |= found
+            pending += found
+        closed[method] = names
+    return closed
+
+
+def _names(method: CodeType) -> Iterator[str]:
+    this = method.co_varnames[0] if method.co_argcount else None
+    if this is None:
+        yield ANYTHING
+    for code in _nested(method):
+        yield from code.co_names
+        steps = (each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG")
+        for step, following in pairwise(steps):
+            if step.opname.startswith(_LOADS):
+                *others, last = step.argval if type(step.argval) is tuple else (step.argval,)
+                if this in others or (last == this and following.opname not in _ACCESSES):
+                    yield ANYTHING  # the machine itself is passed on
+
+
+@lru_cache(maxsize=16)
+def fingerprint(cls: type) -> bytes:
+    """Return a hash of a class's code, and of the functions, classes and constants that this code refers to."""
+    digest = hashlib.blake2b(digest_size=8)
+    seen: dict[int, Any] = {}  # holds each object, so that its id is not reused
+    pending: list[Any] = [cls]
+
+    def pieces() -> Iterator[object]:
+        while pending:
+            value = pending.pop()
+            if isinstance(value, _CONSTANTS):
+                yield hex(value) if type(value) is int else value  # `repr` rejects huge ints
+            elif id(value) not in seen:
+                seen[id(value)] = value
+                pending.extend(_referents(value))
+
+    for piece in islice(pieces(), MAX_PIECES):
+        digest.update(ascii(piece).encode())
+    return digest.digest()
+
+
+def _referents(value: Any) -> Iterator[Any]:
+    if isinstance(value, CodeType):
+        yield from (value.co_code, *value.co_names, *value.co_consts)
+    elif isinstance(value, FunctionType) and _is_users(value):
+        yield from (value.__code__, value.__defaults__, value.__kwdefaults__)
+        for cell in value.__closure__ or ():
+            with suppress(ValueError):  # the variable is unbound
+                yield cell.cell_contents
+        names = sorted({name for code in _nested(value.__code__) for name in code.co_names})
+        for found in map(value.__globals__.get, names):
+            is_module = isinstance(found, ModuleType) and found.__name__.partition(".")[0] not in _LIBRARIES
+            yield from map(vars(found).get, names) if is_module else (found,)
+    elif isinstance(value, type):
+        for base in filter(_is_users, value.__mro__):
+            for name, item in vars(base).items():
+                yield from _functions(item) or ([] if name.startswith("__") else [item])
+    elif isinstance(value, set | frozenset):
+        yield from sorted(ascii(item) for item in value if isinstance(item, _CONSTANTS))
+    elif isinstance(value, dict):
+        yield from (*value, *value.values())
+    elif isinstance(value, list | tuple):
+        yield from value
+    elif type(value).__name__ == "_lru_cache_wrapper":
+        yield value.__wrapped__
+
+
+def _functions(value: Any) -> list[FunctionType]:
+    """Return the functions behind a class attribute, such as a property's getter and setter."""
+    found = [value]
+    if hasattr(type(value), "__get__"):
+        found += [getattr(value, name, None) for name in ("fget", "fset", "__func__", "func", "__wrapped__")]
+    return [each for each in found if isinstance(each, FunctionType)]
+
+
+def _nested(code: CodeType) -> Iterator[CodeType]:
+    yield code
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _nested(constant)
+
+
+def _is_users(thing: Any) -> bool:
+    return str(thing.__module__).partition(".")[0] not in _LIBRARIES

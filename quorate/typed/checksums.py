@@ -1,0 +1,152 @@
+"""Checksums of a replica's results and fields, and how they compare with those of other replicas (contract M16).
+
+A *table* is a 2-byte layout and a packed dict of checksums, by command or by field. Tables with different layouts come
+from classes with different fields, and prove nothing.
+"""
+
+from __future__ import annotations
+
+from binascii import crc32
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import msgpack
+
+from actors.log import logger
+from raft.errors import StateDiffers
+from raft.members.checksum_comparison import LAYOUT_BYTES, RESULTS, STATE
+
+from .packing import pack, unpack
+from .snapshots import ALARMS, LINKED, ROWS
+
+_KEEPS_VOTING = (
+    "{} has diverged from the leader's replica as of entry {}, in {}, and no majority agrees on either; this member "
+    "keeps voting, but is not ready; make the machine deterministic, and replace this member to give it the leader's "
+    "state: see Diverged replicas in docs/runbook.md"
+)
+
+
+class Checksums:
+    """One replica's checksums.
+
+    Attributes:
+        results: a rolling checksum of each command's results.
+        latest: the name of the command that was applied last, and a checksum of its result; None once it was taken.
+        has_news: whether a command was applied since the last comparison.
+        tables: the index and table of the last comparison, by kind.
+        unreported: the kinds whose table the leader has not been sent.
+        disputes: for each kind on which no majority agrees, how this replica differs from the leader's, or "".
+    """
+
+    def __init__(self, machine: str) -> None:
+        self.results: dict[str, int] = {}
+        self.latest: tuple[str, int] | None = None
+        self.has_news = False
+        self.tables: dict[int, tuple[int, bytes]] = {}
+        self.unreported: list[int] = []
+        self.disputes: dict[int, str] = {}
+        self._machine = machine
+        self._fields: dict[str, int] = {}
+        self._verdict: tuple[int, int, bool, bytes] | None = None  # has arrived before the state's digest was complete
+
+    def saved(self) -> list[Any]:
+        """Return what a snapshot keeps. A copy of a disputed state is disputed too."""
+        return [dict(sorted(self.results.items())), [list(each) for each in sorted(self.disputes.items())]]
+
+    def restore(self, saved: list[Any] | None) -> None:
+        """Continue from a snapshot."""
+        results, disputes = saved or ({}, ())
+        self.results, self.disputes, self.tables, self.unreported = dict(results), dict(disputes), {}, []
+
+    def add(self, command: str, outcome: bytes) -> None:
+        """Record the outcome of a command."""
+        self.results[command] = crc32(outcome, self.results.get(command, 0) ^ 1)  # an empty outcome counts too
+        self.latest = command, crc32(outcome)
+        self.has_news = True
+
+    def check_results(self, index: int) -> None:
+        """Capture the results so far, for a comparison."""
+        self.has_news = False
+        self._publish(RESULTS, index, _table(0, self.results))
+
+    def by_field(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        """Pass a snapshot's chunks on, and sum them up by field for `check_state`."""
+        fields: dict[str, int] = {}
+        self._fields, rows = fields, 0
+        for chunk in chunks:
+            name = _field_of(chunk)
+            if name == ROWS:
+                rows = crc32(chunk, rows)
+            elif name is not None:
+                fields[name], rows = crc32(chunk, fields.get(name, 0) ^ rows), 0
+            yield chunk
+
+    def state_table(self, digest: int) -> bytes:
+        """Return the table of the fields, given the digest of the whole state, which includes the store."""
+        return _table(digest >> 48, {**self._fields, ROWS: digest})
+
+    def check_state(self, index: int, table: bytes) -> None:
+        """Capture the table of the fields, for a comparison."""
+        self._publish(STATE, index, table)
+        if self._verdict is not None:
+            self.judge(*self._verdict)
+
+    def _publish(self, kind: int, index: int, table: bytes) -> None:
+        self.tables[kind] = index, table
+        if kind not in self.unreported:
+            self.unreported.append(kind)
+
+    def judge(self, kind: int, index: int, has_majority: bool, table: bytes) -> bool:
+        """Compare with the majority's table, or else the leader's; return whether that begins a dispute.
+
+        Raises:
+            StateDiffers: this replica differs from the majority, and must stop.
+        """
+        own_index, own = self.tables.get(kind, (0, b""))
+        if kind == STATE:
+            self._verdict = (kind, index, has_majority, table) if own_index < index else None
+        before = self.disputes.get(kind)
+        where = difference(kind, own, table) if own_index == index else before or ""
+        if has_majority and where and own_index == index:
+            raise StateDiffers(index, where)
+        if has_majority and not where:
+            self.disputes.pop(kind, None)
+        elif not has_majority:
+            self.disputes[kind] = where
+            if where and where != before:
+                logger.error(_KEEPS_VOTING, self._machine, index, where)
+        return before is None and not has_majority
+
+    def report(self, kind: int, members: Iterable[str], one: bytes, other: bytes) -> None:
+        """Log, on the leader, that members have diverged."""
+        where = difference(kind, one, other)
+        logger.error("replicas of {} have diverged in {}: {}", self._machine, where, ", ".join(members))
+
+
+def _table(layout: int, checksums: dict[str, int]) -> bytes:
+    return layout.to_bytes(LAYOUT_BYTES) + pack(dict(sorted(checksums.items())))
+
+
+def difference(kind: int, one: bytes, two: bytes, other: str = "the key-value store") -> str:
+    """Name the commands or fields in which two tables differ; return "" if they are equal or cannot be compared."""
+    if one == two or one[:LAYOUT_BYTES] != two[:LAYOUT_BYTES]:
+        return ""
+    try:
+        mine, theirs = (dict(unpack(each[LAYOUT_BYTES:])) for each in (one, two))
+        names = sorted(name for name in {*mine, *theirs} - {ROWS} if mine.get(name) != theirs.get(name))
+    except (ValueError, TypeError):
+        return ""
+    if kind == RESULTS:
+        return f"the results of {', '.join(name or 'unknown commands' for name in names)}"
+    return ", ".join("the alarms" if name == ALARMS else f"the field {name}" for name in names) or other
+
+
+def _field_of(chunk: bytes) -> str | None:
+    """Return the name with which a snapshot's batch begins; None for the heading and the end."""
+    reader = msgpack.Unpacker()
+    reader.feed(chunk[:1024])
+    try:
+        name: str | None = reader.unpack() if reader.read_array_header() else None
+        return reader.unpack() if name == LINKED else name
+    except (ValueError, msgpack.OutOfData):
+        return None

@@ -1,0 +1,243 @@
+"""A machine's schema: everything that gives log entries and snapshots their meaning, as plain data.
+
+A schema is a table of *parts*, by owner and name. The owners `FIELDS` and `COMMANDS` are the roots. A command owns its
+arguments and its result, a record its fields, and an enum, a `Literal` or a union its alternatives. A part's type
+refers to further owners, whose names are only labels: schemas are compared by walking both from the roots, so renaming
+a dataclass changes nothing. Queries are not in the log, so they are not in the schema.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+from enum import Flag
+from itertools import count
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from .containers import Items, Mapping, OneOf, OrNone, Row
+from .description import Describer
+from .encoding import LEAN, Misfit
+from .kinds import Kind
+from .packing import pack_state
+from .records import Field, Models, Named, TypedDicts
+from .scalars import Choice, Member, Plain
+from .type_names import canonical, written
+
+if TYPE_CHECKING:
+    from .specification import Specification
+
+FIELDS, COMMANDS = "fields", "commands"
+RESULT = "return"  # no argument can have this name
+OPTIONAL = b""  # the default of a part that may be absent, but has no fixed value
+
+Key = tuple[str, str]  # owner and name
+
+
+class Part(NamedTuple):
+    """A command, argument, result, field or alternative.
+
+    Attributes:
+        type: the canonical type, with `{}` in place of each owner in `owners`.
+        default: the packed default, `OPTIONAL`, or None if the part is required.
+        since: the machine version that added the part.
+    """
+
+    type: str
+    owners: list[str]
+    default: bytes | None
+    since: int
+
+    @property
+    def text(self) -> str:
+        """The type, with the names of its classes."""
+        return self.type.format(*self.owners)
+
+
+class Schema(NamedTuple):
+    """The parts of a machine class, and the versions that the class supports."""
+
+    version: int
+    oldest: int
+    parts: dict[str, dict[str, Part]]
+
+    @classmethod
+    def of(cls, plain: Any) -> Schema:
+        """Rebuild a schema from `plain`."""
+        version, oldest, parts = plain
+        return cls(version, oldest, {owner: {k: Part(*v) for k, v in own.items()} for owner, own in parts.items()})
+
+    def plain(self) -> list[Any]:
+        """Return the schema as msgpack types."""
+        parts = {owner: {name: list(part) for name, part in own.items()} for owner, own in self.parts.items()}
+        return [self.version, self.oldest, parts]
+
+    def unlabelled(self) -> bytes:
+        """Return a form that is equal for schemas that differ only in the names of classes."""
+        numbers = {owner: number for number, owner in enumerate(self._owners(FIELDS, COMMANDS))}
+        parts = [
+            [[name, *part._replace(owners=[numbers[each] for each in part.owners])] for name, part in own.items()]  # type: ignore[misc]
+            for own in map(self.parts.__getitem__, numbers)
+        ]
+        return pack_state([self.version, self.oldest, parts])
+
+    def roots(self, key: Key) -> Iterator[Key]:
+        """Yield the machine's fields and commands that are, or can contain, this part."""
+        for root in (FIELDS, COMMANDS):
+            for name, part in self.parts[root].items():
+                if key == (root, name) or key[0] in self._owners(*part.owners):
+                    yield root, name
+
+    def without(self, keys: Iterable[Key]) -> Schema:
+        """Return the schema without some parts."""
+        gone = set(keys)
+        parts = {owner: {k: v for k, v in own.items() if (owner, k) not in gone} for owner, own in self.parts.items()}
+        return self._replace(parts=parts)
+
+    def _owners(self, *first: str) -> dict[str, None]:
+        found, pending = dict.fromkeys(first), deque(first)
+        while pending:
+            for part in self.parts[pending.popleft()].values():
+                pending += [owner for owner in dict.fromkeys(part.owners) if owner not in found]
+                found |= dict.fromkeys(part.owners)
+        return found
+
+
+def label(key: Key) -> str:
+    """Name a part in a message."""
+    owner, name = key
+    if owner in (FIELDS, COMMANDS):
+        return f"the {owner[:-1]} {name}"
+    if owner.endswith("()"):
+        return f"the result of {owner[:-2]}" if name == RESULT else f"the argument {name} of {owner[:-2]}"
+    return f"{owner}.{name}"
+
+
+class Extraction:
+    """Derives the schema of a class.
+
+    Attributes:
+        kinds: the kinds behind each owner that is a type.
+        varying: the fields whose default factory returns a different value each time.
+    """
+
+    def __init__(self, specification: Specification) -> None:
+        self.kinds: dict[str, list[Kind]] = {}
+        self.varying: set[Key] = set()
+        self._parts: dict[str, dict[str, Part]] = {FIELDS: {}, COMMANDS: {}}
+        self._labels: dict[object, str] = {}
+        machine = specification.machine
+        for each in specification.fields.values():
+            default = self._default(each.kind, each.default) if hasattr(machine, each.attribute) else OPTIONAL
+            is_empty = default == self._default(each.kind, each.kind.empty)
+            self._parts[FIELDS][each.name] = self.part(each.kind, OPTIONAL if is_empty else default, each.since)
+            self._check_constant((FIELDS, each.name), each)
+        for declared in specification.commands.declared.values():
+            owner = f"{declared.stored_name}()"
+            self._parts[COMMANDS][declared.stored_name] = Part("{}", [owner], OPTIONAL, declared.mark.since)
+            own = self._parts[owner] = {RESULT: self.part(declared.result)}
+            for one in declared.parameters:
+                default = None if one.is_required else pack_state(one.kind.encode(one.default, LEAN))
+                own[one.name] = self.part(one.kind, default, one.since)
+        parts = {owner: dict(sorted(own.items())) for owner, own in sorted(self._parts.items())}
+        self.schema = Schema(machine.version, machine.oldest, parts)
+
+    def part(self, kind: Kind, default: bytes | None = None, since: int = 1) -> Part:
+        """Describe a part of this kind, and add the owners that it refers to."""
+        owners: list[str] = []
+        return Part(self._type(kind, owners), owners, default, since)
+
+    def _type(self, kind: Kind, owners: list[str]) -> str:
+        match kind:
+            case Plain():
+                return canonical(" | ".join(map(written, kind.declared)))
+            case OrNone():
+                return f"{self._type(kind.inner[0], owners)} | None"
+            case Items() | Mapping() | Row():
+                name = "row" if isinstance(kind, Row) else kind.classes[0].__name__
+                return f"{name}[{', '.join([self._type(each, owners) for each in kind.inner])}]"
+            case Named() | Member() | Choice() | OneOf():
+                owners.append(self._owner(kind))
+                form = {Models: "model ", TypedDicts: "dict ", Choice: "literal ", OneOf: "union "}.get(type(kind), "")
+                return "enum {}" if isinstance(kind, Member) else form + "{}"
+        return str(Describer(1).type(kind)["type"])
+
+    def _owner(self, kind: Kind) -> str:
+        identity = kind.cls if isinstance(kind, Member) else kind
+        if identity not in self._labels:
+            base = kind.text if isinstance(kind, Named | Member) else f"({canonical(kind.text)})"
+            owner = next(each for n in count(1) if (each := base if n == 1 else f"{base}#{n}") not in self._parts)
+            self._labels[identity] = owner
+            self._parts[owner] = {}
+            self._parts[owner] = self._contents(owner, kind)
+        self.kinds.setdefault(self._labels[identity], []).append(kind)
+        return self._labels[identity]
+
+    def _contents(self, owner: str, kind: Kind) -> dict[str, Part]:
+        if isinstance(kind, Member):
+            is_flag = issubclass(kind.cls, Flag)  # flags are stored by value, other members by name
+            members = kind.cls.__members__.items()  # type: ignore[attr-defined]
+            return {name: Part(str(each.value) if is_flag else "", [], OPTIONAL, 1) for name, each in members}
+        if isinstance(kind, Choice):
+            return {repr(value): Part("", [], OPTIONAL, 1) for value in kind.values}
+        if isinstance(kind, OneOf):
+            return {canonical(each.text): self.part(each, OPTIONAL) for each in kind.inner}
+        assert isinstance(kind, Named)
+        parts = {}
+        for each in kind.fields:
+            is_fixed = each.is_optional and not isinstance(kind, TypedDicts)
+            default = self._default(each.kind, each.default) if is_fixed or each.default is None else OPTIONAL
+            parts[each.name] = self.part(each.kind, default, each.since)
+            self._check_constant((owner, each.name), each)
+        return parts
+
+    def _default(self, kind: Kind, make: Callable[[], Any] | None) -> bytes | None:
+        try:
+            return None if make is None else pack_state(kind.encode(make(), LEAN))
+        except (Misfit, TypeError, ValueError):  # `name: str = None` is common, and a factory may need arguments
+            return OPTIONAL
+
+    def _check_constant(self, key: Key, field: Field) -> None:
+        if self._default(field.kind, field.default) != self._default(field.kind, field.default):
+            self.varying.add(key)
+
+
+@dataclass
+class Difference:
+    """How a class's schema differs from an earlier one.
+
+    Attributes:
+        added: the parts that only the class has, by their keys in the class's schema.
+        missing: the parts that only the earlier schema has, by their keys there.
+        changed: the parts whose type or version differs, from the earlier key to the class's.
+        defaults: likewise for the parts whose default differs.
+        same: likewise for all parts with the same type and version; an earlier part may have several.
+        owners: the earlier owners, each with its counterpart in the class.
+    """
+
+    added: set[Key] = field(default_factory=set)
+    missing: set[Key] = field(default_factory=set)
+    changed: list[tuple[Key, Key]] = field(default_factory=list)
+    defaults: list[tuple[Key, Key]] = field(default_factory=list)
+    same: list[tuple[Key, Key]] = field(default_factory=list)
+    owners: list[tuple[str, str]] = field(default_factory=list)
+
+
+def difference(earlier: Schema, own: Schema, version: int) -> Difference:
+    """Compare two schemas. `Since` marks up to the active `version` no longer matter."""
+    found = Difference()
+    pairs = found.owners = [(FIELDS, FIELDS), (COMMANDS, COMMANDS)]
+    for before, after in pairs:  # grows as it is read
+        old, new = earlier.parts[before], own.parts[after]
+        found.added |= {(after, name) for name in new.keys() - old.keys()}
+        found.missing |= {(before, name) for name in old.keys() - new.keys()}
+        for name in sorted(old.keys() & new.keys()):
+            was, now, keys = old[name], new[name], ((before, name), (after, name))
+            if was.type != now.type or max(was.since, version) != max(now.since, version):
+                found.changed.append(keys)
+                continue
+            found.same.append(keys)
+            if was.default != now.default:
+                found.defaults.append(keys)
+            pairs += [pair for pair in dict.fromkeys(zip(was.owners, now.owners, strict=True)) if pair not in pairs]
+    return found

@@ -1,0 +1,146 @@
+"""How a leader finds out which schema the members' classes share (contract T4).
+
+A member whose class differs from the schema in force says so, and the leader then polls all members. As in
+`machine_versions.py`, a response is valid for one poll only. The state machine reads the responses and writes the
+entry; to this module both are opaque.
+"""
+
+from ..errors import ProposalRefused
+from ..features import SCHEMA_LEVEL
+from ..machines.session_commands import set_schema
+from ..messages import Message
+from .machine_versions import MAX_PAUSE
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ..node import Node
+
+# How long to wait, in election timeouts, for members that may be restarting with the same class.
+ABSENT_GRACE = 2
+REPLAYING_GRACE = 10
+
+
+class SchemaNote(Message):
+    """A leader's poll, a member's response, or a member's request for a poll.
+
+    Attributes:
+        wish: how the sender's class differs from the schema in force; empty in a poll and in a request.
+    """
+
+    __slots__ = FIELDS = ("sender", "term", "wish")
+    handler = "on_schema_note"
+
+    def __init__(self, sender: str, term: int, wish: bytes) -> None:
+        self.sender = sender
+        self.term = term
+        self.wish = wish
+
+    def _body_problem(self) -> "str | None":
+        return None if type(self.wish) is bytes else "the wish must be bytes"
+
+
+class SchemaChanges:
+    """Changes the schema as leader, and reports this member's class as follower.
+
+    Args:
+        machine: the `SessionMachine` of a typed machine.
+        is_verified: returns whether the class has replayed all that this member had applied before it started.
+    """
+
+    def __init__(self, node: "Node", machine, is_verified) -> None:
+        node.extensions[SchemaNote] = self
+        self._node = node
+        self._machine = machine
+        self._hooks = machine.hooks
+        self._is_verified = is_verified
+        self._wishes: "dict[str, bytes]" = {}  # responses to the last poll
+        self._round: object = None  # the term and generation that the times below belong to
+        self._began_ms = self._due_ms = self._pause_ms = 0
+        self._is_requested = False
+
+    def deadline(self, now: int) -> "int | None":
+        """Return when to poll, or to request a poll; None if there is nothing to change."""
+        schema = self._hooks.schema
+        if (schema.is_settled and not self._is_requested) or not self._can_report():
+            return None
+        if self._round != (self._node.term, schema.generation):
+            self._round = (self._node.term, schema.generation)
+            self._began_ms = self._due_ms = now
+            self._pause_ms = self._node.config.heartbeat_interval_ms
+            self._wishes = {}
+        return self._due_ms
+
+    def _can_report(self) -> bool:
+        node = self._node
+        log = node.log
+        if node.role.leader is None or node.snapshots.restoring is not None or not self._is_verified():
+            return False
+        is_current = log.term_at(log.applied_index) == node.term
+        return is_current and log.configurations.at(log.applied_index).feature_level >= SCHEMA_LEVEL
+
+    def settle(self, now: int) -> None:
+        """Poll the members, or request a poll, if that is due."""
+        deadline = self.deadline(now)
+        if deadline is None or deadline > now:
+            return
+        node = self._node
+        self._pause_ms = min(2 * self._pause_ms, MAX_PAUSE * node.config.election_timeout_ms)
+        self._due_ms = now + self._pause_ms
+        if node.leading is None:
+            self._is_requested = False
+            self._send(node.role.leader, b"")
+        elif not self._decide(now):
+            self._wishes = {}
+            for member in self._others():
+                if node.leading.hears(member, now):
+                    self._send(member, b"")
+
+    def on_schema_note(self, note: SchemaNote, now: int) -> None:
+        """Respond to a poll, begin one, or record a response."""
+        node = self._node
+        if not self._can_report():
+            return
+        if node.leading is None:
+            self._send(note.sender, self._hooks.schema.wish())
+        elif note.wish:
+            if self.deadline(now) is not None and note.sender in self._others():
+                self._wishes[note.sender] = note.wish
+                self._decide(now)
+        else:
+            if not self._is_requested and self._hooks.schema.is_settled:
+                self._round = None
+            self._is_requested = True
+            self.deadline(now)
+            self._due_ms = now
+
+    def _decide(self, now: int) -> bool:
+        """Propose the entry that the responses so far call for; return whether there was one."""
+        node, machine = self._node, self._machine
+        others = self._others()
+        silent = [member for member in others if member not in self._wishes]
+        is_replaying = any(node.role.hears(member, now) for member in silent)  # type: ignore[attr-defined]  # it leads
+        grace_ms = (REPLAYING_GRACE if is_replaying else ABSENT_GRACE) * node.config.election_timeout_ms
+        may_wait = bool(silent) and now - self._began_ms < grace_ms
+        wishes = [self._wishes[member] for member in others if member in self._wishes]
+        decision = self._hooks.schema.decide(wishes, not silent, may_wait)
+        if not may_wait and (wishes or not is_replaying):
+            self._is_requested = False
+        if decision is None:
+            return False
+        payload, adopts = decision
+        self._wishes = {}
+        try:
+            node.propose(set_schema(payload), now)
+            if adopts and machine.version.newest > machine.version.in_force:
+                node.propose(machine.version.command(machine.version.newest), now)  # all members have this version
+        except ProposalRefused:
+            pass  # the next poll comes soon
+        return True
+
+    def _others(self) -> "list[str]":
+        configuration = self._node.configuration
+        return [one for one in configuration.members if one != self._node.id and one not in configuration.witnesses]
+
+    def _send(self, member: "str | None", wish: bytes) -> None:
+        assert member is not None
+        self._node.outbox.send_in_term(member, SchemaNote(self._node.id, self._node.term, wish))
