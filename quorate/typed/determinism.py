@@ -61,7 +61,8 @@ class Watchdog:
                     self._reported.add(location)
                     logger.warning(
                         "{}.{} calls {} at {}, which gives another value on each member and at each replay, so "
-                        "replicas may diverge; take the value as an argument, or use self.now_ms for durations",
+                        "replicas may diverge; use self.now(), self.uuid() or self.random(), or take the value as an "
+                        "argument",
                         machine.name,
                         name,
                         source,

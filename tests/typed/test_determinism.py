@@ -70,7 +70,7 @@ def running(monkeypatch):
 
 
 def warnings(caplog):
-    return [each.getMessage() for each in caplog.records if "may diverge" in each.getMessage()]
+    return [each.getMessage() for each in caplog.records if "self.now()" in each.getMessage()]
 
 
 NOW, EVENT, SHARED = datetime.now(UTC), Event(), random.Random()
