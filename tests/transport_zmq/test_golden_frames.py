@@ -1,7 +1,9 @@
 import pytest
 
 from raft.config import Config
+from raft.members.checksum_comparison import ChecksumReport
 from raft.members.machine_versions import MachineNote
+from raft.members.schema_changes import SchemaNote
 from raft.members.state_comparison import DigestReport
 from raft.messages import MESSAGES
 from tests.golden.wire import samples
@@ -13,7 +15,7 @@ from transport_zmq.wire.versions import SENT_FROM
 
 
 def test_every_message_class_has_a_number_and_a_golden_frame_in_each_version():
-    of_servers = (MachineNote, DigestReport)  # boards need not know them
+    of_servers = (MachineNote, DigestReport, SchemaNote, ChecksumReport)  # boards need not know them
     classes = {kind.__name__ for kind in (*MESSAGES, *of_servers)}
 
     assert {kind.__name__ for kind in KINDS.values()} == classes

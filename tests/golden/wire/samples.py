@@ -1,7 +1,9 @@
 """One message of every class, with no field at its default. Their encoding in each wire version is fixed."""
 
 from raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
+from raft.members.checksum_comparison import ChecksumReport
 from raft.members.machine_versions import MachineNote
+from raft.members.schema_changes import SchemaNote
 from raft.members.state_comparison import DigestReport
 from raft.membership import Configuration
 from raft.messages import (
@@ -65,10 +67,12 @@ MESSAGES = (
     NotMember("n1", 8, 7, 43, INCARNATION),
     MachineNote("n1", 8, "Jobs ü".encode(), 2, 3, True),
     DigestReport("n1", 8, 43, 0xD1D2D3D4D5D6D7D8),
+    SchemaNote("n1", 8, b"\x00a wish\xff"),
+    ChecksumReport("n1", 8, 1, 43, b"\x00a table\xff"),
 )
 for _message in MESSAGES:
     _message.incarnation = INCARNATION
     _message.cluster = CLUSTER
 
-NEW_IN = {2: (NotMember,), 4: (MachineNote, DigestReport)}
+NEW_IN = {2: (NotMember,), 4: (MachineNote, DigestReport), 5: (SchemaNote, ChecksumReport)}
 """The classes that the older versions do not know."""
