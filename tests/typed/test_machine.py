@@ -281,11 +281,14 @@ def test_rescheduled_timers_do_not_leak_memory():
     assert len(machine._inside.alarms._heap) < 100
 
 
-def test_timer_calls_a_machine_method_with_simple_arguments():
+def test_timer_calls_a_machine_method_with_arguments_that_it_can_store():
     machine = First()
     with pytest.raises(TypeError, match="not a method of this machine"):
         machine.alarm(5, First().free, "a")
-    with pytest.raises(TypeError, match="must be None, bool, int"):
+    with pytest.raises(TypeError, match="alarm free must be str, not list"):
+        machine.alarm(5, machine.free, ["a"])
+    machine.__quorate__.use_level(5)
+    with pytest.raises(TypeError, match=r"below feature level 6, .* must be None, bool, int"):
         machine.alarm(5, machine.free, ["a"])
 
 
@@ -455,7 +458,7 @@ def test_missing_command_of_the_active_version_is_logged_once():
         "ERROR Old does not know the command drop",
         "ERROR Old does not know the command add",
     ]
-    assert all("raise version in that class" in line and "since=2" in line for line in lines)
+    assert all("run the same class on all members until the feature level is 6" in line for line in lines)
     assert "secret" not in "".join(lines)
 
 
