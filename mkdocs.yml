@@ -77,8 +77,8 @@ nav:
       - gateway.md
       - embedded.md
       - typed-commands.md
-      - simulate.md
       - upgrade-machine.md
+      - simulate.md
       - boards.md
       - examples.md
   - Operations:
