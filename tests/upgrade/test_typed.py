@@ -75,6 +75,7 @@ def test_directories_open_whole_when_all_members_upgrade_together(snapshot_entri
             until(lambda: {member.status["feature_level"] for member in members} == {FEATURE_LEVEL}, "the level")
         assert int(program.run_file(PROGRAM, endpoints, number).splitlines()[-1]) == 15 * number
         assert [member.stop() for member in members] == [0, 0, 0]
+    assert all(b"discount()" in max(member.data.glob("*.snap")).read_bytes() for member in members), "has a schema"
 
 
 def test_call_finds_the_one_member_that_can_describe_the_machine(previous, tmp_path, closing):

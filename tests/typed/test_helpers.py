@@ -1,0 +1,35 @@
+"""`now`, `uuid` and `random` are the same on every Python version, and yield to a user's own names."""
+
+import pytest
+
+from quorate import Machine, command
+
+pytestmark = pytest.mark.contract("T6")
+
+
+def test_values_for_a_seed_are_fixed():
+    machine = type("Plain", (Machine,), {})()
+    machine.__quorate__.set_clock((1_800_000_000_000).to_bytes(6) + bytes(range(16)), 1000)
+    machine.pass_time(1500)
+
+    assert machine.now().isoformat() == "2027-01-15T08:00:00.500000+00:00"
+    assert (str(machine.uuid()), machine.random()) == ("7c9c3f9c-a756-404d-9dad-f5d1334e2fc6", 0.4065260380715029)
+
+
+def test_users_own_fields_and_methods_take_precedence():
+    class Mixin:
+        def random(self):
+            return 4
+
+    class Own(Machine, Mixin):
+        now: int
+
+        @command
+        def uuid(self) -> int:
+            self.now += self.random()
+            return self.now
+
+    machine, restored, call = Own(), Own(), Own._typed.calls["uuid"]
+    assert call.answer(machine.apply(call.encode((), {}))) == 4
+    restored.restore(machine.snapshot())
+    assert call.answer(restored.apply(call.encode((), {}))) == 8
