@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from raft.errors import NoEffect, OutcomeUnknown, ProposalRefused, QuorateError, UsageError
+from collections.abc import Sequence
+
+from raft.errors import FatalError, NoEffect, OutcomeUnknown, ProposalRefused, QuorateError, UsageError
 
 
 class NodeStopped(ProposalRefused):
@@ -276,3 +278,23 @@ class Compacted(NoEffect):
         super().__init__(f"{problem}; read the current state, then watch from the next revision")
         self.revision = revision
         self.first = first
+
+
+class SchemaDiffers(FatalError):
+    """A typed machine's class does not fit the schema in force, so the member does not start (contract T4)."""
+
+    def __init__(self, machine: str, problems: Sequence[str]) -> None:
+        super().__init__(
+            f"{machine} does not fit the data that the cluster holds: {'. Also, '.join(problems[:20])}. Nothing was "
+            "lost, and the release that ran last still starts; see docs/upgrade-machine.md"
+        )
+
+
+class ReplayDiffers(FatalError):
+    """An edited class gives entries in the log another effect than they had before the restart (contract T5)."""
+
+    def __init__(self, machine: str, index: int, what: str) -> None:
+        super().__init__(
+            f"the code of {machine} has changed, and replaying entry {index} changes {what}; start the previous "
+            "release and stop it cleanly before you deploy this one, or set accept-changes to results"
+        )

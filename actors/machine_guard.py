@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 
 from actors.debugging.loop_watch import if_code_was_slow
+from actors.errors import SchemaDiffers
 from actors.log import logger
 from actors.storage.skipped import receipt
 from raft.driver.ports import MachineWrapper
@@ -61,7 +62,7 @@ class MachineGuard(MachineWrapper):
         except Exception as error:
             error.add_note(f"{self._named(entry)}entry {entry.index}")
             is_command = _command_in(entry.data) is not None or entry.data[:1] in STORE_KINDS
-            if is_command and not self._sessions.has_failed_in_time:
+            if is_command and not (self._sessions.has_failed_in_time or isinstance(error, SchemaDiffers)):
                 self.receipt = receipt(self._node, entry)
             raise
         lasted_s = time.perf_counter() - began_s

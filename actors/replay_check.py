@@ -12,9 +12,9 @@ import struct
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, Any, Protocol
 
+from actors.errors import ReplayDiffers
 from actors.log import logger
 from raft.driver.ports import MachineWrapper
-from raft.errors import ReplayDiffers
 from raft.features import SCHEMA_LEVEL
 
 if TYPE_CHECKING:
@@ -47,6 +47,7 @@ class ReplayCheck(MachineWrapper):
 
     Args:
         machine: `sessions`, or a wrapper of it.
+        wall: the source of a `raft.members.wall_clock.WallClock`.
         notes: None to keep none.
         accepted: the losses that the user has accepted, from `ACCEPTABLE`.
 
@@ -55,10 +56,10 @@ class ReplayCheck(MachineWrapper):
     """
 
     def __init__(
-        self, node: Node, machine: Any, sessions: Any, notes: Notes | None, accepted: Collection[str] = ()
+        self, node: Node, machine: Any, sessions: Any, wall: Any, notes: Notes | None, accepted: Collection[str] = ()
     ) -> None:
         super().__init__(machine)
-        self.sessions = sessions
+        self.sessions, self.wall = sessions, wall
         self._node, self._apply, self._notes, self._accepted = node, machine.apply, notes, accepted
         self._hooks = hooks = self.sessions.hooks
         self._checksums = hooks.checksums
@@ -80,8 +81,6 @@ class ReplayCheck(MachineWrapper):
             hooks.schema.accepts_any = True
         if _SCHEMA in self._latest:
             hooks.check_schema(self._latest[_SCHEMA])
-        digest_index = _ENTRY.unpack_from(self._latest[_DIGEST])[0] if _DIGEST in self._latest else 0
-        self._until = max([digest_index, *self._expected])
         self._is_replaying = True
         self.sessions.on_digest = self._note_digest
         self._hold_level()
@@ -108,9 +107,9 @@ class ReplayCheck(MachineWrapper):
         skipped = self._hooks.take_skipped()
         term, checksum = self._expected.pop(entry.index, (0, 0))
         if latest is not None and term == entry.term:
-            if checksum != latest[1]:
-                self._contradict(entry.index, f"the result of {skipped or latest[0]}")
-            return checksum != latest[1]
+            if checksum == latest[1]:
+                return False
+            self._contradict(entry.index, f"the result of {skipped or latest[0]}")
         if skipped and entry.index <= self._stored_index and not (self._has_skipped or SKIPPED in self._accepted):
             self._has_skipped = True
             logger.error(
@@ -136,9 +135,9 @@ class ReplayCheck(MachineWrapper):
             raise ReplayDiffers(self._hooks.name, index, what)
 
     def is_verified(self) -> bool:
-        """Whether the replay has passed every note."""
+        """Whether the class has replayed the stored log, and so has passed every note and every schema in it."""
         log = self._node.log
-        return log.applied_index >= min(self._until, log.last_index) and self._node.snapshots.restoring is None
+        return log.applied_index >= min(self._stored_index, log.last_index) and self._node.snapshots.restoring is None
 
     def allows_snapshot(self, is_extra: bool) -> bool:
         """Whether a snapshot is safe. It would make the effects of a class that may yet be refused permanent."""
@@ -193,7 +192,7 @@ class ReplayCheck(MachineWrapper):
 
     def _note_digest(self, index: int, table: bytes) -> None:
         term = self._node.log.term_at(index)
-        if term is not None and self.is_verified():
+        if term is not None and self.is_verified() and not self._has_skipped:
             self._note(_DIGEST, _ENTRY.pack(index, term) + table)
 
     def _note(self, kind: bytes, content: bytes) -> None:
@@ -223,13 +222,11 @@ class ReplayCheck(MachineWrapper):
         if newest is not None and newest.index > self._covered:
             self._trim(newest.index)
         if self._is_replaying:
-            if node.snapshots.restoring is not None or node.log.applied_index < min(
-                self._stored_index, node.log.last_index
-            ):
+            if not self.is_verified():
                 return None
             self._is_replaying, self._expected = False, {}
             self._trial_ms = now if node.features.is_held else None
-            self.state.wants_snapshot |= bool(self._contradicted)
+            self.sessions.state.wants_snapshot |= bool(self._contradicted)
             self.flush()
         if self._trial_ms is None and node.log.applied_index != self._tried_index:
             self._trial_ms = now + TRIAL_MS * (1 + self._trial_bytes // TRIAL_BYTES)
@@ -241,7 +238,9 @@ class ReplayCheck(MachineWrapper):
             return
         if self._trial is None:
             self._tried_index, self._trial_ms = self._node.log.applied_index, None
-            if self._node.snapshots.restoring is not None or not (self.state.is_cheap() or self._node.features.is_held):
+            if self._node.snapshots.restoring is not None or not (
+                self.sessions.state.is_cheap() or self._node.features.is_held
+            ):
                 return
             self._trial, self._trial_bytes, self._trial_ms = self._hooks.trial(), 0, now
         try:

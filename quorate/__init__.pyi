@@ -100,6 +100,8 @@ from actors.errors import SessionExpired as SessionExpired
 from actors.errors import StoreFull as StoreFull
 from actors.errors import TakesNoSnapshots as TakesNoSnapshots
 from actors.errors import NotAppliedHere as NotAppliedHere
+from actors.errors import ReplayDiffers as ReplayDiffers
+from actors.errors import SchemaDiffers as SchemaDiffers
 from actors.errors import TooManyLeases as TooManyLeases
 from actors.errors import TookEffect as TookEffect
 from actors.errors import Unavailable as Unavailable
@@ -129,7 +131,6 @@ from quorate.typed.errors import CommandFailed as CommandFailed
 from quorate.typed.errors import InvalidMachine as InvalidMachine
 from quorate.typed.errors import NeedsVersion as NeedsVersion
 from quorate.typed.errors import Refused as Refused
-from quorate.typed.errors import SchemaDiffers as SchemaDiffers
 from quorate.typed.errors import UnknownCommand as UnknownCommand
 from quorate.typed.errors import WrongArgument as WrongArgument
 from quorate.typed.errors import WrongState as WrongState
@@ -158,7 +159,6 @@ from raft.errors import ProposalRefused as ProposalRefused
 from raft.errors import QuorateError as QuorateError
 from raft.errors import RaftError as RaftError
 from raft.errors import ReadFailed as ReadFailed
-from raft.errors import ReplayDiffers as ReplayDiffers
 from raft.errors import SilentVoters as SilentVoters
 from raft.errors import StateDiffers as StateDiffers
 from raft.errors import StorageFailed as StorageFailed

@@ -16,7 +16,7 @@ _EXPORTS = {
     "actors.errors": (
         "AlreadyRunning ClusterClosed CommandRefused Compacted InvalidGroups LeaseExpired NoMoreNodes NodeStopped "
         "NotKeyValue NotReadable NotRunning NotWatchable ResultNotKept SessionExpired StoreFull TakesNoSnapshots "
-        "NotAppliedHere TooManyLeases TookEffect Unavailable UnknownNode WrongThread"
+        "NotAppliedHere ReplayDiffers SchemaDiffers TooManyLeases TookEffect Unavailable UnknownNode WrongThread"
     ),
     "actors.metrics.selection": "UnknownMetric",
     "actors.storage.backup_file": "DamagedBackup FileIsThere NoOrdinaryFile",
@@ -29,14 +29,13 @@ _EXPORTS = {
     "quorate.member.errors": "MemberClosed MemberFailed MemberNotReady MemberNotStarted",
     "quorate.recipes.errors": "AlreadyHeld NotANumber NotHeld PlaceLost",
     "quorate.typed.errors": (
-        "CommandFailed InvalidMachine NeedsVersion Refused SchemaDiffers UnknownCommand WrongArgument WrongState"
+        "CommandFailed InvalidMachine NeedsVersion Refused UnknownCommand WrongArgument WrongState"
     ),
     "raft.errors": (
         "ChangeInProgress ChangeRefused CommittedEntryConflict EntryTooLarge FatalError InvalidChange InvalidCommand "
         "InvalidConfig InvalidRestore LastVoter MachineDiffers MalformedConfiguration MemberRemoved MemberTooOld "
         "NoEffect NoSpace NotCaughtUp NotLeader OutcomeUnknown Overloaded ProgramTooOld ProposalRefused QuorateError "
-        "RaftError ReadFailed ReplayDiffers "
-        "SilentVoters StateDiffers StorageFailed TermNotCommitted TooManyReads TransferFailed "
+        "RaftError ReadFailed SilentVoters StateDiffers StorageFailed TermNotCommitted TooManyReads TransferFailed "
         "TransferInProgress TransferRefused UsageError WitnessMajority WrongKind"
     ),
     "raft.machines.errors": "OutOfBounds UnsupportedResult",

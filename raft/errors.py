@@ -409,19 +409,9 @@ class StateDiffers(FatalError):
         edited = f", in {where}: if a deploy has changed the class, roll it back; otherwise" if where else ":"
         super().__init__(
             f"this member's state differs from the other members' as of entry {index}{edited} the state machine is not "
-            "deterministic, or memory or disk is damaged; remove the member, then add it again with an empty directory"
+            "deterministic, or memory or disk is damaged; replace the member, see Diverged replicas in docs/runbook.md"
         )
         self.index = index
-
-
-class ReplayDiffers(FatalError):
-    """An edited class gives entries in the log another effect than they had before the restart (contract T5)."""
-
-    def __init__(self, machine: str, index: int, what: str) -> None:
-        super().__init__(
-            f"the code of {machine} has changed, and replaying entry {index} changes {what}; start the previous "
-            "release and stop it cleanly before you deploy this one, or set accept-changes to results"
-        )
 
 
 class CommittedEntryConflict(FatalError):

@@ -88,6 +88,16 @@ class Recovery:
 
         self.run_while_alive(has_tenure, "the leader has no tenure", "H6")
 
+    def adopt_schema(self) -> None:
+        """Run until every member may get a later class of its typed machine (contract T4)."""
+        if self._cluster.setting.application.waits_for_schema:
+            self.run_while_alive(
+                lambda: all(host.may_upgrade or host.is_witness for host in self._members()),
+                "the cluster gains no schema",
+                "T4",
+                standstill_timeouts=(1 + self._tries(2 * len(self._members()))) * MAX_PAUSE,
+            )
+
     def raise_level(self, has_versions: bool = False) -> None:
         """Run until the feature level and machine version are the highest that all members support (contract M10, M15).
 

@@ -121,7 +121,7 @@ class Scenario:
         storage: str = MODEL,
         wanted_limits: Mapping[str, SessionLimits] | None = None,
         may_move: bool = False,
-        machine: Callable[[], Any] | Sequence[Callable[[], Any]] | None = None,
+        machine: Callable[[], Any] | Sequence[Callable[[], Any]] | Application | None = None,
         compare_ms: int = 0,
         sets_up: bool = False,
         **settings: int,
@@ -150,7 +150,7 @@ class Scenario:
             storage=storage,
             may_move=may_move,
             compare_ms=compare_ms,
-            application=Application(machine, sets_up=sets_up),
+            application=machine if isinstance(machine, Application) else Application(machine, sets_up=sets_up),
         )
         self.story: list[str] = []
         self._cluster = Cluster(RandomSource(seed), setting)

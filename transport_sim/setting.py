@@ -137,7 +137,8 @@ def draw_setting(
     has_addresses = may_move and moving.happens(0.7)  # a restored cluster may have no addresses
     addresses = {id: initial_address(id) for id in first if has_addresses}
     # A node stops if its release is too old, and under the `never` policy it would lose its data on restart.
-    programs = {} if policy is NEVER else _draw_feature_levels(rng.fork("programs"), ids, nodes, profile)
+    is_current = policy is NEVER or application.waits_for_schema
+    programs = {} if is_current else _draw_feature_levels(rng.fork("programs"), ids, nodes, profile)
     if has_addresses and moving.happens(MOVING_AT_BASE_LEVEL):
         programs = dict.fromkeys(ids, BASE_LEVEL)
     ranked = rng.fork("priorities")

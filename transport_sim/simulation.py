@@ -557,6 +557,7 @@ class Simulation:
             recovery.expire_leases()
             if not self._user_test and self._kinds == KINDS and self.cluster.setting.policy is ALWAYS:
                 Epilogue(self.cluster, recovery).run()
+        recovery.adopt_schema()
         self._upgrade_all()
         recovery.raise_level(has_versions=self._versions > 1)
         # Converge last: members that are still catching up may become voters, and voters must have every entry.

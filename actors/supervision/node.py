@@ -25,14 +25,13 @@ from actors.tracing.ports import TracedMachine, TracedStorage
 from raft.config import Config
 from raft.driver.actor import Tick
 from raft.driver.deferred_responses import can_defer
-from raft.driver.server import server_actor
+from raft.driver.server import TypedActor, server_actor
 from raft.machines.kv import KeyValue
 from raft.machines.protocols import StateMachine
 from raft.machines.revocations import Revocations
 from raft.machines.session_table import SessionLimits
 from raft.machines.side_store import new_store
 from raft.members.checksum_comparison import ChecksumReport
-from raft.members.state_comparison import PROMPT_LEVEL
 from raft.members.tenure import Tenure, Tenures
 from raft.members.witness import WitnessMachine
 from raft.membership import Configuration
@@ -128,7 +127,7 @@ class NodeActor(GeventActor):
             applies = TracedMachine(applies, tracing)
         self._replay: ReplayCheck | None = None
         if self._sessions is not None and self._sessions.hooks is not None:
-            applies = self._replay = ReplayCheck(self._node, applies, self._sessions, notes, accepted)
+            applies = self._replay = ReplayCheck(self._node, applies, self._sessions, SystemWall(), notes, accepted)
         self.machine: Any = machine
         self.state_lock = StateLock()
         # Entries are applied only once they are on disk, so an earlier run got no further than this. A node that waits
@@ -137,8 +136,7 @@ class NodeActor(GeventActor):
         self.has_replayed = False
         self._restorer = GeventRestorer(self.actor_ref.tell, self.state_lock)
         ports = (clock, self._timer, transport, storage, applies, observer, self._restorer)
-        wall = None if self._replay is None else SystemWall()
-        self._raft = server_actor(self._node, *ports, self.is_late, self.state_lock, wall)
+        self._raft = server_actor(self._node, *ports, self.is_late, self.state_lock)
         self.actor_inbox.may_wait = partial(can_defer, self._node)
         self._tenures = Tenures(self._node)
         self._metrics = metrics
@@ -249,16 +247,7 @@ class NodeActor(GeventActor):
 
     def take_last_snapshot(self) -> bool:
         """Ask for a snapshot of a typed machine, so that the next start replays nothing; return whether to wait."""
-        node, scheduler = self._node, self._raft.snapshots
-        if self._replay is None or scheduler is None or scheduler.failure is not None:
-            return False
-        if node.features.level < PROMPT_LEVEL or not self._replay.allows_snapshot(True):
-            return False  # earlier snapshots lose shared references
-        if not scheduler.is_last:
-            scheduler.is_last, node.snapshots.goal = True, node.log.applied_index
-            self.actor_ref.tell(Tick())
-        newest = node.snapshots.newest
-        return node.snapshots.is_due and (newest is None or newest.index < node.snapshots.goal)
+        return isinstance(self._raft, TypedActor) and self._raft.take_last_snapshot()
 
     @property
     def receipt(self) -> str:

@@ -86,7 +86,7 @@ def fingerprint(cls: type) -> bytes:
 
 def _referents(value: Any) -> Iterator[Any]:
     if isinstance(value, CodeType):
-        yield from (value.co_code, *value.co_names, *value.co_consts)
+        yield from (value.co_code, *value.co_names, *value.co_varnames, *value.co_consts)
     elif isinstance(value, FunctionType) and _is_users(value):
         yield from (value.__code__, value.__defaults__, value.__kwdefaults__)
         for cell in value.__closure__ or ():
@@ -99,6 +99,7 @@ def _referents(value: Any) -> Iterator[Any]:
     elif isinstance(value, type):
         for base in filter(_is_users, value.__mro__):
             for name, item in vars(base).items():
+                yield name
                 yield from _functions(item) or ([] if name.startswith("__") else [item])
     elif isinstance(value, set | frozenset):
         yield from sorted(ascii(item) for item in value if isinstance(item, _CONSTANTS))

@@ -130,17 +130,12 @@ class _RealMethod(_Method):
         super().__init__(declared, client, options)
 
     async def _send(self, send: Send, timeout: float | None, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        """Send a call. If the members are too old to accept time zones, resend it with UTC offsets.
-
-        If an addition is not in force yet, resend it without the arguments and fields that have their defaults.
-        """
+        """Send a call, and send it again in an older form if the members ask for that."""
         declared = self._declared
         try:
             return self._decode(await send(declared.encode(args, kwargs), timeout))
-        except UnknownCommand as error:
-            request = declared.without_zones(args, kwargs, error)
-        except NeedsVersion as error:
-            request = declared.lean(args, kwargs, error)
+        except (UnknownCommand, NeedsVersion) as error:
+            request = declared.older_form(args, kwargs, error)
         return self._decode(await send(request, timeout))
 
     def _decode(self, result: Any) -> Any:
@@ -253,27 +248,38 @@ class AsyncCalls(_Calls):
 # In the simulator
 
 
-class _SimulatedCommand(_Method):
+class _SimulatedMethod(_Method):
+    def _send(self, send: Callable[..., Any], convert: Callable[[Any], Any], args: Any, kwargs: Any) -> Any:
+        """Return the request for the process to yield. Like `_RealMethod._send`, it may lead to a second one."""
+
+        def convert_or_resend(answer: Any) -> Any:
+            try:
+                return convert(answer)
+            except (UnknownCommand, NeedsVersion) as error:
+                return send(self._declared.older_form(args, kwargs, error), convert=convert)
+
+        return send(self._declared.encode(args, kwargs), convert=convert_or_resend)
+
+
+class _SimulatedCommand(_SimulatedMethod):
     def __call__(self, /, *args: Any, timeout: float | None = None, **kwargs: Any) -> Any:
-        declared = self._declared
-        timeout = self._options.timeout if timeout is None else timeout
-        return self._client.call(declared.encode(args, kwargs), timeout, convert=declared.answer)
+        send = partial(self._client.call, timeout=self._options.timeout if timeout is None else timeout)
+        return self._send(send, self._declared.answer, args, kwargs)
 
 
-class _SimulatedQuery(_Method):
+class _SimulatedQuery(_SimulatedMethod):
     def __call__(
         self, /, *args: Any, timeout: float | None = None, consistency: str | None = None, **kwargs: Any
     ) -> Any:
         declared = self._declared
         timeout, consistency = self._options.timeout if timeout is None else timeout, self._consistency(consistency)
         convert = (lambda stale: declared.answer(stale.value)) if consistency == STALE else declared.answer
-        return self._client.read(declared.encode(args, kwargs), consistency, timeout, convert=convert)
+        return self._send(partial(self._client.read, consistency=consistency, timeout=timeout), convert, args, kwargs)
 
     def wait(self, /, *args: Any, timeout: float | None = None, **kwargs: Any) -> Any:
         """Wait for a query result other than None. The process receives that result, or None on timeout."""
-        declared = self._declared
-        timeout = self._options.timeout if timeout is None else timeout
-        return self._client.wait(declared.encode(args, kwargs), timeout, convert=declared.answer_or_none)
+        send = partial(self._client.wait, timeout=self._options.timeout if timeout is None else timeout)
+        return self._send(send, self._declared.answer_or_none, args, kwargs)
 
 
 class SimulatedCalls(Calls):

@@ -46,7 +46,6 @@ class Checksums:
         self.unreported: list[int] = []
         self.disputes: dict[int, str] = {}
         self._machine = machine
-        self._fields: dict[str, int] = {}
         self._verdict: tuple[int, int, bool, bytes] | None = None  # has arrived before the state's digest was complete
 
     def saved(self) -> list[Any]:
@@ -68,22 +67,6 @@ class Checksums:
         """Capture the results so far, for a comparison."""
         self.has_news = False
         self._publish(RESULTS, index, _table(0, self.results))
-
-    def by_field(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
-        """Pass a snapshot's chunks on, and sum them up by field for `check_state`."""
-        fields: dict[str, int] = {}
-        self._fields, rows = fields, 0
-        for chunk in chunks:
-            name = _field_of(chunk)
-            if name == ROWS:
-                rows = crc32(chunk, rows)
-            elif name is not None:
-                fields[name], rows = crc32(chunk, fields.get(name, 0) ^ rows), 0
-            yield chunk
-
-    def state_table(self, digest: int) -> bytes:
-        """Return the table of the fields, given the digest of the whole state, which includes the store."""
-        return _table(digest >> 48, {**self._fields, ROWS: digest})
 
     def check_state(self, index: int, table: bytes) -> None:
         """Capture the table of the fields, for a comparison."""
@@ -121,6 +104,23 @@ class Checksums:
         """Log, on the leader, that members have diverged."""
         where = difference(kind, one, other)
         logger.error("replicas of {} have diverged in {}: {}", self._machine, where, ", ".join(members))
+
+
+def by_field(chunks: Iterable[bytes], fields: dict[str, int]) -> Iterator[bytes]:
+    """Pass a snapshot's chunks on, and sum them up in `fields`. Shared rows count towards the next field."""
+    rows = 0
+    for chunk in chunks:
+        name = _field_of(chunk)
+        if name == ROWS:
+            rows = crc32(chunk, rows)
+        elif name is not None:
+            fields[name], rows = crc32(chunk, fields.get(name, 0) ^ rows), 0
+        yield chunk
+
+
+def state_table(digest: int, fields: dict[str, int]) -> bytes:
+    """Return the table of the fields, given the digest of the whole state, which includes the store."""
+    return _table(digest >> 48, {**fields, ROWS: digest})
 
 
 def _table(layout: int, checksums: dict[str, int]) -> bytes:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from .packing import unpacker
 from .schema import COMMANDS, FIELDS, OPTIONAL, RESULT, Extraction, Key, Part, Schema, difference, label
 
-_OLDEST = "raise version, deploy, and then raise oldest"
+_OLDEST = "first deploy a higher version, and then do that in a release whose oldest is that version"
 
 
 class Compatibility:
@@ -87,7 +87,7 @@ class Compatibility:
             if was.default is not None and old not in self._unused and not self._is_declared(old):
                 yield (
                     f"the default of {label(new)} was {_shown(was.default)} and is now {_shown(now.default)}; "
-                    f"restore it, or {_OLDEST}"
+                    f"restore it, or to change it, {_OLDEST}"
                 )
 
     def _additions(self) -> Iterator[str]:

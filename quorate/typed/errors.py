@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from actors.errors import TookEffect
-from raft.errors import FatalError, NoEffect, UsageError
+from raft.errors import NoEffect, UsageError
 
 
 class InvalidMachine(UsageError, TypeError):
@@ -18,13 +16,6 @@ class WrongArgument(UsageError, TypeError):
 
 class WrongState(UsageError, TypeError):
     """A field holds a value that its annotation does not allow, so a snapshot could not be restored."""
-
-
-class SchemaDiffers(FatalError):
-    """The class does not fit the schema in force, so the member does not start. The previous release still does."""
-
-    def __init__(self, machine: str, problems: Sequence[str]) -> None:
-        super().__init__(f"{machine} does not fit the data that the cluster holds: {'. Also, '.join(problems[:20])}")
 
 
 class CommandFailed(TookEffect):
@@ -45,7 +36,7 @@ class Refused(NoEffect):
 
 
 class NeedsVersion(Refused):
-    """A command or one of its arguments needs a later machine version than the cluster's active one.
+    """A call uses an addition, or a machine version, that is not in force yet.
 
     Attributes:
         needed: the required version.
@@ -72,8 +63,5 @@ class UnknownCommand(Refused):
 
     def __init__(self, command: str, argument: str) -> None:
         what = f"the argument {argument} of {command} as it was sent" if argument else command
-        super().__init__(
-            f"the members do not know {what}; run the same class on members and clients, and mark what is new with "
-            "since="
-        )
+        super().__init__(f"the members do not know {what}; deploy the class that has it to the members first")
         self.argument = argument

@@ -15,9 +15,10 @@ import hashlib
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
+from actors.errors import SchemaDiffers
+
 from .compatibility import Compatibility
 from .encoding import Unacceptable
-from .errors import SchemaDiffers
 from .packing import pack, pack_state, unpack_request, unpacker
 from .requests import MAX_COMMAND_VALUES, MAX_NAMES
 from .schema import COMMANDS, FIELDS, Key, Schema, difference, label
@@ -86,11 +87,18 @@ class SchemaInForce:
             raise SchemaDiffers(own.machine.name, fit.problems)
         self.view = own.restricted(fit) if not fit.problems else own
         self.watched = {method for methods in self.unused.values() for method in methods}
-        self.watched |= {name for key in fit.missing for owner, name in schema.roots(key) if owner == COMMANDS}
+        self.watched |= {name for key in fit.missing for name in self._commands_with(key)}
         self.watched |= {owner[:-2] for owner, _ in self.unused if owner.endswith("()")}
         self._widened = [
             key for key, methods in self.unused.items() if not set(_users(schema, key, own.field_users)) <= set(methods)
         ]
+
+    def _commands_with(self, key: Key) -> list[str]:
+        return [name for owner, name in self.schema.roots(key) if owner == COMMANDS] if self.schema else []
+
+    def assume(self, plain: Any) -> None:
+        """Act like an earlier class until the log has a schema; for the simulator's reference replica."""
+        self.view = self._own.restricted(Compatibility(Schema.of(plain), self._own.extraction, (), 1))
 
     # Commands and alarms
 
@@ -133,15 +141,13 @@ class SchemaInForce:
 
     def rejected(self, name: str) -> None:
         """Raise `SchemaDiffers` if a member with the missing parts might have accepted this rejected command."""
-        if self.schema is not None and self.fit is not None:
-            self._refuse([key for key in self.fit.missing if (COMMANDS, name) in self.schema.roots(key)], name)
+        if self.fit is not None:
+            self._refuse([key for key in self.fit.missing if name in self._commands_with(key)], name)
 
     def lacks_result_of(self, name: str) -> bool:
         """Whether a command's result may have a part that the class lacks, so that it cannot be checked."""
-        schema, fit = self.schema, self.fit
-        if schema is None or fit is None:
-            return False
-        return any((COMMANDS, name) in schema.roots(key) for key in fit.missing if not key[0].endswith("()"))
+        missing = self.fit.missing if self.fit else ()
+        return any(name in self._commands_with(key) for key in missing if not key[0].endswith("()"))
 
     def has_removed_from(self, before: SchemaInForce) -> bool:
         """Whether an earlier schema has a part that this one lacks, or has in another form."""
@@ -211,6 +217,7 @@ class SchemaInForce:
                 return None
             own = self._own
             return pack_state([ADOPT, self.generation, own.extraction.schema.plain(), own.field_users, used]), True
+        announced = sorted({*announced, *[name for key in gone for name in self._commands_with(tuple(key))]})
         is_news = gone or used or version < self.max_version or not set(seen) <= set(self.seen)
         if not is_news or (len(seen) == 1 and may_wait):
             return None

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overl
 
 from .alarms import MAX_ALARMS, alarm_of
 from .description import DESCRIBE, DESCRIBE_STATE, description_of, state_description_of
+from .hooks import Hooks
 from .packing import pack
 from .records import initial
-from .replica import HELPERS, Hooks, Replica
+from .replica import HELPERS, Replica
 from .specification import Specification
 
 if TYPE_CHECKING:

@@ -5,32 +5,29 @@ This is kept out of `Machine`, where it could collide with the methods of a user
 
 from __future__ import annotations
 
-import binascii
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
+from actors.errors import SchemaDiffers
 from actors.log import logger
-from raft.errors import EntryTooLarge
 from raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
-from raft.members.checksum_comparison import STATE
 
 from . import answers, snapshots
 from .alarms import TYPED, Alarm, Alarms, call_of
-from .bytecode import fingerprint, names_by_method
-from .checksums import Checksums, difference
+from .checksums import Checksums
 from .determinism import Watchdog
-from .difference import first_difference
-from .encoding import LEVEL, REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit, Unacceptable
+from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit
 from .errors import Refused, WrongState
 from .failures import Failures, stops_member
 from .in_force import SchemaInForce
-from .packing import Refusal, pack, pack_refusal, pack_state, unpack, unpack_request, unpacker
+from .packing import Refusal, pack, pack_refusal, unpack
 from .records import Field, Named, initial
 from .references import Rows, Survey
 from .requests import Rejected, Requests
-from .schema import FIELDS
+from .schema import FIELDS, Key
 from .wall_time import WallTime
 
 if TYPE_CHECKING:
@@ -93,10 +90,17 @@ class Replica:
     def _unknown(self, machine: Machine, name: str, request: bytes) -> bytes | None:
         schema = self.schema
         schema.rejected(name)
-        if schema.schema is None:
+        if schema.schema is None and not self._needs_encoding_2(request):
             self.skipped = name if name.isidentifier() else ""
             machine._typed.unknown_commands.met(request, self.version)
         return pack_refusal(answers.TOO_EARLY, self.version, self.version) if name in schema.announced else None
+
+    def _needs_encoding_2(self, request: bytes) -> bool:
+        """Whether only encoding 1 has rejected a request. A client sends time zones first, and then offsets."""
+        if self.is_first:
+            with suppress(Rejected):
+                return bool(self.schema.view.commands.parse(request, self.version, REQUEST_2))
+        return False
 
     def answer(self, machine: Machine, known: Requests, request: bytes) -> bytes:
         """Run a command or a query, and return its encoded answer."""
@@ -155,7 +159,17 @@ class Replica:
             return False
         if after is before:
             return False
-        activated = (before.fit.pending if before.fit else set()) - (after.fit.pending if after.fit else set())
+        if before.fit and after.fit:
+            self._activate(machine, before.fit.pending - after.fit.pending, after)
+        self.schema = after
+        is_first = before.schema is None and after.schema is not None
+        if not (is_first or after.has_removed_from(before)):
+            return False
+        self.checksums.results.clear()  # classes that lacked a part could not compute them
+        return self.has_history
+
+    def _activate(self, machine: Machine, activated: set[Key], after: SchemaInForce) -> None:
+        """Reset the fields that come into force: only members that had them early have written them."""
         kinds = machine._typed.extraction.kinds
         if any(isinstance(kinds.get(owner, [None])[0], Named) for owner, _ in activated):
             try:  # the snapshot omits the new fields of records, so restoring it resets them
@@ -164,12 +178,6 @@ class Replica:
                 logger.error("new fields keep the values that were written early, so replicas may diverge: {}", error)
         for field in [machine._typed.fields[name] for owner, name in activated if owner == FIELDS]:
             vars(machine)[field.attribute] = initial(field)
-        self.schema = after
-        is_first = before.schema is None and after.schema is not None
-        if not (is_first or after.has_removed_from(before)):
-            return False
-        self.checksums.results.clear()  # classes that lacked a part could not compute them
-        return self.has_history
 
     # Snapshots
 
@@ -275,146 +283,13 @@ def _can_ring(machine: Machine, alarm: Alarm) -> bool:
         pass
     if machine._inside.schema.accepts_any:
         return False
-    raise ValueError(f"an alarm in the snapshot calls {name}, {problem}")
+    raise _AlarmDiffers(cls.name, [f"an alarm in the snapshot calls {name}, {problem}"])
+
+
+class _AlarmDiffers(SchemaDiffers, ValueError):
+    """Also a `ValueError`, like every other failure of `restore`."""
 
 
 @cache
 def _canonical(version: int) -> Encoding:
     return replace(VALUE_2, version=version)
-
-
-class Hooks:
-    """Implements `raft.machines.protocols.Hooks`, plus extra hooks for the client port and the simulator."""
-
-    def __init__(self, machine: Machine) -> None:
-        self._machine = machine
-        self._replica = machine._inside
-        self.name = machine.name
-        self.checksums = machine._inside.checksums
-
-    @property
-    def schema(self) -> SchemaInForce:
-        """The schema in force; each change replaces this object."""
-        return self._replica.schema
-
-    @property
-    def fingerprint(self) -> bytes:
-        """A hash of the machine's code."""
-        return fingerprint(self._machine._typed.machine)
-
-    @property
-    def uses_clock(self) -> bool:
-        """Whether a method may call `now`, `uuid` or `random`."""
-        return any(names.intersection(HELPERS) for names in names_by_method(self._machine._typed.machine).values())
-
-    def set_clock(self, payload: bytes, stamp_ms: int) -> None:
-        """Apply a `CLOCK` entry."""
-        self._replica.wall.set(payload, stamp_ms)
-
-    def change_schema(self, payload: bytes) -> bool:
-        """See `Replica.change_schema`."""
-        with self._machine._typed.defaultdicts.lock:
-            return self._replica.change_schema(self._machine, payload)
-
-    def saved_schema(self) -> bytes:
-        """Return the schema in force, for `check_schema`."""
-        return pack_state([self.schema.saved(), self._replica.version])
-
-    def check_schema(self, saved: bytes) -> None:
-        """Raise `SchemaDiffers` if the class does not fit a schema."""
-        self.schema.restored(*next(unpacker([saved])))
-
-    def take_skipped(self) -> str:
-        """Return and forget `Replica.skipped`."""
-        skipped, self._replica.skipped = self._replica.skipped, ""
-        return skipped
-
-    def check_results(self, index: int) -> None:
-        """Apply a `CHECK` entry. A class that lacks a part may not compute the same bytes, so it abstains."""
-        if not self.schema.is_lacking:
-            self.checksums.check_results(index)
-
-    def state_table(self, index: int, digest: int) -> bytes:
-        """Return the table of the fields in the last `comparable`, and offer it for comparison if there is a schema."""
-        table = self.checksums.state_table(digest)
-        if self.schema.schema is not None:
-            self.checksums.check_state(index, table)
-        return table
-
-    def state_difference(self, table: bytes) -> str:
-        """Name the fields in which the state differs from a table; "" if none does, or it cannot be read."""
-        try:
-            layout, chunks = self.comparable()
-            for _ in chunks:
-                pass
-        except WrongState:
-            return ""
-        return difference(STATE, self.checksums.state_table((1 << 15 | layout % (1 << 15)) << 48), table, other="")
-
-    def trial(self) -> Iterator[bytes]:
-        """Yield a snapshot in the newest encoding."""
-        with self._machine._typed.defaultdicts.lock:
-            chunks = self._replica.snapshot(self._machine, is_trial=True)
-        yield from chunks
-
-    @property
-    def failures(self) -> int:
-        """The number of commands and alarms that raised an exception."""
-        return self._replica.failures.count
-
-    def use_level(self, level: int) -> bool:
-        """Apply the next entry's feature level; return whether that changed the encoding of an existing state."""
-        replica = self._replica
-        was_first, replica.is_first = replica.is_first, level < LEVEL
-        replica.level = level
-        return was_first and not replica.is_first and replica.now_ms > 0
-
-    def comparable(self) -> tuple[int, Iterable[bytes]]:
-        """Return a checksum of the field names, and the state in a canonical form for comparing replicas."""
-        replica = self._replica
-        with self._machine._typed.defaultdicts.lock:
-            chunks = replica.snapshot(self._machine, is_exact=False)
-        return self.schema.view.layout(replica.version), self.checksums.by_field(chunks)
-
-    def check(self, command: bytes) -> None:
-        """Raise `EntryTooLarge` if a command's arguments exceed the decoding limits."""
-        try:
-            unpack_request(command.partition(b")")[2], self._machine._typed.commands.max_values)
-        except Unacceptable as problem:
-            text = problem.describe("the command")
-            raise EntryTooLarge.received(text, {"size_bytes": len(command), "limit_bytes": len(command) - 1}) from None
-        except (ValueError, TypeError):
-            pass  # malformed: every member rejects it cheaply on apply
-
-    # For the simulator
-
-    @property
-    def last_failure(self) -> str:
-        """The last exception caught, or ""."""
-        return self._replica.failures.last
-
-    def silence(self) -> None:
-        """Stop logging caught exceptions."""
-        self._replica.failures.is_silent = True
-
-    def lost_by_restore(self) -> str:
-        """Snapshot and restore a copy of the machine, and describe the first difference; empty if there is none."""
-        machine = self._machine
-        copy = object.__new__(type(machine))
-        vars(copy)["_inside"] = Replica(machine._typed)
-        copy._inside.restore(copy, self._replica.snapshot(machine))
-        if self.schema.view is not machine._typed:
-            return ""  # a restore resets the fields that are not in force
-        return first_difference({name: getattr(machine, name) for name in machine._typed.attributes}, vars(copy))
-
-    def field_checksums(self, content: bytes) -> dict[str, int]:
-        """Return a checksum of each field in a snapshot. Shared rows are included in the next field's checksum."""
-        checksums: dict[str, int] = {}
-        rows = 0
-        for batch in unpacker([content]):
-            if type(batch) is list and batch:
-                rows = binascii.crc32(pack_state(batch), rows)
-                if batch[0] != snapshots.ROWS:
-                    name = batch[batch[0] == snapshots.LINKED] or "of alarms"
-                    checksums[name], rows = checksums.get(name, 0) ^ rows, 0
-        return checksums

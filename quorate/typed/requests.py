@@ -152,26 +152,20 @@ class Declared:
         except UnicodeEncodeError as error:
             raise WrongArgument(f"{self.place}: a str cannot be encoded: {error.reason}") from None
 
-    def lean(self, args: tuple[Any, ...], kwargs: dict[str, Any], error: NeedsVersion) -> bytes:
-        """Re-encode a rejected request without the values that equal their defaults, which may not be in force yet.
+    def older_form(self, args: tuple[Any, ...], kwargs: dict[str, Any], error: UnknownCommand | NeedsVersion) -> bytes:
+        """Re-encode a rejected request, or raise `error` if that cannot help.
 
-        Raises:
-            NeedsVersion: that leaves nothing out, or cannot help.
+        Members before encoding 2 reject time zones, so those become UTC offsets. Otherwise, values that equal their
+        defaults are left out, because they may not be in force yet.
         """
-        request = self.encode(args, kwargs, _LEAN)
-        if error.needed != error.in_force or request == self.encode(args, kwargs):
+        if not (error.argument if isinstance(error, UnknownCommand) else error.needed == error.in_force):
             raise error
-        return request
-
-    def without_zones(self, args: tuple[Any, ...], kwargs: dict[str, Any], error: UnknownCommand) -> bytes:
-        """Re-encode a rejected request with UTC offsets, since members before encoding 2 reject time zones.
-
-        Raises:
-            UnknownCommand: the request has no time zone, so it was rejected for another reason.
-        """
-        request = self.encode(args, kwargs, _WITHOUT_ZONES)
-        if not error.argument or request == self.encode(args, kwargs):
-            raise error
+        sent, request = self.encode(args, kwargs), self.encode(args, kwargs, _WITHOUT_ZONES)
+        if isinstance(error, NeedsVersion) or request == sent:
+            request = self.encode(args, kwargs, _LEAN)
+            if request == sent:
+                raise error
+            return request
         if not self._has_warned:
             self._has_warned = True
             logger.warning(

@@ -139,7 +139,7 @@ class Contents(NamedTuple):
 
 
 def read(
-    chunks: Iterable[bytes], fields_for: Callable[[int, dict[str, Any]], Mapping[str, Field]], oldest: int
+    chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Mapping[str, Field]], oldest: int
 ) -> Contents:
     """Read a snapshot for a class that supports version `oldest` and later.
 

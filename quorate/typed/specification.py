@@ -180,7 +180,9 @@ def _as_in_force(field: Field, fit: Compatibility, owner: str) -> Field:
     packed = fit.defaults.get((owner, field.name), OPTIONAL)
     if packed == OPTIONAL:
         return field
-    return field._replace(default=packed and (lambda: field.kind.read(next(unpacker([packed])), VALUE_2)) or None)
+    if packed is None:
+        return field._replace(default=None)
+    return field._replace(default=lambda: field.kind.read(next(unpacker([packed])), VALUE_2))
 
 
 def _annotations(cls: type) -> dict[str, Any]:

@@ -20,7 +20,8 @@ class WallTime:
     __slots__ = ("_draws", "_entries", "_offset_ms", "_seed", "_wall_ms")
 
     def __init__(self) -> None:
-        self.restore(None)
+        self._offset_ms = self._wall_ms = self._entries = self._draws = 0
+        self._seed = b""
 
     def saved(self) -> list[Any] | None:
         """Return the replicated state; None if the log has not set any."""

@@ -6,7 +6,7 @@ from ..members.leader_loss import FastFailover
 from ..members.machine_setup import MachineSetup
 from ..members.machine_versions import MachineVersions
 from ..members.schema_changes import SchemaChanges
-from ..members.state_comparison import StateComparison
+from ..members.state_comparison import PROMPT_LEVEL, StateComparison
 from ..members.wall_clock import WallClock
 from ..node import Node
 from .actor import RaftActor
@@ -39,9 +39,28 @@ class SharingActor(RaftActor):
 class TypedActor(SharingActor):
     """The actor of a typed machine, which must be wrapped in an `actors.replay_check.ReplayCheck`."""
 
-    def __init__(self, wall_clock: WallClock, *args, **features) -> None:
-        super().__init__(*args, **features)
-        self._wall_clock = wall_clock
+    def __init__(self, lock, node: Node, *ports, snapshots: SnapshotScheduler, duties, **features) -> None:
+        machine = ports[-2]
+        sessions = machine.sessions
+        snapshots.is_allowed = machine.allows_snapshot
+        self._wall_clock = WallClock(node, machine.wall, sessions.hooks.uses_clock)
+        first = [self._wall_clock, machine, SchemaChanges(node, sessions, machine.is_verified)]
+        duties = first + duties + [ChecksumComparison(node, sessions)]
+        super().__init__(lock, node, *ports, snapshots=snapshots, duties=duties, **features)
+
+    def take_last_snapshot(self) -> bool:
+        """Ask for a snapshot, so that the next start replays nothing; return whether to wait for it."""
+        node, scheduler = self.node, self.snapshots
+        assert scheduler is not None
+        # Snapshots below `PROMPT_LEVEL` lose shared references.
+        if scheduler.failure is not None or node.features.level < PROMPT_LEVEL or not scheduler.is_allowed(True):
+            return False
+        if not scheduler.is_last:
+            scheduler.is_last, node.snapshots.goal = True, node.log.applied_index
+            self._alarm = self._clock.now_ms()
+            self._timer.set(self._alarm)
+        newest = node.snapshots.newest
+        return node.snapshots.is_due and (newest is None or newest.index < node.snapshots.goal)
 
     def _propose(self, proposal, now: int) -> None:
         self._wall_clock.settle(now)
@@ -62,38 +81,25 @@ class TypedActor(SharingActor):
 
 
 def server_actor(
-    node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late, lock=None, wall=None
+    node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late, lock=None
 ) -> RaftActor:
     """Return an actor that uses these ports (see `ports.py`).
 
     `is_late` is described in `RaftActor`. `lock` guards a state machine that other threads read; the restorer must
-    hold it too. `wall` is the source of a `WallClock`, given only for a typed machine; see `TypedActor`.
+    hold it too.
     """
     snapshots = SnapshotScheduler(node, machine, storage, clock)
     duties: "list[object]" = []
-    if wall is not None:
-        sessions = machine.sessions
-        wall_clock = WallClock(node, wall, sessions.hooks.uses_clock)
-        snapshots.is_allowed = machine.allows_snapshot
-        machine.state.is_cheap = lambda: not snapshots.is_long
-        duties += [
-            wall_clock,
-            machine,
-            SchemaChanges(node, sessions, machine.is_verified),
-            MachineVersions(node, machine.version, sessions.max_version),
-            StateComparison(node, machine.state, sessions.digest_done),
-            ChecksumComparison(node, sessions),
-        ]
-    elif hasattr(machine, "version"):
-        duties.append(MachineVersions(node, machine.version))
+    sessions = machine.sessions if hasattr(machine, "wall") else None  # see `TypedActor`
+    if hasattr(machine, "version"):
+        duties.append(MachineVersions(node, machine.version, sessions and sessions.max_version))
     if getattr(machine, "setup", None) is not None:
         duties.append(MachineSetup(node, machine.setup))
-    if wall is None and hasattr(machine, "state"):
+    if hasattr(machine, "state"):
         machine.state.is_cheap = lambda: not snapshots.is_long
-        duties.append(StateComparison(node, machine.state))
-    make, first = (SharingActor, (lock,)) if wall is None else (TypedActor, (wall_clock, lock))
-    return make(  # type: ignore[no-any-return]
-        *first,
+        duties.append(StateComparison(node, machine.state, sessions and sessions.digest_done))
+    return (SharingActor if sessions is None else TypedActor)(
+        lock,
         node,
         clock,
         timer,

@@ -78,10 +78,8 @@ class SnapshotScheduler:
             return
         if not self.is_allowed(not self._has_grown(1)):
             return
-        if self.is_last:
-            pass
-        elif self._should_wait(now) if self.is_long else self._is_early():  # each case has its own slots
-            return
+        if not self.is_last and (self._should_wait(now) if self.is_long else self._is_early()):
+            return  # each case has its own slots
         self._has_handed_over = False
         self._covered_bytes = self._node.log.applied_bytes
         snapshot = self._node.snapshots.describe()

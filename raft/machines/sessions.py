@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from raft.entries import Entry
 
     from .kv import KeyValue
-    from .protocols import Hooks, ReadableMachine, Section, SnapshotMachine, StateMachine, TimedMachine
+    from .protocols import ReadableMachine, Section, SnapshotMachine, StateMachine, TimedMachine
     from .session_commands import Command
 
 
@@ -79,7 +79,7 @@ class SessionMachine:
         sections: the replicated state that has a section in the snapshot, by name.
         version: the version of the state machine.
         state: the digest of the state, for comparison with other members.
-        hooks: those of a typed machine; None for another machine.
+        hooks: those of a typed machine (`quorate.typed.hooks`); None for another machine.
         on_digest: called with the index and the table of each digest of a typed machine's state.
         skipped: the term of each entry that an operator has skipped, by index.
         has_failed_in_time: whether `pass_time` has raised; if so, the failure was not caused by a command.
@@ -103,11 +103,10 @@ class SessionMachine:
         self._level_at: Callable[[int], int] = lambda index: FEATURE_LEVEL
         self.skipped: dict[int, int] = {}
         self.has_failed_in_time = False
-        self._hooks: Hooks | None = getattr(machine, "__quorate__", None)
-        self.hooks: Any = self._hooks if hasattr(self._hooks, "schema") else None
+        self.hooks: Any = getattr(machine, "__quorate__", None)
         self.on_digest: Callable[[int, bytes], None] = lambda index, table: None
         self._use_level: Callable[[int], bool | None] | None = (
-            getattr(machine, "__quorate_level__", None) if self._hooks is None else self._hooks.use_level
+            getattr(machine, "__quorate_level__", None) if self.hooks is None else self.hooks.use_level
         )
         self._level = FEATURE_LEVEL  # the level last passed to the machine; matters only if it follows levels
         if self._use_level is not None:
@@ -150,7 +149,7 @@ class SessionMachine:
         if self._level < FEATURE_LEVEL:
             self._follow_level(entry.index)
         if self.hooks is not None and entry.data[0:1] == b"\x0e":  # first, because alarms that are due read the clock
-            self.hooks.set_clock(entry.data[1:], entry.stamp_ms)
+            self.hooks.set_clock((entry.data[1:], entry.stamp_ms))
         if self._pass_time is not None:
             try:
                 self._pass_time(entry.stamp_ms)
@@ -196,7 +195,7 @@ class SessionMachine:
     @property
     def failures(self) -> int:
         """The number of exceptions from commands and alarms that the machine has caught."""
-        return 0 if self._hooks is None else self._hooks.failures
+        return 0 if self.hooks is None else self.hooks.failures
 
     def _follow_level(self, index: int) -> None:
         level = self._level_at(index)
@@ -317,7 +316,7 @@ class SessionMachine:
             self.state.expect(int.from_bytes(command.payload[:8], "big"), int.from_bytes(command.payload[8:], "big"))
         elif self.state.is_outdated(entry.index, entry.stamp_ms):
             self.state.suspect()
-        elif self._hooks is not None and level >= PROMPT_LEVEL:
+        elif self.hooks is not None and level >= PROMPT_LEVEL:
             self.state.begin(entry.index, self._comparable)
         else:
             self.state.begin(entry.index)
@@ -357,8 +356,7 @@ class SessionMachine:
         return Reply(APPLIED)
 
     def _comparable(self) -> "tuple[int, Iterable[bytes]]":
-        assert self._hooks is not None
-        layout, content = self._hooks.comparable()
+        layout, content = self.hooks.comparable()
         return layout, _chain(content, sections.snapshot(self.sections))
 
     def _due(self) -> "tuple[int, bytes] | None":
@@ -394,7 +392,7 @@ class SnapshotSessionMachine(SessionMachine):
         self._snapshots = machine
         if getattr(machine, "comparable", False) is True:
             self.state = StateDigest(self.snapshot)
-        if self._hooks is not None:
+        if self.hooks is not None:
             self.state.failures = lambda: self.failures
 
     def snapshot(self) -> "Iterable[bytes]":

@@ -54,10 +54,10 @@ class MachineVersions:
 
     Args:
         version: the state machine's `version` attribute (see `ports.StateMachine`).
-        max_version: returns the highest version that may take effect at a feature level.
+        max_version: returns the highest version that may take effect at a feature level; None for no limit.
     """
 
-    def __init__(self, node: "Node", version, max_version=lambda level: MAX_VERSION) -> None:
+    def __init__(self, node: "Node", version, max_version=None) -> None:
         self._max_version = max_version
         node.extensions[MachineNote] = self
         self._node = node
@@ -177,7 +177,8 @@ class MachineVersions:
         highest = version.in_force  # an unresponsive member may not support a later version
         if len(notes) == len(others):
             highest = max([highest, min([version.newest] + [note.newest for note in alike])])
-        highest = min(highest, self._max_version(self._node.configuration.feature_level))
+        if self._max_version is not None:
+            highest = min(highest, self._max_version(self._node.configuration.feature_level))
         if version.is_agreed and highest <= version.in_force:
             return
         self._notes = {}

@@ -52,10 +52,10 @@ class StateComparison:
 
     Args:
         state: the state machine's `state` attribute (see `ports.StateMachine`).
-        is_taken: called when a digest is complete; returns whether another duty reports it.
+        is_taken: if given, called when a digest is complete; returns whether another duty reports it.
     """
 
-    def __init__(self, node: "Node", state, is_taken=bool) -> None:
+    def __init__(self, node: "Node", state, is_taken=None) -> None:
         self._is_taken = is_taken
         node.extensions[DigestReport] = self
         self._node = node
@@ -104,7 +104,7 @@ class StateComparison:
             node.snapshots.goal = node.log.applied_index
             self._snapshot_ms = now + self._pause_ms * (1 if state.is_cheap() else LONG_SNAPSHOT_FACTOR)
         elif state.is_running:
-            if state.advance() and not self._is_taken():
+            if state.advance() and not (self._is_taken and self._is_taken()):
                 self._report(state.index, state.value, now)
         elif self._outcome is not None:
             self._decide(self._outcome, now)

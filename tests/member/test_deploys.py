@@ -9,7 +9,7 @@ import pytest
 
 from quorate import Member, QuorateError
 
-pytestmark = pytest.mark.system
+pytestmark = pytest.mark.contract("T4", "T5", "T6")
 
 BANK = """
 from dataclasses import dataclass

@@ -11,8 +11,8 @@ from actors.errors import ResultNotKept
 from quorate import Machine, command
 from quorate.typed.annotations import Kinds
 from quorate.typed.encoding import VALUE_1, VALUE_2, Misfit
+from quorate.typed.hooks import Hooks
 from quorate.typed.packing import pack_state, unpack
-from quorate.typed.replica import Hooks
 from raft.features import SCHEMA_LEVEL
 
 Stage = StrEnum("Stage", {"DONE": "done", "ARCHIVED": "archived"})

@@ -9,8 +9,10 @@ from __future__ import annotations
 from typing import Any
 
 from raft.entries import Entry
+from raft.features import SCHEMA_LEVEL
 from raft.machines import result_codec
 from raft.machines.session_commands import (
+    CLOCK,
     CLOSE,
     CLOSING_LEVEL,
     LIMITS,
@@ -18,6 +20,7 @@ from raft.machines.session_commands import (
     OPEN,
     PLAIN,
     REGISTER,
+    SCHEMA,
     SESSION,
     STORE,
     STORE_LEVEL,
@@ -69,8 +72,11 @@ class SessionModel:
         """Apply the next command in the log to the model; `feature_level` is the level at this entry."""
         latest_ms = entry.stamp_ms - self._limits.timeout_ms
         self._clients = {id: client for id, client in self._clients.items() if client.used_ms >= latest_ms}
-        if self._machine.typed is not None:
-            self._machine.typed.use_level(feature_level)
+        typed, kind = self._machine.typed, int.from_bytes(entry.data[:1])
+        if typed is not None:
+            typed.use_level(feature_level)
+            if kind == CLOCK:
+                typed.change("set_clock", (entry.data[1:], entry.stamp_ms))
         elif feature_level != self._level and hasattr(self._machine, "__quorate_level__"):
             self._machine.__quorate_level__(feature_level)
         self._level = feature_level
@@ -79,6 +85,9 @@ class SessionModel:
             pass_time(entry.stamp_ms)
         if self._machine.side is not None:
             self._machine.side.pass_time(entry.stamp_ms)
+        has_schema = typed is not None and feature_level >= SCHEMA_LEVEL
+        if typed is not None and has_schema and kind == SCHEMA:
+            typed.change("change_schema", entry.data[1:])
         try:
             command = decode(entry.data)
         except MalformedCommand:
@@ -99,7 +108,9 @@ class SessionModel:
                 self._free_space()
         elif command.kind == MACHINE:
             version = int.from_bytes(command.payload[:4], "big")
-            if version > self._machine.in_force > 0:
+            if version > self._machine.in_force > 0 and not (
+                typed and has_schema and version > typed.schema.max_version
+            ):
                 self._machine.use_version(version)
         elif command.kind == CLOSE and self._is_agreed:
             self._clients.pop(command.session, None)

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from transport_sim.world.host import Host
 from transport_sim.world.scheduler import Scheduler
 
+POLL_US = 5_000
+
 
 class RollingRestart:
     """Restarts machines one after another, allowing `timeout_us` for a leadership transfer."""
@@ -54,8 +56,11 @@ class RollingRestart:
         else:
             self._take_down(host)
 
-    def _take_down(self, host: Host) -> None:
+    def _take_down(self, host: Host, waited_us: int = 0) -> None:
         if self._stopped:
+            return
+        if self._is_graceful and waited_us < self._timeout_us and host.take_last_snapshot():
+            self._scheduler.after(POLL_US, self._take_down, host, waited_us + POLL_US)
             return
         if self._is_graceful:
             host.stop()

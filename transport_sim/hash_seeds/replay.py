@@ -7,6 +7,7 @@ import pickle
 import sys
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
+from operator import attrgetter
 from typing import Any
 
 from raft.machines import result_codec
@@ -59,7 +60,7 @@ def outputs(make: Callable[[], Any], steps: Sequence[Step], probes: Collection[i
         machine = make()
         encode = getattr(machine, "encode_result", result_codec.encode)
         for number, (method, argument) in enumerate(steps):
-            result = getattr(machine, method)(argument)
+            result = attrgetter(method)(machine)(argument)
             if method == APPLY:
                 yield _encoded(encode, result)
             if number in probes:

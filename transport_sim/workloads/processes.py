@@ -228,6 +228,10 @@ class Process:
             except Exception as raised:
                 error, value = raised, None
         if error is None:
+            if isinstance(value, Request):  # a typed call is sent again, in an older form
+                self.client.taken(value)
+                self._scheduler.next(partial(self._do, value))
+                return
             self._record("return", result=shortened(repr(value)))
         else:
             self._record("return", error=shortened(f"{type(error).__name__}: {error}"))

@@ -100,7 +100,7 @@ class Agreement:
             )
         differing_fields = [name for name in sorted({*known, *fields}) if known.get(name) != fields.get(name)]
         if differing_fields:
-            problem += f", first in the field {differing_fields[0]}"
+            problem += f", first in the field {differing_fields[0] or 'of alarms'}"
         if not (restored and are_alike):
             problem += f"; {self._cause(other, replica, position, 'Since')}"
         if are_alike and not fields:

@@ -92,6 +92,11 @@ class Application:
         return len(self._makes) or MACHINES
 
     @property
+    def waits_for_schema(self) -> bool:
+        """Whether a member gets a later class only once it has a schema, as docs/upgrading.md requires."""
+        return len(self._makes) > 1 and not self.follows_levels and all(hasattr(e, "_typed") for e in self.examples)
+
+    @property
     def bootstrap_command(self) -> bytes | None:
         """The command that bootstraps a new cluster, if the machine's first version needs one."""
         version = MachineVersion(self.machine(agrees=False, version=1))
@@ -115,6 +120,10 @@ class Application:
     def is_watchable(self) -> bool:
         """Whether the state machine supports blocking queries."""
         return self._can("watcher")
+
+    def is_outdated(self, machine: Machine) -> bool:
+        """Whether a node's machine has an earlier class than the newest."""
+        return any(type(machine.inner) is type(each) is not type(self.example) for each in self.examples)
 
     def text_of(self, command: bytes) -> str:
         return text_of(self.example, command)
@@ -154,6 +163,8 @@ class Application:
             machine.use_hooks(lambda: self.follows_levels)
             if agrees and owner == _MODEL:
                 machine.checks_restores = True
+                if self.waits_for_schema and machine.typed is not None:
+                    machine.typed.change("assume", self.examples[0]._typed.extraction.schema.plain())  # type: ignore[attr-defined]
                 self.last_failure = lambda: inner.__quorate__.last_failure
         if callable(getattr(inner, "use_version", None)):
             newest, oldest = getattr(inner, "version", 1), getattr(inner, "oldest", 1)

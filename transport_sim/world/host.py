@@ -8,14 +8,16 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from actors.errors import SchemaDiffers
 from actors.machine import with_sessions
+from actors.replay_check import ReplayCheck
 from actors.storage.policy import SyncPolicy
 from actors.supervision.leadership import Leadership
 from raft.changes import Change
 from raft.driver.actor import RaftActor
 from raft.driver.deferred_responses import can_defer
 from raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
-from raft.driver.server import server_actor
+from raft.driver.server import TypedActor, server_actor
 from raft.errors import MachineDiffers, ProgramTooOld, StorageFailed
 from raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
 from raft.log import Log
@@ -42,6 +44,7 @@ from .rng import RandomSource
 from .runtime import SimActor
 from .scheduler import Scheduler
 from .stored_disk import StoredDisk
+from .typed import SimNotes, SimWall
 
 if TYPE_CHECKING:
     from transport_sim.checks.audit import Audit
@@ -124,6 +127,9 @@ class Host:
         actor: the running actor, or None while the node is down.
         node: the running actor's node, or the most recent node while the host is down.
         machine: the node's state machine, without the session wrapper.
+        replay: the check around a typed machine; None for another machine.
+        accepted: see `ReplayCheck`.
+        may_upgrade: whether the host may start with a later class, see `Application.waits_for_schema`.
         starts: how often the node has started.
         joins: whether the node starts without a configuration and waits to be added.
         had_another_disk: whether the host's disk was ever replaced.
@@ -144,6 +150,9 @@ class Host:
         self.id = id
         self.had_another_disk = False
         self.actor: SimActor | None = None
+        self.replay: ReplayCheck | None = None
+        self.accepted: tuple[str, ...] = ()
+        self.may_upgrade = not world.application.waits_for_schema
         self.starts = 0
         self.changes = 0
         self.restoring_us: int | None = None
@@ -159,6 +168,8 @@ class Host:
         self._restores = world.rng.fork(f"restores {id}")
         self._snapshots = world.rng.fork(f"snapshots {id}")
         self._lateness = world.rng.fork(f"late {id}")
+        self._wall = SimWall(world.scheduler, world.rng.fork(f"wall {id}"))
+        self.notes = SimNotes(world.rng.fork(f"notes {id}"))
         rng = world.rng.fork(f"disk {id}")
         disk = (world.scheduler, rng, world.disk_speed, self.tell, self._disk_changed, is_witness)
         if world.storage == REAL:
@@ -212,7 +223,9 @@ class Host:
         self._check_downgrade_refused(restored, known)
         self.node = Node(self.id, known, world.programs.config(self.id), restored, seed, self._clock.now_ms())
         self._latest_ms = self.node.now
-        self.machine = world.application.machine(self.id, version=world.programs.machine(self.id))
+        self.machine = world.application.machine(
+            self.id, version=world.programs.machine(self.id) if self.may_upgrade else 1
+        )
         if isinstance(self.machine, SnapshotMachine):
             self.machine.trouble = self._snapshot
         if world.application.sets_up and world.programs.has_setup(self.id):
@@ -220,12 +233,17 @@ class Host:
         wanted = world.wanted_limits.get(self.id)
         side: Any = self.machine.side
         make_store = None if side is None else lambda: side
-        machine = WitnessMachine() if self.is_witness else with_sessions(self.machine, world.limits, wanted, make_store)
+        machine: Any = (
+            WitnessMachine() if self.is_witness else with_sessions(self.machine, world.limits, wanted, make_store)
+        )
+        self.replay = None
         if isinstance(machine, SessionMachine):
             if machine.side is not None:
                 machine.side.active_level = lambda: self.node.features.level
             machine.state.every_entries = COMPARE_ENTRIES
             machine.state.every_ms = world.compare_ms
+            if machine.hooks is not None:
+                machine = self.replay = ReplayCheck(self.node, machine, machine, self._wall, self.notes, self.accepted)
         self._timer = timer = SimTimer(world.scheduler, self._clock, self.tell)
         self._restorer = SimRestorer(world.scheduler, self._restore_duration_us, self.machine, self.tell)
         ports = (self.node, self._clock, timer, self, self.disk, machine, self)
@@ -264,7 +282,7 @@ class Host:
         """Install the next release; it takes effect when the node restarts."""
         self._world.programs.upgrade(self.id)
 
-    def crash(self, loses_power: bool = True) -> None:
+    def crash(self, loses_power: bool = True, is_clean: bool = False) -> None:
         """Crash the node. Unless `loses_power`, only the process dies; see `SimDisk.crash`."""
         actor, self.actor = self.actor, None
         if actor is not None:
@@ -276,12 +294,19 @@ class Host:
             actor.kill()
             self._restorer.close()
             self._world.faults["lost-write"] += self.disk.crash(loses_power)
+            if loses_power and not is_clean:
+                self.notes.lose_power()
             actor.behaviour.abandon("the node crashed")
+
+    def take_last_snapshot(self) -> bool:
+        """Prepare a typed machine for a clean stop; return whether to wait, and call this again."""
+        behaviour = None if self.actor is None else self.actor.behaviour
+        return isinstance(behaviour, TypedActor) and behaviour.take_last_snapshot()
 
     def stop(self) -> None:
         """Shut the node down cleanly, so that all its writes are durable."""
         self.disk.finish()
-        self.crash()
+        self.crash(is_clean=True)
 
     def prepare_to_join(self) -> None:
         """Prepare to join the cluster. A host that is certainly not a member may first get a new disk."""
@@ -306,6 +331,8 @@ class Host:
         if witness is not None:
             self.disk.is_witness = witness
         self.disk.format()
+        self.notes.replace(b"")
+        self.may_upgrade = not self._world.application.waits_for_schema
         self._world.programs.put_back(self.id)
         self._world.checker.disk_lost(self)
 
@@ -488,6 +515,9 @@ class Host:
         failed_in_turn, self.disk.has_just_failed = self.disk.has_just_failed, False
         if self.disk.has_failed and not failed_in_turn:
             raise InvariantError("D2", f"{self.id} keeps running although its disk has failed")
+        if not self.may_upgrade and self.replay is not None and self.replay.sessions.hooks.schema.schema is not None:
+            newest = self.node.snapshots.newest
+            self.may_upgrade = self.replay.sessions.version.raised_index <= (0 if newest is None else newest.index)
         self._world.turn_ended(self)
 
     def _restore_duration_us(self) -> int:
@@ -520,6 +550,7 @@ class Host:
         self._world.leadership.forget(self.id)
         too_old = isinstance(error, ProgramTooOld) and self.node.config.feature_level < error.level
         too_old = too_old or (isinstance(error, MachineDiffers) and self.machine.version < error.version)
+        too_old = too_old or (isinstance(error, SchemaDiffers) and self._world.application.is_outdated(self.machine))
         if not too_old and not (isinstance(error, StorageFailed) and self.disk.has_failed):
             self._world.broke(self.id, error)
             return
@@ -527,9 +558,10 @@ class Host:
         if self._world.trace is not None:
             self._world.trace.record("crash", node=self.id, why=str(error))
         self._world.faults["lost-write"] += self.disk.crash()
-        if isinstance(error, MachineDiffers):
+        if isinstance(error, MachineDiffers | SchemaDiffers):
             self._world.faults["old-machine"] += 1
-            self._world.programs.upgrade_machine(self.id, error.version)
+            self.may_upgrade = True
+            self._world.programs.upgrade_machine(self.id, getattr(error, "version", self._world.application.versions))
             self._world.scheduler.after(UPGRADE_US, self._start_if_down)
         elif isinstance(error, ProgramTooOld):
             self._world.levels.stopped(self, error.level)

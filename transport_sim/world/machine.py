@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from actors.errors import SchemaDiffers
 from raft.machines import result_codec
 from raft.machines.snapshot_reader import Reader
 from transport_sim.hash_seeds.journal import Journal
@@ -278,6 +279,8 @@ class Machine:
             raise InvariantError("N7", f"the state machine of {self._owner} {what} while it is being restored")
 
     def _raised(self, error: Exception, what: str) -> InvariantError:
+        if isinstance(error, SchemaDiffers):
+            raise error  # the host decides whether this refusal is right
         if isinstance(error, InvariantError):  # a self-checking machine has already named the invariant
             return InvariantError(error.invariant, f"on {self._owner}, {error.message}")
         return self._broken(what)
@@ -340,11 +343,13 @@ class SnapshotMachine(Machine):
 
     def use_hooks(self, follows_levels: Callable[[], bool]) -> None:
         """Expose the hooks of the inner typed machine; see `TypedHooks`."""
-        self.typed = self.__quorate__ = TypedHooks(self.inner.__quorate__, self._comparable, follows_levels)
+        self.typed = self.__quorate__ = TypedHooks(
+            self.inner.__quorate__, lambda: self.commands, follows_levels, self._record
+        )
 
-    def _comparable(self) -> list[bytes]:
-        assert self.typed is not None
-        return [*self.commands, self._contents(self.typed.inner.comparable()[1])]
+    def _record(self, method: str, argument: object) -> None:
+        if self._journal is not None:
+            self._journal.add(method, argument, self._position + method.endswith("set_clock"))  # precedes `pass_time`
 
     def apply(self, command: bytes) -> int | Answer:
         """Apply a command, and check that doing so does not change an earlier snapshot."""
@@ -404,12 +409,11 @@ class SnapshotMachine(Machine):
             self._agree(self._inner_snapshot())
 
     def _agree(self, contents: bytes, restored: bool = False) -> None:
-        if self._agreement is None:
+        if self._agreement is None or (self.typed is not None and self.typed.schema.is_lacking):
             return
         fields = {}
         if self.typed is not None:
-            contents = self._contents(self._measure(SNAPSHOT, self.typed.inner.comparable)[1])
-            fields = self._measure(COMPARISON, self.typed.inner.field_checksums, contents)
+            contents, fields = self._measure(SNAPSHOT, self.typed.by_field)
         state: bytes = self._measure(COMPARISON, digest, contents)
         self._agreement.reached(self._owner, self._position, len(self.commands), state, restored, fields)
 

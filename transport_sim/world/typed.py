@@ -1,4 +1,4 @@
-"""The simulator's extra checks for typed machines."""
+"""What the simulator adds for typed machines: extra checks, a wall clock, and a file for the notes of results."""
 
 from __future__ import annotations
 
@@ -7,41 +7,56 @@ from typing import Any
 
 from raft.features import FEATURE_LEVEL
 
+from .rng import RandomSource
+from .scheduler import Scheduler
+
 ALWAYS_RESTORED = 100
 """Restores are checked after every change up to this count, and then whenever the count has grown by 10%."""
 
+START_MS = 1_767_225_600_000  # 2026-01-01, where every run begins
+MAX_SKEW_MS = 2_000
+
 
 class TypedHooks:
-    """Implements `raft.machines.protocols.Hooks` for the machine of a simulated node.
+    """Wraps the `quorate.typed.hooks.Hooks` of a simulated node's machine.
 
     Args:
-        inner: the hooks of the wrapped typed machine.
-        comparable: returns the state of the outer machine for comparison.
+        commands: returns the commands so far, which members compare along with the state.
         follows_levels: returns whether the typed machine follows the cluster's feature level, or stays at the newest.
+        record: called with each hook that changes the machine, and its argument.
     """
 
     def __init__(
-        self, inner: Any, comparable: Callable[[], Iterable[bytes]], follows_levels: Callable[[], bool]
+        self,
+        inner: Any,
+        commands: Callable[[], list[bytes]],
+        follows_levels: Callable[[], bool],
+        record: Callable[[str, object], None],
     ) -> None:
         self.inner = inner
-        self._comparable = comparable
+        self._commands = commands
         self._follows_levels = follows_levels
+        self._record = record
         self._changes = 0
         self._next_restore = 1
         inner.silence()
 
-    @property
-    def failures(self) -> int:
-        """The number of exceptions that the machine caught."""
-        return int(self.inner.failures)
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.inner, name)
+
+    def change(self, hook: str, argument: object) -> None:
+        """Call a hook that changes the reference replica."""
+        getattr(self.inner, hook)(argument)
+        self._record(f"__quorate__.{hook}", argument)
 
     def use_level(self, level: int) -> bool:
         """Set the feature level for the next entry."""
         return bool(self.inner.use_level(level if self._follows_levels() else FEATURE_LEVEL))
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
-        """Return (layout, state) for comparing replicas. All versions report layout 0, so their states must match."""
-        return 0, self._comparable()
+        """Return (layout, state) for comparing replicas. Without a schema, all versions must have the same layout."""
+        layout, chunks = self.inner.comparable()
+        return 0 if self.inner.schema.schema is None else layout, [*self._commands(), *chunks]
 
     def lost_by_restore(self) -> str:
         """Record a state change, and occasionally test a snapshot round trip; return the first difference, if any."""
@@ -50,3 +65,40 @@ class TypedHooks:
             return ""
         self._next_restore = self._changes + (1 if self._changes < ALWAYS_RESTORED else self._changes // 10)
         return str(self.inner.lost_by_restore())
+
+
+class SimWall:
+    """A host's wall clock, which is a little wrong, and its random seeds; see `raft.members.wall_clock`."""
+
+    def __init__(self, scheduler: Scheduler, rng: RandomSource) -> None:
+        self._scheduler = scheduler
+        self._rng = rng
+        self._skew_ms = rng.between(-MAX_SKEW_MS, MAX_SKEW_MS)
+
+    def wall_ms(self) -> int:
+        return START_MS + self._skew_ms + self._scheduler.now_us // 1000
+
+    def seed(self) -> bytes:
+        return self._rng.between(0, 1 << 52).to_bytes(16)
+
+
+class SimNotes:
+    """Implements `actors.replay_check.Notes`."""
+
+    def __init__(self, rng: RandomSource) -> None:
+        self._rng = rng
+        self._content = bytearray()
+
+    def read(self) -> bytes:
+        return bytes(self._content)
+
+    def append(self, data: bytes) -> None:
+        self._content += data
+
+    def replace(self, data: bytes) -> None:
+        self._content[:] = data
+
+    def lose_power(self) -> None:
+        """Lose any part of the end, because the file is never synced."""
+        if self._content:
+            del self._content[self._rng.between(0, len(self._content)) :]

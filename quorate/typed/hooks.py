@@ -1,0 +1,161 @@
+"""What the core, the client port and the simulator may ask of a typed machine, beyond the state machine interface."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, Any
+
+from raft.errors import EntryTooLarge
+from raft.members.checksum_comparison import STATE
+
+from .bytecode import fingerprint, names_by_method
+from .checksums import by_field, difference, state_table
+from .difference import first_difference
+from .encoding import LEVEL, Unacceptable
+from .errors import WrongState
+from .packing import pack_state, unpack_request, unpacker
+from .replica import HELPERS, Replica
+
+if TYPE_CHECKING:
+    from .in_force import SchemaInForce
+    from .machine import Machine
+
+
+class Hooks:
+    """The value of a machine's `__quorate__` attribute."""
+
+    def __init__(self, machine: Machine) -> None:
+        self._machine = machine
+        self._replica = machine._inside
+        self.name = machine.name
+        self.checksums = machine._inside.checksums
+        self._fields: dict[str, int] = {}  # the checksums of the last `comparable`
+
+    @property
+    def schema(self) -> SchemaInForce:
+        """The schema in force; each change replaces this object."""
+        return self._replica.schema
+
+    @property
+    def fingerprint(self) -> bytes:
+        """A hash of the machine's code."""
+        return fingerprint(self._machine._typed.machine)
+
+    @property
+    def uses_clock(self) -> bool:
+        """Whether a method may call `now`, `uuid` or `random`."""
+        return any(names.intersection(HELPERS) for names in names_by_method(self._machine._typed.machine).values())
+
+    def set_clock(self, entry: tuple[bytes, int]) -> None:
+        """Apply a `CLOCK` entry, given as its payload and its log time."""
+        self._replica.wall.set(*entry)
+
+    def change_schema(self, payload: bytes) -> bool:
+        """See `Replica.change_schema`."""
+        with self._machine._typed.defaultdicts.lock:
+            return self._replica.change_schema(self._machine, payload)
+
+    def saved_schema(self) -> bytes:
+        """Return the schema in force, for `check_schema`."""
+        return pack_state([self.schema.saved(), self._replica.version])
+
+    def check_schema(self, saved: bytes) -> None:
+        """Raise `SchemaDiffers` if the class does not fit a schema."""
+        self.schema.restored(*next(unpacker([saved])))
+
+    def take_skipped(self) -> str:
+        """Return and forget `Replica.skipped`."""
+        skipped, self._replica.skipped = self._replica.skipped, ""
+        return skipped
+
+    def check_results(self, index: int) -> None:
+        """Apply a `CHECK` entry. A class that lacks a part may not compute the same bytes, so it abstains."""
+        if not self.schema.is_lacking:
+            self.checksums.check_results(index)
+
+    def state_table(self, index: int, digest: int) -> bytes:
+        """Return the table of the fields in the last `comparable`, and offer it for comparison if there is a schema."""
+        table = state_table(digest, self._fields)
+        if self.schema.schema is not None:
+            self.checksums.check_state(index, table)
+        return table
+
+    def state_difference(self, table: bytes) -> str:
+        """Name the fields in which the state differs from a table; "" if none does, or it cannot be read."""
+        try:
+            layout, fields = self.layout, self.by_field()[1]
+        except WrongState:
+            return ""
+        return difference(STATE, state_table((1 << 15 | layout % (1 << 15)) << 48, fields), table, other="")
+
+    def trial(self) -> Iterator[bytes]:
+        """Yield a snapshot in the newest encoding."""
+        with self._machine._typed.defaultdicts.lock:
+            chunks = self._replica.snapshot(self._machine, is_trial=True)
+        yield from chunks
+
+    @property
+    def failures(self) -> int:
+        """The number of commands and alarms that raised an exception."""
+        return self._replica.failures.count
+
+    def use_level(self, level: int) -> bool:
+        """Apply the next entry's feature level; return whether that changed the encoding of an existing state."""
+        replica = self._replica
+        was_first, replica.is_first = replica.is_first, level < LEVEL
+        replica.level = level
+        return was_first and not replica.is_first and replica.now_ms > 0
+
+    def comparable(self) -> tuple[int, Iterable[bytes]]:
+        """Return a checksum of the field names, and the state in a canonical form for comparing replicas."""
+        self._fields = {}
+        return self.layout, by_field(self._canonical(), self._fields)
+
+    def by_field(self) -> tuple[bytes, dict[str, int]]:
+        """Return the whole canonical form at once, and a checksum of each field."""
+        fields: dict[str, int] = {}
+        return b"".join(by_field(self._canonical(), fields)), fields
+
+    @property
+    def layout(self) -> int:
+        """A checksum of the names of the fields in force."""
+        return self.schema.view.layout(self._replica.version)
+
+    def _canonical(self) -> Iterator[bytes]:
+        with self._machine._typed.defaultdicts.lock:
+            return self._replica.snapshot(self._machine, is_exact=False)
+
+    def check(self, command: bytes) -> None:
+        """Raise `EntryTooLarge` if a command's arguments exceed the decoding limits."""
+        try:
+            unpack_request(command.partition(b")")[2], self._machine._typed.commands.max_values)
+        except Unacceptable as problem:
+            text = problem.describe("the command")
+            raise EntryTooLarge.received(text, {"size_bytes": len(command), "limit_bytes": len(command) - 1}) from None
+        except (ValueError, TypeError):
+            pass  # malformed: every member rejects it cheaply on apply
+
+    # For the simulator
+
+    @property
+    def last_failure(self) -> str:
+        """The last exception caught, or ""."""
+        return self._replica.failures.last
+
+    def assume(self, schema: Any) -> None:
+        """See `SchemaInForce.assume`."""
+        self.schema.assume(schema)
+
+    def silence(self) -> None:
+        """Stop logging caught exceptions."""
+        self._replica.failures.is_silent = True
+
+    def lost_by_restore(self) -> str:
+        """Snapshot and restore a copy of the machine, and describe the first difference; empty if there is none."""
+        machine = self._machine
+        copy = object.__new__(type(machine))
+        vars(copy)["_inside"] = Replica(machine._typed)
+        copy._inside.restore(copy, self._replica.snapshot(machine))
+        if self.schema.view is not machine._typed:
+            return ""  # a restore resets the fields that are not in force
+        return first_difference({name: getattr(machine, name) for name in machine._typed.attributes}, vars(copy))

@@ -1,0 +1,58 @@
+"""Random edits and deploys keep what was acknowledged, and the cases notice a bug in each of the guards."""
+
+from collections import Counter
+
+import pytest
+
+from actors.replay_check import ReplayCheck
+from quorate.typed import replica
+from quorate.typed.compatibility import Compatibility
+from quorate.typed.hooks import Hooks
+from quorate.typed.in_force import SchemaInForce
+from quorate.typed.specification import Specification
+from raft.driver.server import TypedActor
+from tests.deploys.cases import run
+
+pytestmark = pytest.mark.contract("T4", "T5", "M16")
+
+SEEDS = range(300)
+
+
+def test_first_cases():
+    assert sum(map(run, SEEDS[:8]), Counter())
+
+
+@pytest.mark.long
+def test_cases_hold_and_reach_every_kind_of_deploy():
+    seen = sum(map(run, SEEDS), Counter())
+
+    for stop in ("clean", "killed", "power loss"):
+        for how in ("1 together", "3 together", "rolling"):
+            assert seen[f"safe, {stop}, {how}: accepted"]
+            assert seen[f"undeclared, {stop}, {how}: refused"]
+    assert seen["behaviour, killed, 1 together: refused"]
+    assert seen["rollback"]
+    assert seen["retire"]
+    assert seen["NeedsVersion"]
+    assert sum(what.startswith("divergence") for what in seen) == 4
+
+
+BUGS = {
+    "a member skips a call that its class cannot run": (SchemaInForce, "_refuse", lambda *_: None),
+    "snapshots omit the schema": (SchemaInForce, "saved", lambda self: None),
+    "an addition takes effect at once": (Specification, "restricted", lambda self, fit: self),
+    "a field that was written early is not reset": (replica.Replica, "_activate", lambda *_: None),
+    "an undeclared removal is accepted": (Compatibility, "_removals", lambda self: ()),
+    "a replay may contradict the notes": (ReplayCheck, "_contradict", lambda *_: None),
+    "a clean stop takes no snapshot": (TypedActor, "take_last_snapshot", lambda self: False),
+    "members do not compare their results": (Hooks, "check_results", lambda *_: None),
+}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("bug", BUGS)
+def test_planted_bug_is_caught(bug, monkeypatch):
+    monkeypatch.setattr(*BUGS[bug])
+
+    with pytest.raises(AssertionError):
+        sum(map(run, SEEDS), Counter())
