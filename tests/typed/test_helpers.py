@@ -2,18 +2,23 @@
 
 import pytest
 
+from actors.machine import with_sessions
 from quorate import Machine, command
+from raft.entries import COMMAND, Entry
+from raft.machines.session_commands import set_clock
+from raft.machines.session_table import SessionLimits
 
 pytestmark = pytest.mark.contract("T6")
 
 
 def test_values_for_a_seed_are_fixed():
     machine = type("Plain", (Machine,), {})()
-    machine.__quorate__.set_clock((1_800_000_000_000).to_bytes(6) + bytes(range(16)), 1000)
+    sessions = with_sessions(machine, SessionLimits())
+    sessions.apply(Entry(1, 1, COMMAND, set_clock(1_800_000_000_000, bytes(range(16))), 1000))
     machine.pass_time(1500)
 
     assert machine.now().isoformat() == "2027-01-15T08:00:00.500000+00:00"
-    assert (str(machine.uuid()), machine.random()) == ("7c9c3f9c-a756-404d-9dad-f5d1334e2fc6", 0.4065260380715029)
+    assert (str(machine.uuid()), machine.random()) == ("f1a776cc-c08d-4afc-a187-7c3068f4f492", 0.7442848400411332)
 
 
 def test_users_own_fields_and_methods_take_precedence():
