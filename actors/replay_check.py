@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 RESULTS, SCHEMA, SKIPPED = ACCEPTABLE = ("results", "schema", "skipped")
 
+FLUSH_MS = 50  # until a result that no caller waits for is written
 TRIAL_MS = 2000  # after a write, until the state is saved on trial
 TRIAL_BYTES = 1 << 16  # the pause grows by `TRIAL_MS` for this much state, which keeps the cost near 0.1 % of a core
 
@@ -74,6 +75,7 @@ class ReplayCheck(MachineWrapper):
         self._has_skipped = self._has_started = False
         self._trial: Iterator[bytes] | None = None
         self._trial_ms: int | None = None
+        self._flush_ms: int | None = None
         self._trial_bytes = self._tried_index = 0
         self._is_saveable = not self._stored_index
         self._read()
@@ -94,7 +96,8 @@ class ReplayCheck(MachineWrapper):
             ReplayDiffers: the result contradicts the notes, and the code has changed since they were written.
         """
         reply = self._apply(entry)
-        latest, self._checksums.latest = self._checksums.latest, None
+        checksums = self._checksums
+        latest, checksums.latest = checksums.latest, None
         if (not self._is_replaying or self._check(entry, latest)) and latest is not None:
             self._unwritten.append(_RESULT.pack(entry.index, entry.term, latest[1]))
         return reply
@@ -105,6 +108,8 @@ class ReplayCheck(MachineWrapper):
         if digest.startswith(_ENTRY.pack(entry.index, entry.term)):
             self._contradict(entry.index, self._hooks.state_difference(digest[_ENTRY.size :]))
         skipped = self._hooks.take_skipped()
+        if self._hooks.schema.schema is not None:
+            self._has_skipped = False  # the members have accepted the earlier entries as they are
         term, checksum = self._expected.pop(entry.index, (0, 0))
         if latest is not None and term == entry.term:
             if checksum == latest[1]:
@@ -138,6 +143,10 @@ class ReplayCheck(MachineWrapper):
         """Whether the class has replayed the stored log, and so has passed every note and every schema in it."""
         log = self._node.log
         return log.applied_index >= min(self._stored_index, log.last_index) and self._node.snapshots.restoring is None
+
+    def may_report_class(self) -> bool:
+        """Whether the class may become the schema. A first schema would make the loss of a skipped call permanent."""
+        return self.is_verified() and not self._has_skipped
 
     def allows_snapshot(self, is_extra: bool) -> bool:
         """Whether a snapshot is safe. It would make the effects of a class that may yet be refused permanent."""
@@ -178,7 +187,8 @@ class ReplayCheck(MachineWrapper):
             self._notes.replace(data[:at])
 
     def flush(self) -> None:
-        """Write the results so far, before their callers get them."""
+        """Write the results so far. The leader does this before it answers their callers."""
+        self._flush_ms = None
         if self._hooks.schema.generation != self._generation and self.is_verified():
             self._generation = self._hooks.schema.generation
             self._note(_CODE, self._hooks.fingerprint)
@@ -216,31 +226,35 @@ class ReplayCheck(MachineWrapper):
     # As a duty
 
     def deadline(self, now: int) -> int | None:
-        """Return when to save the state on trial, which shows early if a snapshot would fail."""
+        """Return when to write the notes, or to save the state on trial, which shows early if a snapshot would fail."""
         node = self._node
         newest = node.snapshots.newest
         if newest is not None and newest.index > self._covered:
             self._trim(newest.index)
+        if self._flush_ms is None and self._unwritten:
+            self._flush_ms = now + FLUSH_MS
         if self._is_replaying:
             if not self.is_verified():
-                return None
+                return self._flush_ms
             self._is_replaying, self._expected = False, {}
             self._trial_ms = now if node.features.is_held else None
             self.sessions.state.wants_snapshot |= bool(self._contradicted)
+        if self._hooks.schema.generation != self._generation:
             self.flush()
         if self._trial_ms is None and node.log.applied_index != self._tried_index:
             self._trial_ms = now + TRIAL_MS * (1 + self._trial_bytes // TRIAL_BYTES)
-        return self._trial_ms
+        return self._flush_ms if self._trial_ms is None else min(self._trial_ms, self._flush_ms or self._trial_ms)
 
     def settle(self, now: int) -> None:
-        """Encode the next piece of the trial."""
+        """Write the notes, or encode the next piece of the trial."""
+        if self._flush_ms is not None and self._flush_ms <= now:
+            self.flush()
         if self._trial_ms is None or self._trial_ms > now:
             return
         if self._trial is None:
             self._tried_index, self._trial_ms = self._node.log.applied_index, None
-            if self._node.snapshots.restoring is not None or not (
-                self.sessions.state.is_cheap() or self._node.features.is_held
-            ):
+            is_worthwhile = self.sessions.state.is_cheap() or self._node.features.is_held
+            if self._node.snapshots.restoring is not None or not is_worthwhile:
                 return
             self._trial, self._trial_bytes, self._trial_ms = self._hooks.trial(), 0, now
         try:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Iterable
 from math import ceil, log
 from typing import Protocol
 
+from raft.features import SCHEMA_LEVEL
 from raft.members.machine_versions import MACHINE_LEVEL, MAX_PAUSE
 from transport_sim.checks.quorums import is_quorum, voter_sets_of
 from transport_sim.workloads.proposer import Client
@@ -112,7 +113,7 @@ class Recovery:
         messages = 2 * len(self._members())
         self.run_while_alive(
             self._machine_is_upgraded,
-            "the version of the state machine does not rise",
+            "the version or the schema of the state machine does not take effect",
             "M15",
             standstill_timeouts=(1 + self._tries(messages)) * MAX_PAUSE,
         )
@@ -131,6 +132,9 @@ class Recovery:
             return leader is not None
         configuration = leader.node.configuration
         full = [cluster.host(id) for id in configuration.members if id not in configuration.witnesses]
+        is_uniform = len({type(host.machine.inner) for host in full}) == 1
+        if is_uniform and any(host.replay and not host.replay.sessions.hooks.schema.is_settled for host in full):
+            return leader.node.features.level < SCHEMA_LEVEL
         return leader.machine.in_force == min(getattr(host.machine, "version", 0) for host in full)
 
     def answer(self) -> None:

@@ -57,12 +57,6 @@ class Checksums:
         results, disputes = saved or ({}, ())
         self.results, self.disputes, self.tables, self.unreported = dict(results), dict(disputes), {}, []
 
-    def add(self, command: str, outcome: bytes) -> None:
-        """Record the outcome of a command."""
-        self.results[command] = crc32(outcome, self.results.get(command, 0) ^ 1)  # an empty outcome counts too
-        self.latest = command, crc32(outcome)
-        self.has_news = True
-
     def check_results(self, index: int) -> None:
         """Capture the results so far, for a comparison."""
         self.has_news = False

@@ -44,7 +44,7 @@ class Watchdog:
         self._calls: dict[str, int] = {}
         self._reported: set[str] = set()
 
-    def run(self, machine: Machine, name: str, function: Callable[..., Any], *args: Any) -> Any:
+    def run(self, machine: Machine, name: str, function: Callable[..., Any], args: tuple[Any, ...]) -> Any:
         """Return `function(*args)`."""
         calls = self._calls.get(name, 0)
         if calls >= WATCHED_CALLS or machine._inside.failures.is_silent or sys.getprofile() is not None:

@@ -71,6 +71,8 @@ class SchemaInForce:
         """Return the state that `saved` describes; raise `SchemaDiffers` if the class does not fit it."""
         other = SchemaInForce(self._own)
         other.accepts_any = self.accepts_any
+        if self.schema is None:
+            other.view = self.view  # see `assume`
         if saved is not None:
             other.generation, schema, unused, other.announced, other.seen = saved
             other.schema = schema and Schema.of(schema)

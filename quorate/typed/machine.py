@@ -256,7 +256,7 @@ class Machine:
         """Advance log time and fire the alarms that are due."""
         inside = self._inside
         inside.now_ms = now_ms
-        inside.wall.advance(now_ms)
+        inside.entries += 1
         alarms = inside.alarms
         while alarms.due_ms is not None and alarms.due_ms <= now_ms:
             inside.ring(self, alarms.take())
@@ -275,6 +275,7 @@ class Machine:
 
     def snapshot(self) -> Iterator[bytes]:
         """Capture the state now, and return an iterator that encodes it incrementally."""
+        self._inside.has_history = True
         with self._typed.defaultdicts.lock:
             return self._inside.snapshot(self)
 

@@ -5,6 +5,7 @@ This is kept out of `Machine`, where it could collide with the methods of a user
 
 from __future__ import annotations
 
+from binascii import crc32
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -48,32 +49,35 @@ class Replica:
         level: the feature level at the entry that is being applied.
         now_ms: the log time.
         skipped: the last command that was rejected as unknown while there was no schema.
-        has_history: whether the state has come from a command or a snapshot.
+        has_history: whether there is a command or a snapshot that a later class might have to read.
+        entries: the number of entries since the last `CLOCK` entry.
     """
 
     def __init__(self, specification: Specification) -> None:
         self.version: int = specification.machine.version
         self.schema = SchemaInForce(specification)
         self.checksums = Checksums(specification.machine.name)
-        self.wall = WallTime()
+        self.wall = WallTime(self)
         self.skipped = ""
         self.has_history = False
         self.made_by: int | None = None
         self.is_first = False
         self.level = FEATURE_LEVEL
-        self.now_ms = 0
+        self.now_ms = self.entries = 0
         self.alarms = Alarms()
         self.failures = Failures()
         self.watchdog = Watchdog()
+        self._called = ""  # the last command that ran; cheaper than reading its name from the request
 
     def apply(self, machine: Machine, request: bytes) -> bytes:
         """Run a command as the schema in force defines it, and record the outcome."""
         schema = self.schema
-        name = request[:256].partition(b"(")[0].partition(b" ")[2].decode(errors="replace")
-        if name in schema.watched:
+        if schema.watched and (name := _name_in(request)) in schema.watched:
             request = schema.admit(name, request)
         outcome = answer = self.answer(machine, schema.view.commands, request)
+        name = self._called
         if answer[0] in _EXTENSIONS and type(refusal := unpack(answer)) is Refusal:
+            name = _name_in(request)
             if refusal.code == answers.UNKNOWN:
                 answer = self._unknown(machine, name, request) or answer
             # Only the code counts, because a message may be reworded. Any caller can invent names.
@@ -81,10 +85,10 @@ class Replica:
             name = "" if refusal.code in (answers.UNKNOWN, answers.TOO_EARLY) else name
         elif self.is_first or request[0] != 0x30:
             outcome = b""  # encoding 1 depends on the order of fields
-        self.has_history = True
-        self.checksums.add(name, outcome)
-        if schema.watched and schema.lacks_result_of(name):
-            self.checksums.latest = None
+        checksums = self.checksums  # updated here, because a call would cost 1 % of a write
+        checksums.results[name] = crc32(outcome, checksums.results.get(name, 0) ^ 1)  # an empty outcome counts too
+        checksums.latest = None if schema.watched and schema.lacks_result_of(name) else (name, crc32(outcome))
+        checksums.has_news = self.has_history = True
         return answer
 
     def _unknown(self, machine: Machine, name: str, request: bytes) -> bytes | None:
@@ -116,7 +120,8 @@ class Replica:
         try:
             try:
                 if known.are_commands:
-                    result = self.watchdog.run(machine, declared.name, declared.call, machine, *arguments)
+                    self._called = declared.stored_name
+                    result = self.watchdog.run(machine, declared.name, declared.call, (machine, *arguments))
                 else:
                     result = declared.call(machine, *arguments)
             except Refused as refusal:
@@ -139,7 +144,7 @@ class Replica:
             self.schema.use(name)
         method = getattr(machine, name)
         try:
-            self.watchdog.run(machine, name, method, *args)
+            self.watchdog.run(machine, name, method, args)
         except Exception as error:
             if isinstance(error, Refused) and not self.is_first:
                 return
@@ -247,7 +252,10 @@ class Replica:
         def fields_for(version: int, more: dict[str, Any]) -> dict[str, Field]:
             nonlocal schema
             heading.update(more)
-            schema = schema or self.schema.restored(more.get("schema"), version)
+            try:
+                schema = schema or self.schema.restored(more.get("schema"), version)
+            except (AttributeError, LookupError, TypeError) as error:
+                raise ValueError("the snapshot's schema is malformed") from error
             fields = {snapshots.ALARMS: schema.view.alarms, **schema.view.fields}
             return {name: field for name, field in fields.items() if name not in unreadable}
 
@@ -263,6 +271,10 @@ class Replica:
             else:
                 assert schema is not None
                 return found, schema, heading
+
+
+def _name_in(request: bytes) -> str:
+    return request[:256].partition(b"(")[0].partition(b" ")[2].decode(errors="replace")
 
 
 def _set_fields(machine: Machine, values: dict[str, Any]) -> None:

@@ -37,6 +37,7 @@ class Specification:
     Args:
         reserved: names that fields and commands may not have.
         settings: names that are not fields, even if annotated.
+        annotations: those of the class, if they are known.
 
     Raises:
         InvalidMachine: the class is not a valid machine.
@@ -51,9 +52,12 @@ class Specification:
         unknown_commands: logs received commands that the class does not know.
     """
 
-    def __init__(self, cls: type, version: int, reserved: frozenset[str], settings: frozenset[str]) -> None:
+    def __init__(
+        self, cls: type, version: int, reserved: frozenset[str], settings: frozenset[str], annotations: Any = None
+    ) -> None:
         self.machine: Any = cls
-        self._arguments = version, reserved, settings
+        annotations = annotations or _annotations(cls)
+        self._arguments = version, reserved, settings, annotations
         self._views: dict[object, Specification] = {}
         self.alarm_kinds: dict[tuple[str, int], list[Kind]] = {}
         self.calls: dict[str, Declared] = {}
@@ -61,7 +65,6 @@ class Specification:
         self.kinds = kinds = Kinds()
         self.alarms = Field(ALARMS, kinds.of(_ALARMS), list)
         fields = []
-        annotations = _annotations(cls)
         check_constants(cls, annotations)
         for name, annotation in annotations.items():
             if name in settings or ClassVar in (annotation, get_origin(annotation)):

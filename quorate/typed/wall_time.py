@@ -8,8 +8,11 @@ from __future__ import annotations
 
 import hashlib
 from datetime import UTC, datetime, timedelta
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from uuid import UUID
+
+if TYPE_CHECKING:
+    from .replica import Replica
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -17,31 +20,29 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 class WallTime:
     """Implements a machine's `now`, `uuid` and `random`. Until the log sets it, it starts at the Unix epoch."""
 
-    __slots__ = ("_draws", "_entries", "_offset_ms", "_seed", "_wall_ms")
-
-    def __init__(self) -> None:
-        self._offset_ms = self._wall_ms = self._entries = self._draws = 0
+    def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+        self._offset_ms = 0  # the wall clock minus log time
+        self._floor_ms = 0  # how far earlier leaders' clocks got
         self._seed = b""
+        self._draws = (0, 0)  # the last entry that drew a value, and how many it drew
 
     def saved(self) -> list[Any] | None:
         """Return the replicated state; None if the log has not set any."""
-        return [self._offset_ms, self._wall_ms, self._seed, self._entries] if self._seed else None
+        return [self._offset_ms, self._wall_ms, self._seed, self._replica.entries] if self._seed else None
 
     def restore(self, saved: list[Any] | None) -> None:
         """Continue from a snapshot."""
-        self._offset_ms, self._wall_ms, self._seed, self._entries = saved or (0, 0, b"", 0)
-        self._draws = 0
+        self._offset_ms, self._floor_ms, self._seed, self._replica.entries = saved or (0, 0, b"", 0)
+        self._draws = (0, 0)
 
     def set(self, payload: bytes, stamp_ms: int) -> None:
         """Apply a leader's `CLOCK` entry."""
-        self._offset_ms, self._seed, self._entries = int.from_bytes(payload[:6]) - stamp_ms, payload[6:], 0
+        self.restore([int.from_bytes(payload[:6]) - stamp_ms, self._wall_ms, payload[6:], 0])
 
-    def advance(self, now_ms: int) -> None:
-        """Begin an entry at this log time."""
-        if now_ms + self._offset_ms > self._wall_ms:
-            self._wall_ms = now_ms + self._offset_ms
-        self._entries += 1
-        self._draws = 0
+    @property
+    def _wall_ms(self) -> int:
+        return max(self._floor_ms, self._replica.now_ms + self._offset_ms)
 
     def now(self) -> datetime:
         return _EPOCH + timedelta(milliseconds=self._wall_ms)
@@ -53,5 +54,6 @@ class WallTime:
         return (int.from_bytes(self._draw()[:7]) >> 3) / (1 << 53)
 
     def _draw(self) -> bytes:
-        self._draws += 1
-        return hashlib.blake2b(b"%b %d %d" % (self._seed, self._entries, self._draws), digest_size=16).digest()
+        entry = self._replica.entries  # counted by entry, so that a class that draws more disturbs no later value
+        self._draws = entry, 1 + (self._draws[1] if self._draws[0] == entry else 0)
+        return hashlib.blake2b(b"%b %d %d" % (self._seed, *self._draws), digest_size=16).digest()

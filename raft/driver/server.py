@@ -44,7 +44,7 @@ class TypedActor(SharingActor):
         sessions = machine.sessions
         snapshots.is_allowed = machine.allows_snapshot
         self._wall_clock = WallClock(node, machine.wall, sessions.hooks.uses_clock)
-        first = [self._wall_clock, machine, SchemaChanges(node, sessions, machine.is_verified)]
+        first = [self._wall_clock, machine, SchemaChanges(node, sessions, machine.may_report_class)]
         duties = first + duties + [ChecksumComparison(node, sessions)]
         super().__init__(lock, node, *ports, snapshots=snapshots, duties=duties, **features)
 
@@ -71,13 +71,12 @@ class TypedActor(SharingActor):
         super()._settle(first, answers)
 
     def on_drained(self) -> None:
-        """End the batch, and note its results."""
+        """End the batch."""
         try:
             super().on_drained()
         except StateDiffers:
             self._machine.forget()
             raise
-        self._machine.flush()
 
 
 def server_actor(

@@ -346,6 +346,7 @@ class SessionMachine:
         needs_snapshot = False
         if kind == SCHEMA:
             needs_snapshot = self.hooks.change_schema(payload)
+            self.state.suspect(index)  # a comparison that spans the change proves nothing
         elif kind == CHECK:
             self.hooks.check_results(index)
         elif kind != CLOCK and len(payload) > 10:

@@ -44,7 +44,7 @@ class SchemaChanges:
 
     Args:
         machine: the `SessionMachine` of a typed machine.
-        is_verified: returns whether the class has replayed all that this member had applied before it started.
+        is_verified: returns whether the class has passed the checks of its replay.
     """
 
     def __init__(self, node: "Node", machine, is_verified) -> None:

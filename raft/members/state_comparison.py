@@ -104,7 +104,11 @@ class StateComparison:
             node.snapshots.goal = node.log.applied_index
             self._snapshot_ms = now + self._pause_ms * (1 if state.is_cheap() else LONG_SNAPSHOT_FACTOR)
         elif state.is_running:
-            if state.advance() and not (self._is_taken and self._is_taken()):
+            if not state.advance():
+                return
+            if self._is_taken is not None and self._is_taken():
+                state.diverged = ()
+            else:
                 self._report(state.index, state.value, now)
         elif self._outcome is not None:
             self._decide(self._outcome, now)

@@ -129,8 +129,7 @@ def test_leader_reports_divergence_and_both_members_keep_running():
         cluster.stop(follower)
         cluster.restart(follower)
 
-        wait_until(lambda: any(status.diverged for status in cluster.status()))
-        assert {status.diverged for status in cluster.status()} == {(), tuple({"n1", "n2"} - {cluster.leader()})}
+        wait_until(lambda: any(status.diverged == tuple({"n1", "n2"} - {status.id}) for status in cluster.status()))
         assert value(metrics.text(), "machine_diverged_members", node=cluster.leader()) == 1
         assert all(status.running for status in cluster.status())
 

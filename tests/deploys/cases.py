@@ -6,6 +6,7 @@ python -m tests.deploys.cases FIRST_SEED COUNT
 import sys
 import traceback
 from collections import Counter
+from contextlib import suppress
 from dataclasses import replace
 
 from actors.errors import ReplayDiffers, SchemaDiffers
@@ -51,9 +52,7 @@ class Releases(Application):
 
 
 class Case:
-    """Attributes:
-    seen: counts what has happened, to show that the cases reach everything.
-    """
+    """Runs one case. `seen` counts what has happened, to show that the cases reach everything."""
 
     def __init__(self, seed):
         self.rng = rng = RandomSource(seed).fork("deploys")
@@ -140,20 +139,18 @@ class Case:
         error = self._send(declared.encode((), keywords), call, declared, design, waits)
         if error is None:
             return
-        try:
+        with suppress(NeedsVersion, UnknownCommand):
             error = self._send(declared.older_form((), keywords, error), call, declared, design, waits)
-        except (NeedsVersion, UnknownCommand):
-            pass
         if error is not None:
             self.seen[type(error).__name__] += 1
             assert len(self.designs) > 1, f"all members have the class, and yet: {error}"
 
-    def _send(self, request, *details):
-        *details, waits = details
+    def _send(self, request, call, declared, design, waits):
+        """Propose a request; return the error if it is refused."""
         if self._wait(lambda: self.cluster.leader() is not None):
             return None
         asked = self.cluster.propose(payload=request)
-        self.unanswered.append((f"@script-{self.cluster._proposed} ".encode(), *details))
+        self.unanswered.append((f"@script-{self.cluster._proposed} ".encode(), call, declared, design))
         if not waits or self._wait(lambda: asked.settled):
             return None
         return self._resolve() if asked.succeeded else None
@@ -271,7 +268,7 @@ class Case:
             (self.cluster.kill if how == KILLED else self.cluster.crash)(id)
 
     def _start(self, id, cls):
-        self.releases.classes[id] = cls
+        self.releases.classes[id], self.cluster.host(id).accepted = cls, ()
         try:
             self.cluster.restart(id)
         except SchemaDiffers as error:
@@ -314,7 +311,10 @@ class Case:
     def _diverge(self):
         """Deploy a command that depends on its host: the members that differ must notice."""
         rng, cluster = self.rng, self.cluster
-        in_result, hosts = rng.happens(0.7), dict(zip(self.ids, rng.shuffle(rng.pick(([0, 0, 1], [0, 1, 2])))))
+        in_result, hosts = (
+            rng.happens(0.7),
+            dict(zip(self.ids, rng.shuffle(rng.pick(([0, 0, 1], [0, 1, 2]))), strict=True)),
+        )
         design = replace(self.design, roll="return HOST" if in_result else "self.rung += HOST; return 0")
         for id in self.ids:
             self._stop(id, CLEAN)

@@ -1,5 +1,6 @@
-"""A snapshot of a typed machine, in both encodings."""
+"""A snapshot of a typed machine, in both encodings, and with a schema."""
 
+from actors.errors import SchemaDiffers
 from tests.fuzz.typed_machine import Everything, requests
 
 
@@ -8,13 +9,20 @@ def samples():
     for request in requests():
         machine.apply(request)
     second = b"".join(machine.snapshot())
+    hooks = machine.__quorate__
+    hooks.set_clock((bytes(range(22)), 0))
+    hooks.change_schema(hooks.schema.decide([], is_complete=True, may_wait=False)[0])
+    with_schema = b"".join(machine.snapshot())
+    machine = Everything()
+    for request in requests():
+        machine.apply(request)
     machine.__quorate__.use_level(4)
-    return [second, b"".join(machine.snapshot())]
+    return [second, with_schema, b"".join(machine.snapshot())]
 
 
 def parse(data):
     try:
         Everything().restore([data[:50], data[50:]])
-    except ValueError:
+    except (ValueError, SchemaDiffers):
         return False
     return True

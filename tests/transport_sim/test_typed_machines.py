@@ -1,8 +1,15 @@
 """Typed machines and their calls in the simulator."""
 
+import os
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+from uuid import UUID
+
 import pytest
 
-from quorate import NeedsVersion, Simulation, SimulationFailed, command
+from quorate import Machine, NeedsVersion, Simulation, SimulationFailed, UnknownCommand, command
 from tests.typed.machines import Reservation, SoldOut, Stock
 from tests.typed.test_machine import First, Job, Labeled, Second
 
@@ -135,3 +142,68 @@ def test_rolling_upgrade_enables_new_features_on_all_members_at_once():
             seed, 3, seconds=5, machine=[Old, New], clients=[use, use], invariant=migrated, at_end=migrated
         ).run().check()
     assert seen == {(what, how) for what in ("field", "argument", "command") for how in ("refused", "done")}
+
+
+@dataclass
+class Entry:
+    amount: int
+
+
+class Ledger(Machine):
+    entries: list[Entry]
+    ids: set[UUID]
+    latest: datetime | None
+
+    @command
+    def book(self, entry: Entry) -> float:
+        assert self.latest is None or self.latest <= self.now()
+        self.latest = self.now()
+        self.entries.append(entry)
+        self.ids.add(self.uuid())
+        self.alarm(200, self.cancel, entry)
+        return self.random()
+
+    def cancel(self, entry: Entry) -> None:
+        self.entries.append(Entry(-entry.amount))
+        self.ids.add(self.uuid())
+
+
+class GrownLedger(Ledger):
+    """Has additions, and no new version."""
+
+    name = "Ledger"
+    notes: list[str]
+
+    @command
+    def book(self, entry: Entry, note: str = "") -> float:
+        self.notes.append(note)
+        return super().book(entry)
+
+    @command
+    def forget(self) -> int:
+        count, self.notes = len(self.notes), []
+        return count
+
+
+@pytest.mark.contract("T4", "T6")
+@pytest.mark.parametrize("seed", range(int(os.environ.get("QUORATE_SEEDS", "12"))))
+def test_additions_and_the_clock_agree_under_faults(seed):
+    def book(client):
+        ledger = GrownLedger.on(client)
+        while True:
+            yield ledger.book(Entry(client.rng.between(1, 9)))
+            with suppress(NeedsVersion, UnknownCommand):
+                yield client.rng.pick((ledger.forget, partial(ledger.book, Entry(1), "new")))()
+            yield client.sleep(client.rng.unit() / 10)
+
+    def is_unique(ledger):
+        return len(ledger.ids) == len(ledger.entries)
+
+    def has_grown(ledger):
+        return ledger.__quorate__.schema.is_settled and isinstance(ledger, GrownLedger)
+
+    nodes, checks = (3, 5, 3, 1)[seed % 4], {"invariant": is_unique, "at_end": has_grown}
+    releases = [Ledger, GrownLedger]
+    Simulation(
+        seed, nodes, seconds=4, machine=releases, clients=[book, book], second_process=seed == 1, **checks
+    ).run().check()

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from actors.errors import SchemaDiffers
 from actors.machine import with_sessions
-from actors.replay_check import ReplayCheck
+from actors.replay_check import SKIPPED, ReplayCheck
 from actors.storage.policy import SyncPolicy
 from actors.supervision.leadership import Leadership
 from raft.changes import Change
@@ -151,7 +151,7 @@ class Host:
         self.had_another_disk = False
         self.actor: SimActor | None = None
         self.replay: ReplayCheck | None = None
-        self.accepted: tuple[str, ...] = ()
+        self.accepted: tuple[str, ...] = (SKIPPED,)  # before there is a schema, the class that wrote the log replays it
         self.may_upgrade = not world.application.waits_for_schema
         self.starts = 0
         self.changes = 0
