@@ -23,11 +23,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO, TypeGuard
 
+from actors.errors import ReplayDiffers
 from actors.log import logger
 from actors.machine import is_store, make_machine, takes_snapshots, with_sessions
 from actors.runtime.gevent_actor import describe
 from raft.changes import is_plain
-from raft.errors import InvalidConfig, MachineDiffers
+from raft.errors import FatalError, InvalidConfig, MachineDiffers
 from raft.machines.kv import KeyValue
 from raft.machines.kv_commands import MalformedCommand, OutOfBounds
 from raft.machines.kv_history import FIRST_REVISION
@@ -69,11 +70,17 @@ class MachineFailed(StorageError):
     """The state machine raised an error while restoring or applying commands.
 
     Either the cluster runs a different state machine, or the same error also occurs on the cluster's nodes.
+
+    Attributes:
+        problem: what a member would report.
     """
 
     def __init__(self, error: Exception) -> None:
+        self.problem = str(error) if isinstance(error, FatalError) else describe(error)
+        # The remedies for a member do not apply to a tool.
+        cause = self.problem.partition(";")[0] if isinstance(error, ReplayDiffers) else describe(error)
         super().__init__(
-            f"the state machine has failed: {describe(error)}; specify the state machine that the cluster runs, in the "
+            f"the state machine has failed: {cause}; specify the state machine that the cluster runs, in the "
             "version that applied these commands"
         )
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from actors.machine import make_machine, with_sessions
+from actors.replay_check import ReplayCheck
 from raft.entries import COMMAND, Entry
 from raft.errors import InvalidConfig
 from raft.log import Log
@@ -19,6 +20,7 @@ from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SnapshotSessionMachine
 from raft.membership import Configuration
+from raft.node import Node
 from raft.snapshot import Snapshot
 from raft.storage.errors import DamagedStorage, StorageError
 from raft.storage.recovery import Recovered, recover
@@ -27,6 +29,7 @@ from raft.storage.snapshots import SnapshotFile
 from . import first_limits, skipped
 from .backup_file import BackupFile, check_is_free, path_or_stream, write_backup
 from .bootstrap import MachineFailed, ProgressCallback
+from .notes_file import ReadOnlyNotes
 from .real_disk import read_with_retries
 
 
@@ -106,7 +109,8 @@ def backup_directory(
         core.follow_levels(lambda index: configurations.at(index).feature_level)
         core.skipped = skipped.read(directory)
         core.state.is_outdated = lambda index, stamp_ms: True  # there are no other replicas to compare with
-        return write_backup(file, snapshot, _content(core, stored, entries, told), force=force)
+        content = _content(core, stored, entries, told, lambda: _checked(core, found, directory))
+        return write_backup(file, snapshot, content, force=force)
     finally:
         disk.close()
 
@@ -163,18 +167,32 @@ def _made(machine: Callable[[], StateMachine] | None, limits: SessionLimits) -> 
     return core if isinstance(core, SnapshotSessionMachine) else None
 
 
+def _checked(core: SnapshotSessionMachine, found: Recovered, directory: Path) -> Callable[[Entry], object]:
+    """Return `apply`. For a typed machine it checks the results, or an edited class would rewrite history."""
+    if core.hooks is None:
+        return core.apply
+    core.hooks.checksums.judge = lambda *verdict: False  # a member that has diverged can be read too
+    node = Node(found.identity.node, None, restored=found.restored)
+    return ReplayCheck(node, core, core, wall=None, notes=ReadOnlyNotes(directory)).apply
+
+
 def _content(
-    core: SnapshotSessionMachine, stored: SnapshotFile | None, entries: list[Entry], told: ProgressCallback
+    core: SnapshotSessionMachine,
+    stored: SnapshotFile | None,
+    entries: list[Entry],
+    told: ProgressCallback,
+    checked: Callable[[], Callable[[Entry], object]],
 ) -> Iterator[bytes]:
     """Yield the state machine's snapshot content after restoring the stored snapshot and applying later entries."""
     done = stored.size if stored is not None else 0
     of = done + sum(entry.size_bytes for entry in entries)
     try:
+        apply = checked()
         if stored is not None:
             core.restore(stored.pieces())
         for entry in entries:
             if entry.kind == COMMAND:
-                core.apply(entry)
+                apply(entry)
             done += entry.size_bytes
             told(done, of)
         yield from core.snapshot()

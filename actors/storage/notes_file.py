@@ -2,13 +2,28 @@
 
 from __future__ import annotations
 
+import binascii
 import os
+import struct
 from contextlib import suppress
 from pathlib import Path
 
 from actors.log import logger
 
 FILE = "results"
+
+
+def holds_notes(file: Path) -> bool:
+    """Whether a file begins with a note: its size, its CRC-32 and its content. A user may have a file of this name."""
+    with file.open("rb") as opened:
+        size, checksum = struct.unpack("<II", opened.read(8).ljust(8, b"\0"))
+        return bool(size <= file.stat().st_size and binascii.crc32(opened.read(size)) == checksum)
+
+
+def forget_if_applied(directory: Path, index: int, term: int) -> None:
+    """Delete the notes if they mention an entry. Once it is skipped, the later results may rightly differ."""
+    if struct.pack("<QQ", index, term) in NotesFile(directory).read():
+        (directory / FILE).unlink()
 
 
 class NotesFile:
@@ -54,3 +69,10 @@ class NotesFile:
         file, self._file = self._file, None
         if file is not None:
             os.close(file)
+
+
+class ReadOnlyNotes(NotesFile):
+    """The notes of a directory that must not change."""
+
+    def _write(self, data: bytes, offset: int) -> None:
+        pass

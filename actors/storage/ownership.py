@@ -18,7 +18,7 @@ from raft.storage.identity import FILE as IDENTITY
 from raft.storage.identity import Identity, read_identity
 from raft.storage.snapshots import PART
 
-from . import address_file, first_limits, skipped
+from . import address_file, first_limits, notes_file, skipped
 from .real_disk import LOCK, ReadableDirectory, RealDisk, held
 
 CRASH = "crash.json"
@@ -26,7 +26,7 @@ JOINING = "joining"  # how far an embedded member has got with adding itself to 
 """The daemon's crash report."""
 
 _REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH, JOINING)  # written as NAME.new, then renamed
-_AUXILIARY_FILES = (LOCK,) + tuple(name + end for name in _REPLACED for end in ("", ".new"))
+_AUXILIARY_FILES = (LOCK, notes_file.FILE) + tuple(name + end for name in _REPLACED for end in ("", ".new"))
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
 _FIRST_BYTES = b"QUORATE"  # the prefix of every member file, unless it is empty or all zeros
 _MAX_NAME_BYTES = 255
@@ -178,6 +178,8 @@ def _is_creation_leftover(file: Path) -> bool:
     """Whether a crash during the creation of a data directory may have left this file."""
     if not file.is_file() or not _is_ours(file.name):
         return False
+    if file.name == notes_file.FILE:
+        return notes_file.holds_notes(file)
     with file.open("rb") as opened:
         begin = opened.read(len(_FIRST_BYTES))
     return begin == _FIRST_BYTES or not any(begin)

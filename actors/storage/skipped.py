@@ -20,6 +20,7 @@ from raft.storage.disk import perform, replacement
 from raft.storage.errors import DamagedStorage, StorageError
 from raft.storage.recovery import Recovered, recover
 
+from .notes_file import forget_if_applied
 from .real_disk import ReadableDirectory, RealDisk, read_with_retries
 
 FILE = "skipped"
@@ -76,6 +77,7 @@ def skip(directory: Path, receipts: Sequence[str], without: Collection[str] = ()
         found = recover(disk)
         entry = _entry_of(found, receipts)
         _check_receipts(found, entry, receipts, without)
+        forget_if_applied(directory, entry.index, entry.term)
         perform(disk, replacement(FILE, _encode({**read(directory), entry.index: entry.term})))
     return entry.index
 
