@@ -49,7 +49,7 @@ DESCRIBE = b"describe"
 """The query that a typed machine answers with its description. It names no version, so release 0.1 rejects it."""
 
 DESCRIBE_STATE = b"describe state"
-"""The query for the types of the machine's fields, which a snapshot does not record."""
+"""The query for the types of the machine's fields and alarms, which a snapshot does not record."""
 
 FORMAT = 1
 
@@ -79,12 +79,12 @@ def description_of(specification: Specification, version: int, is_upgrading: boo
     )
 
 
-@lru_cache(maxsize=16)
 def state_description_of(specification: Specification) -> bytes:
     """Return the answer to `DESCRIBE_STATE`. It covers the newest version, whose fields a snapshot may already hold."""
     describer = Describer(specification.machine.version)
     fields = [describer.state_field(each) for each in specification.fields.values()]
-    return pack_state({"format": FORMAT, "fields": fields, "records": describer.records})
+    alarms = [[name, list(map(describer.type, kinds))] for (name, _), kinds in specification.alarm_kinds.items()]
+    return pack_state({"format": FORMAT, "fields": fields, "alarms": alarms, "records": describer.records})
 
 
 class Describer:

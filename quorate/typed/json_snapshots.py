@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Any
 
+from .alarms import TYPED
 from .description import Type
 from .encoding import Misfit
 from .json_values import JsonTypes
@@ -46,10 +47,7 @@ def snapshot_as_json(snapshot: bytes, description: dict[str, Any]) -> dict[str, 
                 parts[batch[1]] = batch[2]
             else:
                 (types.rows if batch[0] == ROWS else parts.setdefault(batch[0], [])).extend(batch[1:])
-        alarms = [
-            {"due_ms": due_ms, "method": method, "arguments": types.write(_ANY, arguments)}
-            for due_ms, method, arguments in parts.pop(ALARMS, ())
-        ]
+        alarms = [_alarm(types, description.get("alarms", ()), *each) for each in parts.pop(ALARMS, ())]
         fields = {}
         for field in description["fields"]:
             name, type_ = field["name"], field["type"]
@@ -66,6 +64,16 @@ def snapshot_as_json(snapshot: bytes, description: dict[str, Any]) -> dict[str, 
         raise ValueError(f"the field {min(parts)} is not described")
     version, now_ms = heading["version"], heading["now_ms"]
     return {"version": version, "now_ms": now_ms, "fields": fields, "alarms": alarms, "objects": types.objects}
+
+
+def _alarm(types: JsonTypes, signatures: Any, due_ms: int, method: str, arguments: Any) -> dict[str, Any]:
+    """Convert an alarm. Typed arguments stay packed if the member has not met the method since its last deploy."""
+    type_ = _ANY
+    if method.endswith(TYPED):
+        name, values = method.removesuffix(TYPED), next(unpacker(arguments))
+        for of in [of for each, of in signatures if each == name and len(of) == len(values)]:
+            method, arguments, type_ = name, values, {"type": "tuple", "of": of}
+    return {"due_ms": due_ms, "method": method, "arguments": types.write(type_, arguments)}
 
 
 def _joined(type_: Type, parts: Any) -> Any:
