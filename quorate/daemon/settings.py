@@ -232,6 +232,12 @@ def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
     if peers and values["name"] not in peers:
         bound = f"a list that includes this member, as {values['name']}=HOST:PORT"
         raise InvalidSetting("peers", given["peers"].text, bound, given["peers"].source)
+    if "schema" in values["accept_changes"] and len(peers) > 1:
+        raise ConflictingSettings(
+            ("accept-changes", "peers"),
+            f"accept-changes ({given['accept-changes'].source}) may include schema only in a cluster of one, but peers "
+            f"({given['peers'].source}) lists {len(peers)} members; declare the change instead, as quorate check says",
+        )
     if values["witness"] and peers and not values["join"] and values["name"] not in values["witnesses"]:
         raise ConflictingSettings(
             ("witness", "peers"),

@@ -18,6 +18,7 @@ MAX_NESTED = 4  # no option needs a table in an array
 MAX_DOTS = 8  # per key; the parser's time and memory are quadratic in the number of dots
 MAX_TOKEN_LENGTH = 300  # per key or number; Python refuses to print much longer numbers
 LISTS = ("peers", "witnesses", "client-peers", "http-peers", "http-hosts")  # may be tables or arrays in a file
+ARRAYS = (*LISTS, "statsd-metrics", "accept-changes")
 
 # Strings and comments. An unclosed string extends to the end, as it does for the parser.
 _TEXTS = re.compile(
@@ -87,7 +88,7 @@ def _as_text(key: str, value: Any, file: Path) -> str:
                     f'to the other settings (if a member has this name, write {key} = "{id}=HOST:PORT,…")',
                 )
         return ",".join(f"{id}={address}" for id, address in value.items())
-    if key in LISTS and isinstance(value, list):
+    if key in ARRAYS and isinstance(value, list):
         return ",".join(str(part) for part in value)
     raise InvalidSetting(key, value, "a string, a number, or true or false", f"{IN_FILE}{file}")
 

@@ -13,7 +13,7 @@ from typing import Any
 from quorate.daemon.errors import InvalidSetting, MissingSetting, SettingsError
 from quorate.daemon.options import BY_NAME, OFF, OPTIONS, PATHS, as_keywords
 from quorate.daemon.settings import DEFAULT, SECRET, Given, Settings, gather, settle
-from quorate.daemon.settings_file import LISTS
+from quorate.daemon.settings_file import ARRAYS, LISTS
 from raft.errors import InvalidConfig
 
 DEFAULTS = {
@@ -103,10 +103,10 @@ def _as_text(name: str, value: object) -> str:
         return os.fsdecode(value)
     if name in LISTS and isinstance(value, Mapping):
         return ",".join(f"{id}={address}" for id, address in value.items())
-    if name in (*LISTS, "statsd-metrics") and isinstance(value, list | tuple | set | frozenset):
+    if name in ARRAYS and isinstance(value, list | tuple | set | frozenset):
         return ",".join(str(item) for item in value)
-    bound = "a string, a list or a dict" if name in LISTS else "a string, a number, a bool or a path"
-    raise InvalidSetting(name, type(value), bound, _KEYWORD)
+    bound = "a string or a list" if name in ARRAYS else "a string, a number, a bool or a path"
+    raise InvalidSetting(name, type(value), "a string, a list or a dict" if name in LISTS else bound, _KEYWORD)
 
 
 def _check_machine(machine: object, setting: Given) -> None:

@@ -8,7 +8,8 @@ from quorate import InvalidConfig, Member
 from quorate.daemon.options import as_keywords
 from quorate.daemon.settings import gather, settle
 from quorate.member.settings import settings_from
-from tests.member.members import Flags
+from tests.logs import captured_log
+from tests.member.members import QUICK, Flags, create, running
 from transport_zmq.sockets.address import Address
 
 REQUIRED = {"name": "n1", "data_dir": "/srv/data", "peers": "n1=db1.example:7101,n2=db2.example:7101"}
@@ -27,6 +28,41 @@ def test_member_listens_only_at_its_own_address_by_default():
 def test_default_heartbeat_interval_suits_a_short_election_timeout():
     assert settings().config.heartbeat_interval_ms == 150
     assert settings(election_timeout_ms=300).config.heartbeat_interval_ms == 100
+
+
+@pytest.mark.parametrize("value", ["results, skipped", ["results", "skipped"], ("results", "skipped")])
+def test_accepted_changes_are_a_string_or_a_list(value):
+    assert settings(accept_changes=value).accept_changes == ("results", "skipped")
+
+
+def test_accepted_changes_come_from_the_environment_or_a_file(monkeypatch, tmp_path):
+    (tmp_path / "quorate.toml").write_text('accept-changes = ["skipped"]')
+    assert settings(config=tmp_path / "quorate.toml").accept_changes == ("skipped",)
+    monkeypatch.setenv("QUORATE_ACCEPT_CHANGES", "results")
+    assert settings().accept_changes == ("results",)
+    assert settings(accept_changes=[]).accept_changes == ()
+
+
+@pytest.mark.parametrize(
+    ("value", "message"),
+    [
+        (["result"], "one of results, schema, skipped"),
+        (True, "one of results, schema, skipped"),
+        ({"results": True}, "a string or a list"),
+        ("schema", "only in a cluster of one"),
+    ],
+)
+def test_change_that_cannot_be_accepted_is_an_error(value, message):
+    with pytest.raises(InvalidConfig, match=f"accept_changes.*{message}"):
+        settings(accept_changes=value)
+
+
+def test_member_of_a_grown_cluster_warns_that_it_accepts_no_schema(tmp_path):
+    with running(create(tmp_path, 2, Flags)) as members:
+        members[0].calls.set("dark", True)
+    own = {"name": "n1", "data_dir": tmp_path / "n1", "peers": "n1=127.0.0.1:7101", "listen": "127.0.0.1:0"}
+    with captured_log() as lines, Member(Flags, **own, accept_changes="schema", wait_ready=False, **QUICK):
+        assert "WARNING accept_changes is ignored for schema, which needs a cluster of one\n" in lines
 
 
 def test_daemons_keep_their_defaults():

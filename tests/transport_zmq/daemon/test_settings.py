@@ -53,6 +53,7 @@ VALUES = {
     "session-reply-bytes": ("7", "8", "9"),
     "reply-bytes": ("70000", "80000", "90000"),
     "machine": ("a:A", "b.c:B", "c:C"),
+    "accept-changes": ("results", "skipped", "results,skipped"),
     "stop-timeout-ms": ("1", "2", "3"),
     "statsd": ("h:1", "127.0.0.1:2", "[::1]:3"),
     "statsd-tags": ("true", "yes", "1"),
@@ -235,7 +236,9 @@ def test_unknown_key_is_rejected_with_a_suggestion(tmp_path, key, nearest):
         gather({"config": str(file)}, {})
 
     assert (caught.value.key, caught.value.nearest) == (key, nearest)
-    assert (f"did you mean {nearest!r}?" if nearest else "the options are advertise, allow-list") in str(caught.value)
+    assert (f"did you mean {nearest!r}?" if nearest else "the options are accept-changes, advertise") in str(
+        caught.value
+    )
 
 
 @pytest.mark.parametrize("content", [b"name = ", b"\xff\xff", b"a = 1\n" * 200_000], ids=["cut off", "no text", "huge"])
