@@ -6,7 +6,7 @@ state machine that raises, would recur. An operator decides whether to restart i
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -24,6 +24,8 @@ from raft.events.observer import ConfigurationChanged, RefusalEnded, Refused, Sn
 from raft.status import Status
 
 from .node import NodeActor
+
+SNAPSHOT_POLL_S = 0.005
 
 Reply = Callable[[Exception | None, Any], None]
 Request = Callable[[Reply], object]  # builds a request message, given the callback for its reply
@@ -195,6 +197,12 @@ def hand_over(supervisor: Supervisor, deadline: Deadline) -> None:
             gevent.sleep(pause.take_s())  # the others may be starting, or this leader may be about to step down
         except (NotLeader, NodeStopped, OutcomeUnknown, Timeout):
             return
+
+
+def take_last_snapshots(supervisors: Sequence[Supervisor], deadline: Deadline) -> None:
+    """Wait for a snapshot of each running typed machine, so that the next release has nothing to replay."""
+    while [each for each in supervisors if each._actor and each._actor.take_last_snapshot()] and deadline.left_s:
+        gevent.sleep(SNAPSHOT_POLL_S)
 
 
 def leads_alone(node: Status) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property, partial, wraps
 from pathlib import Path
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
@@ -10,8 +10,10 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 import gevent
 
 from actors.arguments import checked_timeout, disjoint_groups
+from actors.lists import parts
 from actors.machine_trial import try_snapshots
 from actors.metrics.metrics import Metrics
+from actors.replay_check import ACCEPTABLE, SCHEMA
 from actors.runtime import background as background_thread
 from actors.runtime.loop import run
 from actors.storage.backup_file import BackupFile
@@ -93,6 +95,7 @@ class LocalCluster(KeyValueCalls):
             State machines, `watch` and `metrics` then run in that thread.
         listen: give each member a client port on the loopback interface, so that `Client`, `AsyncClient`, the command
             line and other processes can connect to `endpoints`. The ports have no keys. Implies `background`.
+        accept_changes: as for `Member`, if the class of a typed machine has changed since `directory` was written.
 
     Raises:
         InvalidConfig: an argument is invalid.
@@ -118,6 +121,7 @@ class LocalCluster(KeyValueCalls):
         metrics: Metrics | None = None,
         background: bool = False,
         listen: bool = False,
+        accept_changes: str | Sequence[str] = (),
     ) -> None:
         if type(nodes) is not int or not 1 <= nodes <= MAX_NODES:
             raise InvalidConfig("nodes", nodes, f"an integer from 1 to {MAX_NODES}")
@@ -139,6 +143,9 @@ class LocalCluster(KeyValueCalls):
             raise InvalidConfig("background", background, "True or False")
         if type(listen) is not bool:
             raise InvalidConfig("listen", listen, "True or False")
+        accepted: object = parts(accept_changes) if isinstance(accept_changes, str) else accept_changes
+        if not isinstance(accepted, Sequence) or not all(each in ACCEPTABLE for each in accepted):
+            raise InvalidConfig("accept_changes", accept_changes, f"some of {', '.join(ACCEPTABLE)}")
         background = background or listen
         limits = SessionLimits() if limits is None else limits
         policy = SyncPolicy.parse(sync)
@@ -152,8 +159,10 @@ class LocalCluster(KeyValueCalls):
             )
             existing = factory.existing()
             first_limits = next((node.limits for node in existing if node.limits is not None), limits)
+            if SCHEMA in accepted and (len(existing) or nodes) > 1:
+                raise InvalidConfig("accept_changes", accept_changes, "without schema, which needs a cluster of one")
             try_snapshots(machine)
-            members = LocalNodes(machine, config, first_limits, limits, seed, watch, factory, metrics)
+            members = LocalNodes(machine, config, first_limits, limits, seed, watch, factory, metrics, accepted)
             for node in existing:
                 members.create(node.id, witness=node.is_witness, configuration=node.first)
             if not existing:

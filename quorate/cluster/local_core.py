@@ -32,7 +32,7 @@ from actors.runtime.affinity import Affinity
 from actors.runtime.guarded_loop import may_switch
 from actors.storage.backup_file import BackupFile, check_is_free, write_backup
 from actors.storage.worker import Worker
-from actors.supervision.supervisor import Request, hand_over, leads_alone
+from actors.supervision.supervisor import Request, hand_over, leads_alone, take_last_snapshots
 from quorate.client.dispatch import DaemonRequest
 from raft.changes import REMOVED, Change
 from raft.driver.requests import STALE, Backup, ChangeMembership, Propose, Read, TransferLeadership
@@ -59,6 +59,7 @@ if TYPE_CHECKING:
     from quorate.client.client_core import EndpointAnswer
 
 FLUSH_S = 1.0  # `close` starts no new sync after this long; a healthy disk needs far less
+SNAPSHOT_S = 10.0  # how long `close` waits for the snapshots of a typed machine
 
 _decode_store = KeyValue().decode_result
 
@@ -101,6 +102,13 @@ class LocalCore:
         # A user who has interrupted the program, or this method, does not want to wait for disks.
         skips_flush = self.closed or isinstance(sys.exception(), KeyboardInterrupt)
         self.closed = True
+        try:
+            if not skips_flush and may_switch():
+                self._take_last_snapshots(self.nodes.ids, Deadline(SNAPSHOT_S))
+        finally:
+            self._shut_down(skips_flush)
+
+    def _shut_down(self, skips_flush: bool) -> None:
         self.nodes.close()
         if self._holds_interrupts:
             self._holds_interrupts = False
@@ -260,11 +268,16 @@ class LocalCore:
 
     async def stop(self, node: str | int, deadline: Deadline) -> None:
         """Stop a member, after transferring leadership if it is the leader."""
-        supervisor = self.nodes[self.nodes.named(node)].supervisor
+        id = self.nodes.named(node)
+        supervisor = self.nodes[id].supervisor
         hand_over(supervisor, deadline)
+        self._take_last_snapshots([id], deadline)
         supervisor.stop()
 
     # Internals
+
+    def _take_last_snapshots(self, ids: Sequence[str], deadline: Deadline) -> None:
+        take_last_snapshots([self.nodes[id].supervisor for id in ids if self.nodes[id].notes], deadline)
 
     async def _find_store(self, deadline: Deadline) -> bool:
         """Wait until the cluster serves the store, and return whether it is beside the state machine."""

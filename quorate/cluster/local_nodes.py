@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Any
 
 import gevent
@@ -18,6 +18,7 @@ from actors.runtime.gevent_actor import GeventFuture
 from actors.runtime.timers import ClusterClock, MonotonicClock
 from actors.storage.directory import DirectoryStorage
 from actors.storage.factories import StorageFactory
+from actors.storage.notes_file import NotesFile
 from actors.supervision.leadership import Leadership
 from actors.supervision.node import NodeActor
 from actors.supervision.supervisor import MemberStatus, Request, Supervisor
@@ -47,6 +48,7 @@ class LocalNode:
         config: per-node settings; None to use the cluster's settings.
         machine: the state machine from the node's last run; None for a witness.
         supervisor: starts and stops the node.
+        notes: the notes of a typed machine in the data directory; None without one.
         has_run: whether this cluster has started the node before.
     """
 
@@ -57,6 +59,7 @@ class LocalNode:
         self.storage = storage
         self.config: Config | None = None
         self.machine: StateMachine | None = None
+        self.notes: NotesFile | None = None
         self.has_run = False
         self.supervisor: Supervisor
 
@@ -73,6 +76,7 @@ class LocalNodes:
         watch: called with every event of every node except messages, or None.
         factory: creates each node's storage.
         metrics: collects metrics; None to collect none.
+        accepted: see `ReplayCheck`.
 
     Attributes:
         network: delivers messages between the nodes.
@@ -91,6 +95,7 @@ class LocalNodes:
         watch: Callable[[object], None] | None,
         factory: StorageFactory,
         metrics: Metrics | None = None,
+        accepted: Collection[str] = (),
     ) -> None:
         self.network = LocalNetwork()
         self.leadership = Leadership()
@@ -104,6 +109,7 @@ class LocalNodes:
         self._watch = watch
         self._factory = factory
         self._metrics = metrics
+        self._accepted = accepted
         self._next_seed = secrets.randbits(30) if seed is None else seed
         self._nodes: dict[str, LocalNode] = {}
         self._may_flush = False  # whether `join` may still start syncing node storage
@@ -278,6 +284,8 @@ class LocalNodes:
 
     def _on_down(self, id: str) -> None:
         self.leadership.forget(id)
+        if (notes := self._nodes[id].notes) is not None:
+            notes.close()
         if self.ports is not None:
             self.ports.suspend(id)
 
@@ -296,6 +304,7 @@ class LocalNodes:
         metrics = None if self._metrics is None else self._metrics.of_node(node.id)
         if self._metrics is not None and isinstance(node.storage, DirectoryStorage) and node.storage.fsyncs is None:
             node.storage.fsyncs = self._metrics.of_disk(node.id, node.storage.directory)
+        node.notes = NotesFile(node.storage.directory) if isinstance(node.storage, DirectoryStorage) else None
         actor = NodeActor.spawn(
             node.id,
             node.configuration,
@@ -310,6 +319,8 @@ class LocalNodes:
             observer=Watcher(node.supervisor, self.leadership, self._watch, metrics),
             on_down=on_down,
             metrics=metrics,
+            notes=node.notes,
+            accepted=self._accepted,
         )
         self._next_seed += 1
         self.leadership.begin(node.id, actor.status().configuration)

@@ -15,8 +15,6 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import gevent
-
 from actors.client.deadline import Deadline
 from actors.debugging import insides
 from actors.debugging.flight_recorder import FlightRecorder
@@ -27,6 +25,7 @@ from actors.log import logger
 from actors.logging.process_log import ProcessLog
 from actors.metrics.metrics import Metrics
 from actors.metrics.node import NodeMetrics
+from actors.replay_check import SCHEMA
 from actors.runtime.gevent_actor import describe
 from actors.runtime.timers import MonotonicClock
 from actors.storage import first_limits
@@ -35,7 +34,7 @@ from actors.storage.notes_file import NotesFile
 from actors.storage.ownership import check_may_begin, identity_of
 from actors.storage.policy import NEVER
 from actors.supervision.node import NodeActor
-from actors.supervision.supervisor import Supervisor, hand_over
+from actors.supervision.supervisor import Supervisor, hand_over, take_last_snapshots
 from raft.errors import StorageFailed
 from raft.events.observer import ESSENTIAL, SnapshotFailed
 from raft.machines.protocols import StateMachine
@@ -75,7 +74,6 @@ if TYPE_CHECKING:
     from .http import HttpServer
 
 READY_POLL_S = 0.05  # how often a member that is not ready checks again
-SNAPSHOT_POLL_S = 0.005
 SEED_BITS = 30
 ANSWER_TIMEOUTS = 2  # a connected board answers within this many election timeouts
 LIMITS = SessionLimits()  # not configurable: these apply until an entry in the log sets the limits
@@ -287,8 +285,7 @@ class MemberRuntime:
         self._streams.history.note(ENDING)
         hand_over(self.supervisor, deadline)
         all_answered = self.clients.drain(deadline.left_s)
-        while self.actor is not None and self.actor.take_last_snapshot() and deadline.left_s:
-            gevent.sleep(SNAPSHOT_POLL_S)
+        take_last_snapshots([self.supervisor], deadline)
         if self.supervisor.running:
             self.supervisor.stop()
         return all_answered
@@ -391,6 +388,8 @@ class MemberRuntime:
             notes=self._notes,
             accepted=self.settings.accept_changes,
         )
+        if SCHEMA in self.settings.accept_changes and len(actor.configuration.members) != 1:
+            logger.warning(self.settings.spelled("accept-changes is ignored for schema, which needs a cluster of one"))
         actor.on_turn = self._after_turn
         self.actor = self._actor = actor
         if self._log is not None:

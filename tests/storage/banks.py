@@ -1,0 +1,84 @@
+"""Releases of a typed machine, and data directories that they have written."""
+
+import sys
+import types
+from contextlib import contextmanager
+
+from click.testing import CliRunner
+
+from quorate import LocalCluster
+from quorate.cli.main import cli
+from tests.transport_zmq.daemon.daemons import until
+
+BANK = """
+from dataclasses import dataclass
+from datetime import date
+from typing import Annotated, Literal
+from quorate import Machine, Was, command, query
+
+@dataclass
+class Payment:
+    size: int
+    due: date = date(2030, 1, 2)
+    kind: Literal["cash", "{}"] = "cash"
+
+class Bank(Machine):
+    total: int
+    payments: list[Payment]
+
+    @command
+    def deposit(self, amount: int, memo: bytes = b"\\xff") -> int:
+        self.total += amount
+        self.payments.append(Payment(amount))
+        return self.total
+
+    @command
+    def remind(self) -> str:
+        self.alarm(3_600_000, self.collect, Payment(7))
+        return f"{self.now()} {self.uuid()}"
+
+    def collect(self, payment: Payment) -> None:
+        self.total += payment.size
+
+    @query
+    def balance(self) -> int:
+        return self.total
+"""
+DOUBLED = BANK.replace("+= amount", "+= 2 * amount")
+
+
+def release(monkeypatch, source):
+    """Make `app:Bank` name the class in a source, and return it."""
+    module = types.ModuleType("app")
+    monkeypatch.setitem(sys.modules, "app", module)
+    exec(source, vars(module))
+    return module.Bank
+
+
+@contextmanager
+def running(machine, directory, nodes=1, **settings):
+    """Yield a cluster whose schema is in force, and its calls."""
+    with LocalCluster(nodes, machine=machine, directory=directory, **settings) as cluster:
+        members = cluster._nodes
+        until(lambda: all(members[id].machine._inside.schema.is_settled for id in members.ids), "the schema")
+        yield cluster, machine.on(cluster)
+
+
+def crashed(machine, directory, nodes=1):
+    """Leave a balance of 300 and an alarm in the logs, as after `kill -9`; return the leader's directory."""
+    with running(machine, directory, nodes) as (cluster, bank):
+        bank.remind()
+        for _ in range(3):
+            bank.deposit(100)
+        leader = cluster.wait_for_leader()
+        for number in range(nodes):
+            cluster.kill(number)
+    return directory / leader
+
+
+def quorate(*arguments):
+    return CliRunner().invoke(cli, list(map(str, arguments)), catch_exceptions=False)
+
+
+def contents(directory):
+    return {file: file.read_bytes() for file in directory.rglob("*") if file.is_file()}
