@@ -24,6 +24,7 @@ COMMANDS = {
     "boards": "Create and check the configuration files for a cluster of boards.",
     "call": "Call a command or query of a typed machine.",
     "cas": "Store VALUE under KEY if it holds what you expect.",
+    "check": "Check whether a typed machine's class is safe to deploy.",
     "config": "Show the settings of a daemon.",
     "debug": "Inspect running daemons and change their log level.",
     "delete": "Delete KEY, or all keys with a prefix.",

@@ -47,8 +47,8 @@ GAP = click.option(
 HELP_ON_MACHINES = "as in --machine actors:KeyValue, or --machine my_module:MyMachine"
 
 
-def _machine(context: click.Context, option: click.Parameter, name: str | None) -> Callable[[], Any] | None:
-    """Return the class or function named by `--machine`."""
+def imported_machine(context: click.Context, option: click.Parameter, name: str | None) -> Callable[[], Any] | None:
+    """Return the class or function that an option or argument names."""
     if name is None:
         return None
     try:
@@ -63,7 +63,7 @@ def machine_option(note: str) -> Callable[[Command], Command]:
     return click.option(
         "--machine",
         metavar="MODULE:NAME",
-        callback=_machine,
+        callback=imported_machine,
         help=f"The state machine of the cluster, {HELP_ON_MACHINES}; {note}.",
     )
 
@@ -121,20 +121,20 @@ def exit_on_read_error(directory: Path) -> Iterator[None]:
 
 
 @contextmanager
-def exit_on_error(source: Path, target: Path) -> Iterator[None]:
-    """Exit on any error: with code 1 if data is damaged, otherwise with code 2."""
+def exit_on_error(source: Path, target: Path, damaged: int = DAMAGED) -> Iterator[None]:
+    """Exit on any error: with the code `damaged` if data is damaged, otherwise with code 2."""
     try:
         yield
     except DamagedBackup as error:
-        end(DAMAGED, str(error))
+        end(damaged, str(error))
     except DamagedStorage as error:
-        end(DAMAGED, f"{source}: {error}")
+        end(damaged, f"{source}: {error}")
     except NewerFormat as error:
         end(UNUSABLE, _newer(source if source.name == error.file else source / error.file, error))
     except ProgramTooOld as error:
         end(UNUSABLE, f"{source}: {error}")
     except FatalError as error:  # the stored data is inconsistent
-        end(DAMAGED, f"{source}: {error}")
+        end(damaged, f"{source}: {error}")
     except NoDataDirectory as error:
         end(UNUSABLE, _no_data_directory(source, error))
     except FileIsThere as error:

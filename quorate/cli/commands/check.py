@@ -1,0 +1,132 @@
+"""`quorate check`: say whether a typed machine's class is safe to deploy."""
+
+from __future__ import annotations
+
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stdout
+from pathlib import Path
+
+import click
+
+from actors.log import loguru_logger
+from actors.storage.backup_file import opened_backup
+from actors.storage.bootstrap import MachineFailed
+from actors.storage.member_backup import backup_directory
+from actors.storage.real_disk import DirectoryInUse, held
+from actors.text import one_line
+from quorate.cli.path_type import PathType
+from quorate.typed import schema_file
+from quorate.typed.compatibility import Compatibility
+from quorate.typed.machine import Machine
+from quorate.typed.schema import label
+from raft.errors import MachineDiffers
+
+from .offline import FILE, UNUSABLE, end, exit_on_error, imported_machine
+from .saved_state import reloaded
+
+UNSAFE = 1
+
+Finding = tuple[str, str]  # "new", "removed" or "problem", and a text
+
+
+@click.command("check", short_help="Check whether a typed machine's class is safe to deploy.")
+@click.argument("machine", metavar="MODULE:NAME", callback=imported_machine)
+@click.argument("data", type=PathType(), required=False)
+@click.option("--schema", "file", type=FILE, metavar="FILE", help="The schema file.  [default: NAME.schema.json]")
+@click.option("--write", is_flag=True, help="Record the class in FILE, unless the check fails.")
+def command(machine: object, data: Path | None, file: Path | None, write: bool) -> None:
+    """Check whether the class MODULE:NAME may replace the release that a schema file records.
+
+    \b
+      quorate check app:Bank --write
+      quorate check app:Bank
+      quorate check app:Bank monday.backup
+
+    Commit the file, and write it again with each release. Everything in it counts as used, so a rollback that a member
+    would allow is reported as unsafe.
+
+    DATA is a backup or a stopped member's data directory; it is only read. The class loads a copy, and replays a
+    directory's log, whose results must be the same as before. With DATA, the schema file is optional.
+
+    \b
+    Exit codes:
+      0  the class is safe to deploy
+      1  it is not; each problem is listed with its remedy
+      2  usage error, or FILE or DATA cannot be read
+    """
+    if not (isinstance(machine, type) and issubclass(machine, Machine)):
+        raise click.UsageError("MODULE:NAME must be a subclass of quorate.Machine; other machines have no schema")
+    path = file or Path(f"{machine.name}.schema.json")
+    with exit_on_error(path, path):
+        is_recorded = path.exists()
+        if not (is_recorded or write or (data and not file)):
+            end(UNUSABLE, f"{path} does not exist; create it from the deployed class with --write, or give --schema")
+        findings = list(_compare(machine, path)) if is_recorded else []
+    findings += _replay(machine, data) if data else []
+    for kind, text in dict.fromkeys(findings):
+        click.echo(one_line(f"{kind}: {text}"))
+    if any(kind == "problem" for kind, _ in findings):
+        click.echo(f"{machine.name} is not safe to deploy" + (f"; {path} was not written" if write else ""))
+        sys.exit(UNSAFE)
+    content = schema_file.encode(machine.name, machine._typed.extraction.schema)
+    if is_recorded or data:
+        is_outdated = is_recorded and not write and path.read_text(encoding="utf-8") != content
+        click.echo(f"{machine.name} is safe to deploy" + ("; record it with --write" if is_outdated else ""))
+    if write:
+        with exit_on_error(path, path):
+            path.write_text(content, encoding="utf-8")
+        click.echo(f"wrote {path}")
+
+
+def _compare(machine: type[Machine], path: Path) -> Iterator[Finding]:
+    try:
+        name, schema = schema_file.decode(path.read_bytes())
+    except ValueError as error:
+        end(UNUSABLE, f"{path} is not a valid schema file ({error}); restore it from version control")
+    if name != machine.name or not machine.oldest <= schema.version <= machine.version:
+        yield "problem", str(MachineDiffers(name, schema.version, machine.name, machine.oldest, machine.version))
+        return
+    fit = Compatibility(schema, machine._typed.extraction, (), schema.version)
+    yield from (("new", label(key)) for key in sorted(fit.pending))
+    yield from (("removed", label(key)) for key in sorted(fit.missing))
+    yield from (("problem", problem) for problem in fit.problems)
+
+
+def _replay(machine: type[Machine], data: Path) -> list[Finding]:
+    def make() -> Machine:
+        made = machine()
+        made.__quorate__.silence()  # a call that failed before is no problem, and one that did not changes a result
+        return made
+
+    findings: list[Finding] = []
+    with (
+        exit_on_error(data, data, damaged=UNUSABLE),
+        _logged_into(findings),
+        redirect_stdout(sys.stderr),  # the user's class may print
+        tempfile.TemporaryFile() as copy,
+    ):
+        try:
+            if data.is_dir():
+                with held(data):
+                    backup_directory(data, copy, make)
+                copy.seek(0)
+            with opened_backup(copy if data.is_dir() else data) as backup:
+                reloaded(backup.pieces, make)
+        except DirectoryInUse:
+            end(UNUSABLE, f"{data} belongs to a running member; stop it, or check a file from quorate backup")
+        except MachineFailed as error:
+            return [("problem", error.problem)]
+    return findings
+
+
+@contextmanager
+def _logged_into(findings: list[Finding]) -> Iterator[None]:
+    """Collect the errors that a member would log, although it starts."""
+    logger = loguru_logger()
+    sink = logger.add(lambda line: findings.append(("problem", line.record["message"])), level="ERROR")
+    try:
+        yield
+    finally:
+        logger.remove(sink)

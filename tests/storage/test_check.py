@@ -1,0 +1,152 @@
+"""`quorate check` says about a class what a member would."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from quorate import QuorateError
+from tests.storage.banks import BANK, DOUBLED, contents, crashed, quorate, release, running
+
+FILE = Path("Bank.schema.json")
+SECOND = BANK.replace("    total: int", "    version = 2\n    total: int")
+HARMFUL = {
+    "the command deposit is missing": BANK.replace("def deposit", "def pay_in"),
+    "the argument amount of deposit is missing": BANK.replace("amount", "cents"),
+    "Payment.size was int and is now str": BANK.replace("size: int", "size: str"),
+    "the default of the argument memo": BANK.replace("\\xff", "\\xfe"),
+    "the default of Payment.kind was 'cash'": BANK.replace('= "cash"', '= "{}"'),
+    "still supports version 1": SECOND.replace("version = 2", "version = oldest = 2"),
+}
+
+
+@pytest.fixture
+def check(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def run(source, *arguments):
+        release(monkeypatch, source)
+        result = quorate("check", "app:Bank", *arguments)
+        return result.exit_code, result.output
+
+    return run
+
+
+@pytest.fixture
+def data(tmp_path, monkeypatch):
+    return crashed(release(monkeypatch, BANK), tmp_path / "data")
+
+
+def test_file_has_one_readable_line_for_each_part(check):
+    assert check(BANK, "--write") == (0, f"wrote {FILE}\n")
+    before = FILE.read_text().splitlines()
+    assert check(BANK) == (0, "Bank is safe to deploy\n")
+
+    edited = BANK.replace("    total: int", "    total: int\n    owner: str = 'nobody'")
+    assert check(edited) == (0, "new: the field owner\nBank is safe to deploy; record it with --write\n")
+    assert check(edited, "--write")[0] == 0
+    assert set(FILE.read_text().splitlines()) ^ set(before) == {'   "owner": {"type": "str", "default": "nobody"},'}
+
+
+@pytest.mark.parametrize(
+    "edited",
+    [
+        BANK.replace("Payment", "Transfer"),
+        BANK.replace("amount", "cents").replace("cents: int", "cents: Annotated[int, Was('amount')]"),
+        SECOND,
+    ],
+    ids=["renamed class", "declared argument", "raised version"],
+)
+def test_harmless_edit_is_safe(check, data, edited):
+    check(BANK, "--write")
+    assert check(edited, data)[0] == 0
+
+
+def test_declared_removal_is_listed(check):
+    check(SECOND, "--write")
+    edited = SECOND.replace("version = 2", "version = oldest = 2").replace("    payments: list[Payment]", "")
+    assert check(edited) == (0, "removed: the field payments\nBank is safe to deploy; record it with --write\n")
+
+
+@pytest.mark.parametrize("problem", HARMFUL)
+def test_harmful_edit_fails_in_the_words_of_a_member(check, data, problem):
+    check(BANK, "--write")
+    before = FILE.read_bytes()
+
+    code, output = check(HARMFUL[problem], "--write")
+
+    assert (code, FILE.read_bytes()) == (1, before)
+    assert problem in output
+    FILE.unlink()
+    code, from_data = check(HARMFUL[problem], data)
+    assert code == 1
+    assert all(line.removeprefix("problem: ") in from_data for line in output.splitlines() if "problem: " in line)
+
+
+def test_edited_body_is_found_in_a_directory_which_stays_unchanged(check, data):
+    with (data / "results").open("ab") as notes:
+        notes.write(b"a torn tail, which a member would cut off")
+    before = contents(data)
+
+    assert check(BANK, data) == (0, "Bank is safe to deploy\n")
+    code, output = check(DOUBLED, data)
+
+    assert (code, contents(data)) == (1, before)
+    assert "changes the result of deposit; start the previous release" in output
+
+
+def test_nondeterminism_is_a_problem_but_a_failed_call_is_not(check, monkeypatch, tmp_path):
+    source = BANK.replace("{self.uuid()}", "{__import__('os').urandom(8)}")
+    code, output = check(source, crashed(release(monkeypatch, source), tmp_path / "random"))
+    assert code == 1
+    assert "the result of remind in Bank, because it is not deterministic" in output
+
+    source = BANK.replace("+= amount", "+= 1 // amount")
+    with running(release(monkeypatch, source), tmp_path / "failed") as (cluster, bank):
+        with pytest.raises(QuorateError):
+            bank.deposit(0)
+        cluster.kill(0)
+    assert check(source, tmp_path / "failed" / "n1") == (0, "Bank is safe to deploy\n")
+
+
+def test_running_member_is_refused_but_its_backup_is_checked(check, data, monkeypatch):
+    with running(release(monkeypatch, BANK), data.parent) as (cluster, _):
+        code, output = check(BANK, data)
+        cluster.backup("monday.backup")
+
+    assert code == 2
+    assert "belongs to a running member" in output
+    assert check(BANK, "monday.backup")[0] == 0
+    assert check(BANK.replace("total", "held"), "monday.backup")[0] == 1
+    assert check(BANK.replace("collect", "gather"), "monday.backup")[0] == 1  # a pending alarm calls it
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ((), "create it from the deployed class with --write"),
+        (("--schema", "missing/file", "--write"), "No such file"),
+        (("missing",), "No such file"),
+        ((".",), "data directory"),
+        (("junk",), "junk"),
+        (("--schema", "junk"), "not a valid schema file"),
+    ],
+)
+def test_unusable_input_is_not_mistaken_for_a_verdict(check, arguments, message):
+    Path("junk").write_bytes(b"\xff<<<<<<< HEAD")
+    code, output = check(BANK, *arguments)
+    assert code == 2
+    assert message in output
+
+
+@pytest.mark.parametrize("change", [{"format": 2}, {"parts": {}}, {"parts": 1}, {"version": None}])
+def test_malformed_file_is_rejected(check, change):
+    check(BANK, "--write")
+    FILE.write_text(json.dumps(json.loads(FILE.read_text()) | change))
+    assert check(BANK)[0] == 2
+
+
+def test_untyped_machine_is_rejected():
+    result = quorate("check", "actors:KeyValue")
+    assert result.exit_code == 2
+    assert "subclass of quorate.Machine" in result.output
