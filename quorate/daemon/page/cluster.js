@@ -64,6 +64,8 @@ function member(id, basis, cluster, sources) {
     role: role(id, node, cluster),
     standing: standing(id, node, follower, source, basis, cluster.stale),
     stuck: follower?.stuck ?? false,
+    // A new leader does not know yet what a member itself does.
+    diverged: Boolean(cluster.leading?.diverged?.includes(id) || node?.why_not_ready?.startsWith("it has diverged")),
     silentMs: follower?.silent_ms ?? null,
     position,
     lag: position === null || cluster.end === null ? null : Math.max(0, cluster.end - position),

@@ -11,6 +11,8 @@ export function verdict(cluster) {
   const says = cluster.leading ? "" : `, says ${cluster.teller}`;
   const leads = `${cluster.leader} leads in term ${cluster.term}${says}`;
   const troubles = troubled(cluster);
+  const diverged = cluster.members.filter((member) => member.diverged).map(({ id }) => id);
+  if (diverged.length) return { weight: "grave", words: [`Replicas have diverged: the state of ${row(diverged)} differs`, leads, ...troubles].join("; ") };
   if (troubles.length) return { weight: "care", words: `${leads}; ${troubles.join("; ")}` };
   return { weight: "well", words: cluster.leading ? `All is well: ${leads}` : leads };
 }

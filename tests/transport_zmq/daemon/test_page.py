@@ -1,8 +1,11 @@
 """The status page in a real browser, against a real cluster whose leader is killed."""
 
+import os
+
 import pytest
 from selenium.webdriver.common.by import By
 
+from quorate import Machine, command
 from quorate.client.client import Client
 from tests.browser.browsers import browser, prefer, resize
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, trio, until
@@ -214,3 +217,31 @@ def test_unprintable_id_is_shown_escaped(tmp_path, closing, pages):
     page.until("#nodes", "n2\\xad\\u200b")
     titles = page.run("return Array.from(document.querySelectorAll('[title]')).map((element) => element.title)")
     assert "n2\\xad\\u200b" in titles
+
+
+class Dice(Machine):
+    """Returns another result on each member that has its own `FACE`."""
+
+    @command
+    def roll(self) -> str:
+        return os.environ["FACE"]
+
+
+@pytest.mark.parametrize("faces", ["112", "123"], ids=["with a majority", "without one"])
+def test_diverged_replicas_turn_the_page_red(tmp_path, closing, pages, faces):
+    three = trio(tmp_path)
+    for daemon, face in zip(three, faces, strict=True):
+        closing(daemon).start(options=("--machine", f"{__name__}:Dice"), environment={"FACE": face})
+    until(lambda: all(daemon.is_ready for daemon in three))
+    endpoints = [daemon.client_address for daemon in three]
+    if leader_of(three) is not three[0]:
+        closing(Client(endpoints, machine=Dice)).cluster.transfer_leadership("n1", timeout=T)
+    leader, follower = pages(three[0]), pages(three[1])
+    leader.until("#verdict", "All is well")
+
+    closing(Dice.client(endpoints)).roll(timeout=T)
+
+    # These pages reach only their own member, so the follower's shows what that member itself reports.
+    for page, ids in [(leader, "n3")] if faces == "112" else [(leader, "n2 and n3"), (follower, "n2")]:
+        page.until("#verdict", f"Replicas have diverged: the state of {ids} differs")
+        assert page.elements("#verdict.grave")
