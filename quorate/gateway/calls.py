@@ -14,7 +14,8 @@ from urllib.parse import quote
 from fastapi import APIRouter, Query, Request, Response
 
 from quorate.client.async_client import AsyncClient
-from quorate.errors import NoEffect, Refused, UnknownCommand, WrongArgument, WrongMachine
+from quorate.client.numbered import NumberedClient
+from quorate.errors import NeedsVersion, NoEffect, Refused, UnknownCommand, WrongArgument, WrongMachine
 from quorate.typed.description import ascii_name
 from quorate.typed.json_calls import DescribedMachine, describe, error_name
 from raft.driver.requests import LINEARIZABLE, STALE
@@ -79,7 +80,13 @@ async def call(
             encoded = machine.request(name, arguments)
         if consistency and machine.calls[name]["is_command"]:
             raise invalid(f"{name} is a command, and consistency applies only to queries")
-        result = await machine.send(client, name, encoded, timeout, consistency or LINEARIZABLE)
+        try:
+            result = await machine.send(client, name, encoded, timeout, consistency or LINEARIZABLE)
+        except (UnknownCommand, NeedsVersion):  # a rollback may have removed an argument whose default was filled in
+            machine = await descriptions.fetch(client, timeout, is_stale)
+            if isinstance(client, NumberedClient) or (again := machine.request(name, arguments)) == encoded:
+                raise
+            result = await machine.send(client, name, again, timeout, consistency or LINEARIZABLE)
     except WrongMachine as error:
         raise Problem(404, "unknown-command", str(error)) from None
     except UnknownCommand as error:

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Annotated
 
-from quorate import Machine, Refused, Since, command, query
+from quorate import Machine, Refused, Since, Was, command, query
 
 
 @dataclass
@@ -70,3 +70,43 @@ class ClosingShop(Shop):
     def clear(self) -> list[Item]:
         removed, self.items = list(self.items.values()), {}
         return removed
+
+
+class DiscountShop(Shop):
+    @command
+    def add(self, key: str, item: Item, discount: int = 0) -> int:
+        return super().add(key, item)
+
+
+@dataclass
+class PricedItem:
+    title: Annotated[str, Was("label")]
+    parts: list["PricedItem"]
+    price: int = 0
+
+
+class GrownShop(Machine):
+    """`Shop` with renames and additions, at the same version."""
+
+    name = "shop"
+    stock: Annotated[dict[str, PricedItem], Was("items")]
+    reason: str = ""
+
+    @command(was="add")
+    def put(self, code: Annotated[str, Was("key")], item: PricedItem, discount: int = 0) -> int:
+        item.price -= discount
+        self.stock[code] = item
+        return len(self.stock)
+
+    @command
+    def crash(self) -> None:
+        raise KeyError
+
+    @command
+    def clear(self, reason: str) -> str:
+        self.reason = reason
+        return reason
+
+    @query
+    def item(self, code: Annotated[str, Was("key")]) -> PricedItem:
+        return self.stock[code]

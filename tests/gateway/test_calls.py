@@ -1,8 +1,12 @@
 """The commands and queries of a typed machine, over HTTP."""
 
+import json
+
 import pytest
+from click.testing import CliRunner
 from jsonschema import Draft202012Validator
 
+from quorate.cli.main import cli
 from quorate.gateway import calls
 from tests.gateway.served import connect, one_member, problem, served
 from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
@@ -132,6 +136,42 @@ def test_gateway_waits_for_the_cluster_and_follows_an_upgrade(tmp_path, monkeypa
             until(lambda: "clear" in operations(http), "the document has the new command")
         finally:
             daemon.close()
+
+
+@pytest.mark.parametrize("first", ["clear", "add", "item"])
+def test_callers_follow_additions_and_survive_renames_without_a_new_version(tmp_path, monkeypatch, first):
+    monkeypatch.setattr(calls, "MAX_AGE_S", 3600)
+    old, priced = {"key": "old", "item": LAMP}, {"label": "vase", "parts": [], "price": 5}
+    bodies = {"clear": {"reason": "sale"}, "add": {"key": "new", "item": priced, "discount": 1}, "item": {"key": "old"}}
+    with one_member(tmp_path, *SHOP) as daemon, served(daemon.client_address) as url, connect(url) as http:
+        assert http.post("/v1/call/add", json=old).json() == 1
+        assert http.post("/v1/call/clear").status_code == 404
+        assert daemon.stop() == 0
+        daemon.start(options=("--machine", "tests.gateway.shop:GrownShop"))
+        until(lambda: daemon.is_ready, "the new class is in force")
+
+        assert http.post(f"/v1/call/{first}", json=bodies[first]).status_code == 200  # finds the old description
+
+        assert http.post("/v1/call/add", json=old).status_code == 200
+        assert http.post("/v1/call/add", json=bodies["add"]).json() == 2
+        assert http.post("/v1/call/item", json={"key": "new"}).json() == priced | {"price": 4}
+        assert "clear" in operations(http)
+        call = ["call", "--endpoints", daemon.client_address]
+        assert CliRunner().invoke(cli, [*call, "clear", "sale"]).stdout == '"sale"\n'
+        assert (
+            CliRunner().invoke(cli, [*call, "add", "key=old", f"item={json.dumps(LAMP)}", "discount=1"]).stdout == "2\n"
+        )
+
+
+def test_rollback_of_an_argument_does_not_fail_callers_that_never_gave_it(tmp_path, monkeypatch):
+    monkeypatch.setattr(calls, "MAX_AGE_S", 3600)
+    with one_member(tmp_path, *SHOP) as daemon, served(daemon.client_address) as url, connect(url) as http:
+        for count, machine in enumerate(("DiscountShop", "Shop"), 1):
+            assert daemon.stop() == 0
+            daemon.start(options=("--machine", f"tests.gateway.shop:{machine}"))
+            until(lambda: daemon.is_ready, "the class is in force")
+
+            assert http.post("/v1/call/add", json={"key": machine, "item": LAMP}).json() == count
 
 
 def test_description_is_reused_until_it_is_too_old(shop, monkeypatch):
