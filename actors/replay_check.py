@@ -10,6 +10,7 @@ from __future__ import annotations
 import binascii
 import struct
 from collections.abc import Collection, Iterator
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Protocol
 
 from actors.errors import ReplayDiffers
@@ -31,6 +32,7 @@ _CODE, _DIGEST, _RESULTS, _SCHEMA = b"c", b"d", b"r", b"s"
 _FRAME = struct.Struct("<II")  # size and CRC-32
 _RESULT = struct.Struct("<QQI")  # index, term, checksum
 _ENTRY = struct.Struct("<QQ")  # index, term
+_INDEX, _TERM = attrgetter("index"), attrgetter("term")
 
 
 class Notes(Protocol):
@@ -67,7 +69,8 @@ class ReplayCheck(MachineWrapper):
         self._stored_index = node.log.last_index
         self._latest: dict[bytes, bytes] = {}  # the last note of each kind but results
         self._frames: list[tuple[int, bytes]] = []  # the results in the file, with the last index of each frame
-        self._unwritten: list[bytes] = []
+        self._unwritten: list[Any] = []  # see `Checksums.outcomes`
+        self._checksums.outcomes = self._unwritten
         self._expected: dict[int, tuple[int, int]] = {}
         self._covered = 0  # the snapshot up to which the notes were trimmed
         self._generation = -1
@@ -90,16 +93,17 @@ class ReplayCheck(MachineWrapper):
     # Applying entries
 
     def apply(self, entry: Entry) -> Any:
-        """Apply an entry, and note its result.
+        """Apply an entry during the replay, and check its result. Later entries bypass this method.
 
         Raises:
             ReplayDiffers: the result contradicts the notes, and the code has changed since they were written.
         """
+        count = len(self._unwritten)
         reply = self._apply(entry)
-        checksums = self._checksums
-        latest, checksums.latest = checksums.latest, None
-        if (not self._is_replaying or self._check(entry, latest)) and latest is not None:
-            self._unwritten.append(_RESULT.pack(entry.index, entry.term, latest[1]))
+        outcomes = self._unwritten[count:]
+        del self._unwritten[count:]  # a refused outcome must not be noted
+        if self._check(entry, (outcomes[1], outcomes[2]) if outcomes else None):
+            self._unwritten += outcomes
         return reply
 
     def _check(self, entry: Entry, latest: tuple[str, int] | None) -> bool:
@@ -195,8 +199,10 @@ class ReplayCheck(MachineWrapper):
             self._note(_SCHEMA, self._hooks.saved_schema())
         if self._unwritten:
             if self._notes is not None and not self._has_skipped:  # a note would vouch for the skipped entry
-                frame = _framed(_RESULTS + b"".join(self._unwritten))
-                self._frames.append((_RESULT.unpack(self._unwritten[-1])[0], frame))
+                entries, checksums = self._unwritten[::3], self._unwritten[2::3]
+                results = map(_RESULT.pack, map(_INDEX, entries), map(_TERM, entries), checksums)
+                frame = _framed(_RESULTS + b"".join(results))
+                self._frames.append((entries[-1].index, frame))
                 self._notes.append(frame)
             self._unwritten.clear()
 
@@ -237,6 +243,7 @@ class ReplayCheck(MachineWrapper):
             if not self.is_verified():
                 return self._flush_ms
             self._is_replaying, self._expected = False, {}
+            vars(self)["apply"] = self._apply
             self._trial_ms = now if node.features.is_held else None
             self.sessions.state.wants_snapshot |= bool(self._contradicted)
         if self._hooks.schema.generation != self._generation:

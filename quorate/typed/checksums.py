@@ -31,7 +31,9 @@ class Checksums:
 
     Attributes:
         results: a rolling checksum of each command's results.
-        latest: the name of the command that was applied last, and a checksum of its result; None once it was taken.
+        entry: the entry that is being applied.
+        outcomes: the entry, name and checksum of each command, until a `ReplayCheck` takes them; None without one. The
+            list is flat, because a tuple for each command would keep the garbage collector busy.
         has_news: whether a command was applied since the last comparison.
         tables: the index and table of the last comparison, by kind.
         unreported: the kinds whose table the leader has not been sent.
@@ -40,7 +42,8 @@ class Checksums:
 
     def __init__(self, machine: str) -> None:
         self.results: dict[str, int] = {}
-        self.latest: tuple[str, int] | None = None
+        self.entry: Any = None
+        self.outcomes: list[Any] | None = None
         self.has_news = False
         self.tables: dict[int, tuple[int, bytes]] = {}
         self.unreported: list[int] = []

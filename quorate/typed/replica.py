@@ -87,7 +87,8 @@ class Replica:
             outcome = b""  # encoding 1 depends on the order of fields
         checksums = self.checksums  # updated here, because a call would cost 1 % of a write
         checksums.results[name] = crc32(outcome, checksums.results.get(name, 0) ^ 1)  # an empty outcome counts too
-        checksums.latest = None if schema.watched and schema.lacks_result_of(name) else (name, crc32(outcome))
+        if checksums.outcomes is not None and not (schema.watched and schema.lacks_result_of(name)):
+            checksums.outcomes += checksums.entry, name, crc32(outcome)
         checksums.has_news = self.has_history = True
         return answer
 

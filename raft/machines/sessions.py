@@ -148,8 +148,11 @@ class SessionMachine:
             table.expire(entry.stamp_ms)
         if self._level < FEATURE_LEVEL:
             self._follow_level(entry.index)
-        if self.hooks is not None and entry.data[0:1] == b"\x0e":  # first, because alarms that are due read the clock
-            self.hooks.set_clock((entry.data[1:], entry.stamp_ms))
+        hooks = self.hooks
+        if hooks is not None:
+            hooks.checksums.entry = entry
+            if entry.data and entry.data[0] == CLOCK:  # first, because alarms that are due read the clock
+                hooks.set_clock((entry.data[1:], entry.stamp_ms))
         if self._pass_time is not None:
             try:
                 self._pass_time(entry.stamp_ms)
