@@ -118,7 +118,7 @@ class ReplayCheck(MachineWrapper):
         if latest is not None and term == entry.term:
             if checksum == latest[1]:
                 return False
-            self._contradict(entry.index, f"the result of {skipped or latest[0]}")
+            self._contradict(entry.index, f"the result of {skipped or latest[0] or 'a call that the class rejects'}")
         if skipped and entry.index <= self._stored_index and not (self._has_skipped or SKIPPED in self._accepted):
             self._has_skipped = True
             logger.error(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+from dataclasses import replace
 from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -10,7 +11,7 @@ from raft.features import SCHEMA_LEVEL
 
 from .annotations import annotations_of
 from .containers import PLAIN
-from .encoding import LEAN, VALUE_2, Misfit
+from .encoding import LEAN, VALUE_2, Encoding, Misfit
 from .kinds import Kind
 from .packing import pack_state, unpacker
 
@@ -18,6 +19,8 @@ if TYPE_CHECKING:
     from .machine import Machine
 
 TYPED = "()"  # ends the method's name in an alarm whose one argument holds all arguments, encoded by their annotations
+
+_LEAN = replace(LEAN, is_request=True)  # omits constant defaults, so that a new field does not change an alarm
 
 MAX_ALARMS = 1_000_000
 SPARE = 64  # cancelled alarms allowed in the heap, beyond one per live alarm
@@ -35,27 +38,35 @@ def alarm_of(machine: Machine, method: Any, args: tuple[Any, ...]) -> Alarm:
     name = getattr(method, "__name__", "")
     if getattr(method, "__self__", None) is not machine or not callable(getattr(type(machine), name, None)):
         raise TypeError(f"{method!r} is not a method of this machine, so other members could not call it")
+    stored = machine._typed.calls[name].stored_name if name in machine._typed.calls else name
     if PLAIN.issuperset(map(type, args)):
-        return Alarm(name, args)
+        return Alarm(stored, args)
     if machine._inside.level < SCHEMA_LEVEL:
         raise TypeError(
             f"below feature level 6, an alarm's arguments must be None, bool, int, float, str or bytes: {name}"
         )
     try:
-        encoded = [kind.encode(each, LEAN) for kind, each in zip(_kinds(machine, name, len(args)), args, strict=True)]
+        encoded = [kind.encode(each, _LEAN) for kind, each in zip(_kinds(machine, name, len(args)), args, strict=True)]
     except Misfit as misfit:
         raise TypeError(f"{misfit.describe(f'an argument of the alarm {name}')}; annotate it with its type") from None
-    return Alarm(name + TYPED, (pack_state(encoded),))
+    return Alarm(stored + TYPED, (pack_state(encoded),))
 
 
-def call_of(machine: Machine, alarm: Alarm) -> tuple[str, tuple[Any, ...]]:
+def method_of(machine: Machine, alarm: Alarm) -> str:
+    """Return the name that an alarm's method has now: a command may have been renamed."""
+    stored = alarm.method.removesuffix(TYPED)
+    declared = machine._typed.commands.declared.get(stored.encode())
+    return stored if declared is None else declared.name
+
+
+def call_of(machine: Machine, alarm: Alarm, encoding: Encoding = VALUE_2) -> tuple[str, tuple[Any, ...]]:
     """Return the name of an alarm's method, and its arguments."""
-    name = alarm.method.removesuffix(TYPED)
-    if name == alarm.method:
+    name = method_of(machine, alarm)
+    if not alarm.method.endswith(TYPED):
         return name, alarm.args
     encoded = next(unpacker(alarm.args))
     kinds = _kinds(machine, name, len(encoded))
-    return name, tuple([kind.read(each, VALUE_2) for kind, each in zip(kinds, encoded, strict=True)])
+    return name, tuple([kind.read(each, encoding) for kind, each in zip(kinds, encoded, strict=True)])
 
 
 def _kinds(machine: Machine, name: str, count: int) -> list[Kind]:

@@ -64,11 +64,11 @@ def _names(method: CodeType) -> Iterator[str]:
 
 
 @lru_cache(maxsize=16)
-def fingerprint(cls: type) -> bytes:
-    """Return a hash of a class's code, and of the functions, classes and constants that this code refers to."""
+def fingerprint(*things: object) -> bytes:
+    """Return a hash of some classes' code, and of the functions, classes and constants that this code refers to."""
     digest = hashlib.blake2b(digest_size=8)
     seen: dict[int, Any] = {}  # holds each object, so that its id is not reused
-    pending: list[Any] = [cls]
+    pending: list[Any] = list(things)
 
     def pieces() -> Iterator[object]:
         while pending:
@@ -99,8 +99,8 @@ def _referents(value: Any) -> Iterator[Any]:
     elif isinstance(value, type):
         for base in filter(_is_users, value.__mro__):
             for name, item in vars(base).items():
-                yield name
-                yield from _functions(item) or ([] if name.startswith("__") else [item])
+                if (functions := _functions(item)) or not name.startswith("__"):
+                    yield from (name, *(functions or [item]))
     elif isinstance(value, set | frozenset):
         yield from sorted(ascii(item) for item in value if isinstance(item, _CONSTANTS))
     elif isinstance(value, dict):

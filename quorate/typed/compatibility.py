@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from .packing import unpacker
-from .schema import COMMANDS, FIELDS, OPTIONAL, RESULT, Extraction, Key, Part, Schema, difference, label
+from .schema import COMMANDS, FIELDS, OPTIONAL, RESULT, VARYING, Extraction, Key, Part, Schema, difference, label
 
 _OLDEST = "first deploy a higher version, and then do that in a release whose oldest is that version"
 
@@ -56,6 +56,10 @@ class Compatibility:
         """Whether this release has raised `oldest` beyond a part. A raise counts once, so a later typo is refused."""
         return self._own.schema.oldest > max(self._schema.oldest, self._old(key).since)
 
+    def _can_rename(self, key: Key) -> bool:
+        """Whether `Was` applies to a part. The alternatives of an enum, a `Literal` or a union are stored by name."""
+        return not key[0].startswith("(") and (self._old(key).type[:1].isalpha() or self._old(key).type[:1] == "{")
+
     def _removals(self) -> Iterator[str]:
         kept = {old for old, _ in self.same}
         for key in sorted(self._found.missing):
@@ -66,7 +70,7 @@ class Compatibility:
                 continue
             elif not self._is_declared(key):
                 was = f'@command(was="{name}")' if owner == COMMANDS else f'Annotated[..., Was("{name}")]'
-                rename = f", declare a new name with {was}" if self._old(key).type[:1] > "9" else ""
+                rename = f", declare a new name with {was}" if self._can_rename(key) else ""
                 yield f"{label(key)} is missing; put it back{rename}, or to remove it, {_OLDEST}"
             elif self._old(key).default is None:
                 yield f"{label(key)} is required, so it cannot be removed; give it a default in one release first"
@@ -84,6 +88,9 @@ class Compatibility:
                 yield f"{label(new)} was {was.text} and is now {now.text}; that changes behaviour, so raise version"
         for old, new in self._found.defaults:
             was, now = self._old(old), self._new(new)
+            computed = {VARYING} if old[0] == FIELDS else {VARYING, OPTIONAL}  # no entry relies on such a default
+            if now.default is not None and computed & {was.default, now.default}:
+                continue
             if was.default is not None and old not in self._unused and not self._is_declared(old):
                 yield (
                     f"the default of {label(new)} was {_shown(was.default)} and is now {_shown(now.default)}; "
@@ -97,8 +104,8 @@ class Compatibility:
                 yield f"{label(key)} is new in only some of the places that use {key[0]}; add it everywhere first"
             elif self._new(key).default is None:
                 yield f"{label(key)} is new, so it needs a default"
-            elif key in self._own.varying:
-                yield f"{label(key)} is new, so its default must be the same on every member; use a constant"
+            elif self._new(key).default == VARYING:
+                yield f"{label(key)} is new, so its default must be the same on every member, such as None"
 
     def affected_commands(self) -> list[str]:
         """Return the commands whose calls may need something that is not in force."""
@@ -108,6 +115,6 @@ class Compatibility:
 
 
 def _shown(default: bytes | None) -> str:
-    if default is None or default == OPTIONAL:
+    if default is None or default in (OPTIONAL, VARYING):
         return "absent" if default is None else "empty or computed"
     return repr(next(unpacker([default])))[:100]

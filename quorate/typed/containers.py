@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from copy import copy
 from dataclasses import replace
 from functools import partial
@@ -270,6 +270,11 @@ class OneOf(Kind):
         self.inner = tuple(kinds)
         self._as_written = {kind.text: kind for kind in kinds}
         self._canonical = dict(sorted({canonical(kind.text): kind for kind in kinds}.items()))
+
+    def restrict(self, pending: Collection[str]) -> None:
+        """Also try the alternatives in force first, so that a value gets the tag that older classes give it."""
+        super().restrict(pending)
+        self._canonical = dict(sorted(self._canonical.items(), key=lambda item: item[0] in pending))
 
     def take(self, value: Any, encoding: Encoding, /) -> Any:
         """Encode the value as the first alternative that it matches."""

@@ -38,8 +38,11 @@ class Hooks:
 
     @property
     def fingerprint(self) -> bytes:
-        """A hash of the machine's code."""
-        return fingerprint(self._machine._typed.machine)
+        """A hash of the machine's code, including that of the classes that only annotations name."""
+        own = self._machine._typed
+        kinds = [each[0] for _, each in sorted(own.extraction.kinds.items())]
+        classes = [cls for kind in kinds for cls in (*getattr(kind, "classes", ()), getattr(kind, "cls", None))]
+        return fingerprint(own.machine, own.extraction.schema.unlabelled(), *classes)
 
     @property
     def uses_clock(self) -> bool:

@@ -224,7 +224,7 @@ class Record(Named):
             for field in self.fields:
                 is_lean = encoding.is_lean and (field.is_optional or not encoding.is_request)
                 if field.default is not None and (is_lean or (field.since > 1 and field.may_be_omitted(encoding))):
-                    with suppress(Misfit):  # nothing checks a record's defaults
+                    with suppress(Exception):  # nothing checks a record's defaults, and a factory may raise
                         omitted.append((field.name, field.kind.encode(field.default(), Encoding(*style))))
         return self._omitted[style]
 

@@ -17,7 +17,7 @@ from actors.log import logger
 from raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
 
 from . import answers, snapshots
-from .alarms import TYPED, Alarm, Alarms, call_of
+from .alarms import TYPED, Alarm, Alarms, call_of, method_of
 from .checksums import Checksums
 from .determinism import Watchdog
 from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit
@@ -27,6 +27,7 @@ from .in_force import SchemaInForce
 from .packing import Refusal, pack, pack_refusal, unpack
 from .records import Field, Named, initial
 from .references import Rows, Survey
+from .removed import RemovedFields
 from .requests import Rejected, Requests
 from .schema import FIELDS, Key
 from .wall_time import WallTime
@@ -141,8 +142,8 @@ class Replica:
     def ring(self, machine: Machine, alarm: Alarm) -> None:
         """Call the method of an alarm that is due."""
         name, args = call_of(machine, alarm)
-        if name in self.schema.watched:
-            self.schema.use(name)
+        if (stored := alarm.method.removesuffix(TYPED)) in self.schema.watched:
+            self.schema.use(stored)
         method = getattr(machine, name)
         try:
             self.watchdog.run(machine, name, method, args)
@@ -285,12 +286,13 @@ def _set_fields(machine: Machine, values: dict[str, Any]) -> None:
 
 def _can_ring(machine: Machine, alarm: Alarm) -> bool:
     """Whether the class can make a pending call; if not, raise `ValueError`, unless losing it is accepted."""
-    name, cls = alarm.method.removesuffix(TYPED), machine._typed.machine
+    name, cls = method_of(machine, alarm), machine._typed.machine
     problem = f"which {cls.__name__} does not define; keep the method"
     try:
         if hasattr(cls, name):
             problem = "whose arguments have changed; keep them until the alarm has fired, and add a new method"
-            machine._typed.check_call(name, len(call_of(machine, alarm)[1]))
+            strict = replace(VALUE_2, removed=RemovedFields(machine.oldest, 0, {}))
+            machine._typed.check_call(name, len(call_of(machine, alarm, strict)[1]))
             return True
     except (Misfit, AttributeError, LookupError, TypeError, ValueError):
         pass

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
+from enum import Flag
 from typing import Any
 from uuid import UUID
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
@@ -127,11 +128,18 @@ class Converted(Kind):
 class Member(Converted):
     """The serializer for an enum: members are encoded by name, or by value for a `Flag`."""
 
+    def _is_pending(self, plain: Any) -> bool:
+        if type(plain) is not int:
+            return type(plain) is str and plain in self.pending
+        new = old = 0  # a new flag may only combine old ones
+        for name, flag in self.cls.__members__.items():  # type: ignore[attr-defined]
+            if isinstance(flag, Flag):
+                new, old = (new | flag.value, old) if name in self.pending else (new, old | flag.value)
+        return bool(plain & new & ~old)
+
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        if self.pending and encoding.is_request:
-            members = [self.cls.__members__[name] for name in self.pending]  # type: ignore[attr-defined]
-            if any(plain == each.name or (type(plain) is int and plain & each.value) for each in members):
-                raise Misfit(self.text, plain)
+        if self.pending and encoding.is_request and self._is_pending(plain):
+            raise Misfit(self.text, plain)
         try:
             return self._read(plain)
         except (KeyError, ValueError):

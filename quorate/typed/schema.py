@@ -8,10 +8,14 @@ a dataclass changes nothing. Queries are not in the log, so they are not in the 
 
 from __future__ import annotations
 
+import re
+import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
+from datetime import date
 from enum import Flag
+from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -20,7 +24,7 @@ from .description import Describer
 from .encoding import LEAN, Misfit
 from .kinds import Kind
 from .packing import pack_state
-from .records import Field, Models, Named, TypedDicts
+from .records import Models, Named, TypedDicts
 from .scalars import Choice, Member, Plain
 from .type_names import canonical, written
 
@@ -30,6 +34,9 @@ if TYPE_CHECKING:
 FIELDS, COMMANDS = "fields", "commands"
 RESULT = "return"  # no argument can have this name
 OPTIONAL = b""  # the default of a part that may be absent, but has no fixed value
+VARYING = b"\xc1"  # likewise, if the value depends on when or where it is computed; no packed value begins like this
+
+_DAY_S = 86_400
 
 Key = tuple[str, str]  # owner and name
 
@@ -39,7 +46,7 @@ class Part(NamedTuple):
 
     Attributes:
         type: the canonical type, with `{}` in place of each owner in `owners`.
-        default: the packed default, `OPTIONAL`, or None if the part is required.
+        default: the packed default, `OPTIONAL`, `VARYING`, or None if the part is required.
         since: the machine version that added the part.
     """
 
@@ -51,7 +58,7 @@ class Part(NamedTuple):
     @property
     def text(self) -> str:
         """The type, with the names of its classes."""
-        return self.type.format(*self.owners)
+        return self.type.format(*self.owners) or "a member"
 
 
 class Schema(NamedTuple):
@@ -118,12 +125,10 @@ class Extraction:
 
     Attributes:
         kinds: the kinds behind each owner that is a type.
-        varying: the fields whose default factory returns a different value each time.
     """
 
     def __init__(self, specification: Specification) -> None:
         self.kinds: dict[str, list[Kind]] = {}
-        self.varying: set[Key] = set()
         self._parts: dict[str, dict[str, Part]] = {FIELDS: {}, COMMANDS: {}}
         self._labels: dict[object, str] = {}
         machine = specification.machine
@@ -131,13 +136,12 @@ class Extraction:
             default = self._default(each.kind, each.default) if hasattr(machine, each.attribute) else OPTIONAL
             is_empty = default == self._default(each.kind, each.kind.empty)
             self._parts[FIELDS][each.name] = self.part(each.kind, OPTIONAL if is_empty else default, each.since)
-            self._check_constant((FIELDS, each.name), each)
         for declared in specification.commands.declared.values():
             owner = f"{declared.stored_name}()"
             self._parts[COMMANDS][declared.stored_name] = Part("{}", [owner], OPTIONAL, declared.mark.since)
             own = self._parts[owner] = {RESULT: self.part(declared.result)}
             for one in declared.parameters:
-                default = None if one.is_required else pack_state(one.kind.encode(one.default, LEAN))
+                default = None if one.is_required else self._default(one.kind, partial(getattr, one, "default"))
                 own[one.name] = self.part(one.kind, default, one.since)
         parts = {owner: dict(sorted(own.items())) for owner, own in sorted(self._parts.items())}
         self.schema = Schema(machine.version, machine.oldest, parts)
@@ -177,7 +181,9 @@ class Extraction:
         if isinstance(kind, Member):
             is_flag = issubclass(kind.cls, Flag)  # flags are stored by value, other members by name
             members = kind.cls.__members__.items()  # type: ignore[attr-defined]
-            return {name: Part(str(each.value) if is_flag else "", [], OPTIONAL, 1) for name, each in members}
+            aliases = {name: f"(an alias of {each.name})" for name, each in members if name != each.name}
+            types = {name: str(each.value) if is_flag else aliases.get(name, "") for name, each in members}
+            return {name: Part(text, [], OPTIONAL, 1) for name, text in types.items()}
         if isinstance(kind, Choice):
             return {repr(value): Part("", [], OPTIONAL, 1) for value in kind.values}
         if isinstance(kind, OneOf):
@@ -185,21 +191,37 @@ class Extraction:
         assert isinstance(kind, Named)
         parts = {}
         for each in kind.fields:
-            is_fixed = each.is_optional and not isinstance(kind, TypedDicts)
-            default = self._default(each.kind, each.default) if is_fixed or each.default is None else OPTIONAL
+            is_key = isinstance(kind, TypedDicts) and each.default is not None
+            default = OPTIONAL if is_key else self._default(each.kind, each.default)
+            if default and default != VARYING and not each.is_optional:
+                default = OPTIONAL  # requests always carry the value
             parts[each.name] = self.part(each.kind, default, each.since)
-            self._check_constant((owner, each.name), each)
         return parts
 
     def _default(self, kind: Kind, make: Callable[[], Any] | None) -> bytes | None:
+        if make is None:
+            return None
         try:
-            return None if make is None else pack_state(kind.encode(make(), LEAN))
-        except (Misfit, TypeError, ValueError):  # `name: str = None` is common, and a factory may need arguments
+            value = make()
+            packed = pack_state(kind.encode(value, LEAN))
+            is_constant = packed == pack_state(kind.encode(make(), LEAN)) and not _is_of_the_moment(value)
+        except Misfit:  # `name: str = None` is common
             return OPTIONAL
+        except Exception:  # a factory may need something that only callers have
+            return VARYING
+        return packed if is_constant else VARYING
 
-    def _check_constant(self, key: Key, field: Field) -> None:
-        if self._default(field.kind, field.default) != self._default(field.kind, field.default):
-            self.varying.add(key)
+
+def _is_of_the_moment(value: object) -> bool:
+    """Whether a default holds the present or a generated UUID, as after `at: datetime = datetime.now()`."""
+    text, now_s = repr(value), time.time()
+    days = (date.fromtimestamp(now_s + each * _DAY_S) for each in (-1, 0, 1))
+    numbers = (int(each[:10]) for each in re.findall(r"\b\d{10}(?:\d{3}){0,3}\b", text))
+    return (
+        any(re.search(rf"\({day.year}, {day.month}, {day.day}\b|{day}", text) for day in days)
+        or any(abs(each - now_s) < _DAY_S for each in numbers)
+        or re.search(r"\b[0-9a-f]{8}-[0-9a-f]{4}-[1467][0-9a-f]{3}-[89ab]", text) is not None
+    )
 
 
 @dataclass

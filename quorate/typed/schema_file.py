@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from .packing import pack_state, unpacker
-from .schema import OPTIONAL, Part, Schema
+from .schema import OPTIONAL, VARYING, Part, Schema
 
 FORMAT = 1
 
@@ -41,6 +41,8 @@ def _as_json(part: Part) -> dict[str, Any]:
     entry = {key: value for key, value in entry.items() if value}
     if not part.default:
         return entry | ({"required": True} if part.default is None else {})
+    if part.default == VARYING:
+        return entry | {"packed": VARYING.hex()}
     with suppress(TypeError, ValueError):  # bytes, for example, have no JSON form
         value = json.loads(json.dumps(next(unpacker([part.default])), allow_nan=False))
         if pack_state(value) == part.default:

@@ -19,7 +19,7 @@ from .kinds import Kind, reachable
 from .packing import unpacker
 from .records import Field, Named, Record
 from .requests import Declared, Requests
-from .schema import COMMANDS, FIELDS, OPTIONAL, Extraction
+from .schema import COMMANDS, FIELDS, OPTIONAL, VARYING, Extraction
 from .snapshots import ALARMS
 from .strangers import UnknownCommandLog
 from .type_names import written
@@ -155,7 +155,7 @@ class Specification:
             owner = f"{declared.stored_name}()"
             declared.pending = pending(owner)
             for at, each in enumerate(declared.parameters):
-                if (owner, each.name) in fit.defaults:
+                if fit.defaults.get((owner, each.name), VARYING) not in (OPTIONAL, VARYING):
                     default = _as_in_force(Field(each.name, each.kind, None), fit, owner).default
                     declared.parameters[at] = each._replace(is_required=default is None, default=default and default())
         self.fields = {name: field for name, field in self.fields.items() if name not in pending(FIELDS)}
@@ -181,7 +181,7 @@ class Specification:
 
 def _as_in_force(field: Field, fit: Compatibility, owner: str) -> Field:
     packed = fit.defaults.get((owner, field.name), OPTIONAL)
-    if packed == OPTIONAL:
+    if packed in (OPTIONAL, VARYING):
         return field
     if packed is None:
         return field._replace(default=None)

@@ -167,3 +167,17 @@ class Section(Protocol):
 
     def restore(self, chunks: Iterable[bytes] | None) -> None:
         """Replace the state with a section's content, or with the initial state if the snapshot has no such section."""
+
+
+class Hooks(Protocol):
+    """Internal hooks that a typed machine provides in its `__quorate__` attribute, beyond the interface above."""
+
+    @property
+    def failures(self) -> int:
+        """The number of exceptions from commands and alarms that the machine has caught."""
+
+    def use_level(self, level: int) -> bool:
+        """Adopt the next entry's feature level; return whether that changed the encoding of existing state."""
+
+    def comparable(self) -> tuple[int, Iterable[bytes]]:
+        """Return a checksum of the field names, and the state in a canonical form for comparing replicas."""

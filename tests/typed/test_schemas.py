@@ -1,0 +1,141 @@
+"""Edits to the types that `tests/deploys` does not generate."""
+
+import pytest
+
+from quorate import SchemaDiffers
+
+pytestmark = pytest.mark.contract("T4")
+
+SOURCE = """
+import os, time
+from dataclasses import dataclass, field
+from datetime import date, datetime
+from enum import Enum, Flag
+from uuid import UUID, uuid4
+from quorate import Machine, command
+
+{types}
+
+class Box(Machine):
+    items: list[Item]
+
+    @command
+    def add(self, item: Item) -> Item:
+        self.items.append(item)
+        return item
+"""
+ALARMS = """
+Item = int
+
+@dataclass
+class Debt:
+    cents: int = 0
+
+class Bank(Machine):
+    paid: int
+
+    @command
+    def owe(self, cents: int) -> None:
+        self.alarm(10, self.collect, Debt(cents))
+        self.alarm(10, self.pay, cents)
+
+    def collect(self, debt: Debt) -> None:
+        self.paid += debt.cents
+
+    @command
+    def pay(self, amount: int) -> None:
+        self.paid += amount
+"""
+COMPUTED = [
+    "at: datetime = datetime.now()",
+    "at: float = time.time()",
+    "at: date = field(default_factory=date.today)",
+    "at: int = field(default_factory=lambda: int(time.time()))",
+    "id: UUID = uuid4()",
+    "by: str = field(default_factory=lambda: os.environ['SET_ONLY_FOR_CALLERS'])",
+]
+
+
+def record(*lines):
+    return "\n    ".join(["@dataclass\nclass Item:", "size: int", *lines])
+
+
+def release(types, after=None, name="Box"):
+    """Return a machine and its module's names. It has the first schema, or continues from an earlier machine."""
+    names = {"__name__": "box"}
+    exec(SOURCE.format(types=types), names)
+    machine = names[name]()
+    hooks = machine.__quorate__
+    if after is None:
+        hooks.change_schema(hooks.schema.decide([], is_complete=True, may_wait=False)[0])
+    else:
+        machine.restore(after.snapshot())
+    return machine, names
+
+
+def request(machine, name, *args):
+    return machine._typed.calls[name].encode(args, {})
+
+
+@pytest.mark.parametrize("line", COMPUTED)
+def test_unchanged_class_with_a_computed_default_fits_exactly(line):
+    first, _ = release(record(line))
+
+    assert release(record(line), first)[0].__quorate__.schema.is_settled
+
+
+@pytest.mark.parametrize("line", COMPUTED)
+def test_new_field_with_a_computed_default_is_refused(line):
+    with pytest.raises(SchemaDiffers, match="must be the same on every member"):
+        release(record(line), release(record())[0])
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "value"),
+    [
+        ("Item = Flag('Item', {'R': 1, 'W': 2})", "Item = Flag('Item', {'R': 1, 'W': 2, 'ALL': 3})", "Item.R"),
+        ("Item = Enum('Item', {'OLD': 1})", "Item = Enum('Item', {'OLD': 1, 'ALIAS': 1})", "Item.OLD"),
+        ("Item = date | int", "Item = date | int | float", "1"),
+        ("Item = str | list[str]", "Item = str | list[str] | list[int]", "[]"),
+    ],
+)
+def test_pending_alternative_changes_no_answer(before, after, value):
+    old, names = release(before)
+    new, _ = release(after, old)
+    call = request(old, "add", eval(value, names))
+
+    assert new.apply(call) == old.apply(call)
+    assert new.__quorate__.by_field() == old.__quorate__.by_field()
+
+
+def test_enum_member_cannot_be_renamed_through_an_alias():
+    with pytest.raises(SchemaDiffers, match="an alias of NEW"):
+        release("Item = Enum('Item', {'NEW': 1, 'OLD': 1})", release("Item = Enum('Item', {'OLD': 1})")[0])
+
+
+def test_renamed_field_of_a_pending_alarm_is_refused():
+    old, _ = release(ALARMS, name="Bank")
+    old.apply(request(old, "owe", 5))
+
+    with pytest.raises(SchemaDiffers, match="collect, whose arguments have changed"):
+        release(ALARMS.replace("cents: int = 0", "amount: int = 0"), old, "Bank")
+
+
+def test_alarm_follows_a_declared_rename():
+    old, _ = release(ALARMS, name="Bank")
+    old.apply(request(old, "owe", 5))
+    renamed = ALARMS.replace("self.pay,", "self.credit,").replace("\n    def pay", "(was='pay')\n    def credit")
+    new, _ = release(renamed, old, "Bank")
+    for machine in (old, new):
+        machine.apply(request(old, "owe", 7))
+
+    assert new.__quorate__.by_field() == old.__quorate__.by_field()
+    new.pass_time(20)
+    assert new.paid == 24
+
+
+@pytest.mark.contract("T5")
+def test_fingerprint_covers_a_class_that_only_annotations_name():
+    prints = [release(record(f"def net(self): return {n}"))[0].__quorate__.fingerprint for n in (1, 1, 2)]
+
+    assert prints[0] == prints[1] != prints[2]
