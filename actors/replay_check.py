@@ -80,7 +80,7 @@ class ReplayCheck(MachineWrapper):
         self._trial_ms: int | None = None
         self._flush_ms: int | None = None
         self._trial_bytes = self._tried_index = 0
-        self._is_saveable = not self._stored_index
+        self._is_saveable = None if self._stored_index else True  # None until the first trial
         self._read()
         if SCHEMA in accepted and len(node.configuration.members) == 1:
             hooks.schema.accepts_any = True
@@ -270,7 +270,7 @@ class ReplayCheck(MachineWrapper):
         except StopIteration:
             self._is_saveable = True
         except Exception as error:
-            if self._is_saveable or self._node.features.is_held:
+            if self._is_saveable is not False:
                 logger.error("the state cannot be saved, so backups fail and the feature level cannot rise: {}", error)
             self._is_saveable = False
         self._trial = self._trial_ms = None

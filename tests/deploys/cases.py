@@ -222,7 +222,9 @@ class Case:
         is_quiet = stop == CLEAN and not is_busy
         for error in self.refusals.values():
             assert isinstance(error, SchemaDiffers | ReplayDiffers), error
-            assert edit.subject in str(error), error
+            # Entries from before the first schema are guarded by their results alone, and those name the command.
+            is_early = self.is_old and isinstance(error, ReplayDiffers) and edit.kind != BEHAVIOUR
+            assert ("the result of" if is_early else edit.subject) in str(error), error
             assert edit.kind != SAFE or is_used or (name == "rollback" and self.unanswered), error
             assert (
                 not is_quiet

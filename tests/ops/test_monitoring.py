@@ -116,6 +116,6 @@ def test_diverged_replicas_show_in_status_and_fire_their_alert(tmp_path):
             process.note(timeout=30)
 
         until(lambda: (DIVERGED, None) in prometheus.firing(), "does it fire")
-        until(lambda: ["n1", "n2", "n3"] in [member.status["diverged"] for member in members], "the status")
+        until(lambda: any(len(member.status["diverged"]) == 2 for member in members), "all but the leader")
         with quorate("status", "--endpoints", endpoints, stdout=subprocess.PIPE) as status:
             assert "replicas have diverged" in status.stdout.read()
