@@ -16,7 +16,9 @@ from typing import TYPE_CHECKING, Any, Protocol
 from actors.errors import ReplayDiffers
 from actors.log import logger
 from raft.driver.ports import MachineWrapper
+from raft.entries import COMMAND
 from raft.features import SCHEMA_LEVEL
+from raft.machines.session_commands import set_schema
 
 if TYPE_CHECKING:
     from raft.entries import Entry
@@ -86,6 +88,12 @@ class ReplayCheck(MachineWrapper):
             hooks.schema.accepts_any = True
         if _SCHEMA in self._latest:
             hooks.check_schema(self._latest[_SCHEMA])
+        log = node.log
+        stored = map(log.entry, range(log.base_index + 1, log.last_index + 1))
+        changes = (each for each in stored if each.data[:1] == set_schema(b"") and each.kind == COMMAND)
+        hooks.schema.foresee(
+            each.data[1:] for each in changes if log.configurations.at(each.index).feature_level >= SCHEMA_LEVEL
+        )
         self._is_replaying = True
         self.sessions.on_digest = self._note_digest
         self._hold_level()

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from actors.errors import SchemaDiffers
@@ -99,8 +100,17 @@ class SchemaInForce:
         return [name for owner, name in self.schema.roots(key) if owner == COMMANDS] if self.schema else []
 
     def assume(self, plain: Any) -> None:
-        """Act like an earlier class until the log has a schema; for the simulator's reference replica."""
-        self.view = self._own.restricted(Compatibility(Schema.of(plain), self._own.extraction, (), 1))
+        """Act like an earlier class, if this one only adds to it, until the log has a schema."""
+        fit = Compatibility(Schema.of(plain), self._own.extraction, (), 1)
+        if self.schema is None and not fit.problems:
+            self.view = self._own.restricted(fit)
+
+    def foresee(self, payloads: Iterable[bytes]) -> None:
+        """Assume the first schema in the stored log: the class that had it wrote the entries before it."""
+        with suppress(ValueError, TypeError, LookupError):  # every member ignores a malformed entry
+            for _, _, plain, *_ in (each for each in map(_unpacked, payloads) if each[0] == ADOPT):
+                self.assume(plain)
+                return
 
     # Commands and alarms
 

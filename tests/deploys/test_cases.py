@@ -22,6 +22,10 @@ def test_first_cases():
     assert sum(map(run, SEEDS[:8]), Counter())
 
 
+def test_addition_is_accepted_after_a_crash_right_behind_the_first_schema():
+    assert run(10998)["safe, killed, 1 together: accepted"]
+
+
 @pytest.mark.long
 def test_cases_hold_and_reach_every_kind_of_deploy():
     seen = sum(map(run, SEEDS), Counter())
