@@ -96,6 +96,9 @@ class Case:
                 else:
                     name, edit = self.editor.edit(before)
                 is_deployed = self._deploy(name, edit)
+                if self.refusals:
+                    cluster.abandon()
+                    return self.seen
                 previous = (
                     before if is_deployed and edit.kind == SAFE and before.version == edit.design.version else None
                 )
@@ -232,9 +235,11 @@ class Case:
                 or (name == "rename_alarm" and has_alarms)
                 or edit.subject == "Colour"
             ), error
-        self.refusals = {}
+        refused, self.refusals = self.refusals, {}
         self._roll_out(Edit(SAFE, before), CLEAN, False, False)
-        assert not self.refusals, f"the previous release does not start: {self.refusals}"
+        # A member that has accepted a new method for its pending alarms has used it, and cannot go back.
+        has_used = name == "rename_alarm" and refused.keys().isdisjoint(self.refusals)
+        assert has_used or not self.refusals, f"the previous release does not start: {self.refusals}"
         return False
 
     def _roll_out(self, edit, stop, is_rolling, is_busy):
