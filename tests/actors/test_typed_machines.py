@@ -122,6 +122,8 @@ def test_an_error_in_migrate_stops_the_member(tmp_path):
 def test_leader_reports_divergence_and_both_members_keep_running():
     metrics = Metrics()
     with LocalCluster(2, machine=Stock, metrics=metrics) as cluster:
+        # A first schema after the write would bring a snapshot, which would hand the wrong state to the follower.
+        wait_until(lambda: all(cluster.machine(id).__quorate__.schema.is_settled for id in ("n1", "n2")))
         Stock.on(cluster).reserve("ann", timeout=T)
         leader = cluster.wait_for_leader(T)
         cluster.machine(leader).left = 1000
