@@ -39,11 +39,10 @@ class Forgets(First):
 
 class Saves(First):
     version = 2
-    total: int
 
     @command
     def add(self, name: str) -> int:
-        self.total += 1
+        self.counts["total"] = 1
         return super().add(name)
 
 
