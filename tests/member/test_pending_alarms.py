@@ -1,4 +1,4 @@
-"""No edit loses a pending alarm: the class is refused, or its replay sets the alarm anew."""
+"""No edit loses a pending alarm: the class is refused, or its replay sets the alarm again."""
 
 import pytest
 
