@@ -9,8 +9,9 @@ import random
 import sys
 import sysconfig
 import time
-from collections.abc import Callable
-from contextlib import suppress
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from datetime import date
 from functools import partial
 from types import BuiltinFunctionType, FrameType
@@ -38,22 +39,30 @@ _LIBRARIES = ("<", sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"))
 
 
 class Watchdog:
-    """Runs one replica's commands and alarms. Each source location is reported once."""
+    """Watches one replica's commands and alarms. Each source location is reported once.
+
+    Attributes:
+        done: the names that need no more watching.
+    """
 
     def __init__(self) -> None:
-        self._calls: dict[str, int] = {}
+        self.done: set[str] = set()
+        self._calls: Counter[str] = Counter()
         self._reported: set[str] = set()
 
-    def run(self, machine: Machine, name: str, function: Callable[..., Any], args: tuple[Any, ...]) -> Any:
-        """Return `function(*args)`."""
-        calls = self._calls.get(name, 0)
-        if calls >= WATCHED_CALLS or machine._inside.failures.is_silent or sys.getprofile() is not None:
-            return function(*args)
-        self._calls[name] = calls + 1
-        watch = _Watch()
+    @contextmanager
+    def watching(self, machine: Machine, name: str) -> Iterator[None]:
+        """Watch a call. It gets no extra frame, so a `RecursionError` comes at the same depth in every call."""
+        if name in self.done or machine._inside.failures.is_silent or sys.getprofile() is not None:
+            yield
+            return
+        self._calls[name] += 1
+        if self._calls[name] >= WATCHED_CALLS:
+            self.done.add(name)
+        watch = _Watch(sys._getframe(2))  # above `__enter__`
         try:
             watch.start()
-            return function(*args)
+            yield
         finally:
             watch.stop()
             for location, source in watch.found.items():
@@ -73,8 +82,9 @@ class Watchdog:
 class _Watch:
     """The profiler of one call. `found` maps source locations to what they reached."""
 
-    def __init__(self) -> None:
+    def __init__(self, caller: FrameType) -> None:
         self.found: dict[str, str] = {}
+        self._caller = caller
         self._seeded: set[int] = set()
         self._events = self._depth = 0
         self._collects = False
@@ -126,7 +136,7 @@ class _Watch:
 
     def _report(self, frame: FrameType | None, source: str) -> None:
         frames = []
-        while frame is not None and frame.f_code is not Watchdog.run.__code__:
+        while frame is not None and frame is not self._caller:
             if _package(frame) in _HARMLESS or frame.f_code.co_name == "__del__" or _handles_signal(frame):
                 return
             frames.append(frame)

@@ -123,9 +123,11 @@ class Replica:
             try:
                 if known.are_commands:
                     self._called = declared.stored_name
-                    result = self.watchdog.run(machine, declared.name, declared.call, (machine, *arguments))
-                else:
+                if declared.name in self.watchdog.done or not known.are_commands:
                     result = declared.call(machine, *arguments)
+                else:
+                    with self.watchdog.watching(machine, declared.name):
+                        result = declared.call(machine, *arguments)
             except Refused as refusal:
                 return answers.refused(refusal, encoding)
             kind = declared.result
@@ -146,7 +148,8 @@ class Replica:
             self.schema.use(stored)
         method = getattr(machine, name)
         try:
-            self.watchdog.run(machine, name, method, args)
+            with self.watchdog.watching(machine, name):
+                method(*args)
         except Exception as error:
             if isinstance(error, Refused) and not self.is_first:
                 return

@@ -170,7 +170,9 @@ class SessionMachine:
             return Reply(EXPIRED)
         reply = table.answer(session, sequence)
         if reply is None:
-            reply = self._encoded(self._machine.apply(entry.data[HEADER_BYTES:]))
+            result = self._machine.apply(entry.data[HEADER_BYTES:])
+            is_encoded = hooks is not None and type(result) is bytes
+            reply = Reply(APPLIED, result) if is_encoded else self._encoded(result)
             table.keep(session, sequence, reply)
         return reply
 
