@@ -117,4 +117,4 @@ class Compatibility:
 def _shown(default: bytes | None) -> str:
     if default is None or default in (OPTIONAL, VARYING):
         return "absent" if default is None else "empty or computed"
-    return repr(next(unpacker([default])))[:100]
+    return repr(next(unpacker([default]), None))[:100]

@@ -107,7 +107,7 @@ class SchemaInForce:
 
     def foresee(self, payloads: Iterable[bytes]) -> None:
         """Assume the first schema in the stored log: the class that had it wrote the entries before it."""
-        with suppress(ValueError, TypeError, LookupError):  # every member ignores a malformed entry
+        with suppress(AttributeError, ValueError, TypeError, LookupError):  # every member ignores a malformed entry
             for _, _, plain, *_ in (each for each in map(_unpacked, payloads) if each[0] == ADOPT):
                 self.assume(plain)
                 return
@@ -248,7 +248,7 @@ class SchemaInForce:
                 return self
             saved = self._adopted(version, *details) if kind == ADOPT else self._amended(version, *details)
             return self.restored([generation + 1, *saved], version)
-        except (TypeError, LookupError) as error:
+        except (AttributeError, TypeError, LookupError) as error:
             raise ValueError("the schema entry is malformed") from error
 
     def _adopted(self, version: int, plain: Any, users: dict[str, list[str]], used: list[Any]) -> list[Any]:

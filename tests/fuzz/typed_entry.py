@@ -1,0 +1,28 @@
+"""An entry that the leader of a typed machine writes: a schema, a clock or a verdict. It may only stop a member."""
+
+from actors.errors import SchemaDiffers
+from raft.entries import COMMAND, Entry
+from raft.errors import StateDiffers
+from raft.machines.session_commands import TYPED_KINDS, check, set_clock, set_schema, verdict
+from raft.machines.session_table import APPLIED, SessionLimits
+from raft.machines.sessions import SnapshotSessionMachine
+from tests.fuzz.typed_machine import Everything, requests
+
+
+def samples():
+    adoption, _ = Everything().__quorate__.schema.decide([], is_complete=True, may_wait=False)
+    return [set_schema(adoption), set_clock(1_800_000_000_000, bytes(16)), verdict(0, 1, False, b"\0\0\x81\xa1a\x01")]
+
+
+def parse(data):
+    if data[:1] not in TYPED_KINDS:
+        return False
+    machine = Everything()
+    sessions = SnapshotSessionMachine(machine, SessionLimits())
+    sessions.apply(Entry(1, 1, COMMAND, check()))
+    try:
+        reply = sessions.apply(Entry(2, 1, COMMAND, data))
+        machine.apply(requests()[0])
+    except (SchemaDiffers, StateDiffers):
+        return False
+    return reply.outcome == APPLIED
