@@ -384,10 +384,12 @@ class MachineDiffers(FatalError):
         versions = f"version {newest}" if oldest == newest else f"versions {oldest} to {newest}"
         if name != own_name and not (own_name and not name and version < oldest):
             remedy = "start it with the same --machine as the others"
+            if name and own_name:
+                remedy += f', or give a renamed class the attribute name = "{name}"'
         elif newest < version:
             remedy = "upgrade its state machine"
         else:
-            remedy = f"run a release that still supports version {version} until it has taken a snapshot"
+            remedy = f"lower oldest, or run a release that still supports version {version}, until it has a snapshot"
         super().__init__(
             f"the cluster runs version {version} of {name or 'an unnamed machine'}, and {own}, {versions}; {remedy}"
         )

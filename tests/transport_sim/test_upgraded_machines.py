@@ -109,7 +109,14 @@ def test_machines_without_versions_must_behave_alike():
     assert "both must behave alike, or have versions, see use_version" in found(Unversioned, Other, clients=[call])
 
 
-@pytest.mark.parametrize("versions", [(Second, First), (First, Third, Second)])
+class Numbered(Unversioned):
+    version = 1
+
+    def use_version(self, version):
+        pass
+
+
+@pytest.mark.parametrize("versions", [(Second, First), (First, Third, Second), (Numbered, Numbered)])
 def test_versions_must_increase(versions):
     with pytest.raises(InvalidConfig, match=r"in increasing version order, but .*; raise its `version`"):
         Simulation(1, machine=versions, clients=[count])
