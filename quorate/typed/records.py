@@ -135,7 +135,7 @@ class Named(Composite):
         if encoding.is_request and any(self.ignored.get(name) != pack_state(plain[name]) for name in unknown):
             raise Misfit(self.text, plain)
         if encoding.removed is not None:
-            for name in sorted(plain.keys() - self._by_name.keys()):
+            for name in sorted(unknown - set(self.pending)):  # a pending alarm may hold a field that is out of force
                 encoding.removed.check(f".{name}", plain[name], missing)
 
 

@@ -121,6 +121,24 @@ def test_renamed_field_of_a_pending_alarm_is_refused():
         release(ALARMS.replace("cents: int = 0", "amount: int = 0"), old, "Bank")
 
 
+def test_previous_release_restores_an_alarm_that_holds_a_removed_field():
+    first = ALARMS.replace("cents: int = 0", "cents: int = 0\n    tag: int = 0").replace(
+        "Debt(cents)", "Debt(cents, 7)"
+    )
+    first, second = (
+        each.replace("paid: int", "version = 2\n    debts: list[Debt]\n    paid: int") for each in (first, ALARMS)
+    )
+    old, _ = release(first, name="Bank")
+    old.apply(request(old, "owe", 5))
+    new, _ = release(second.replace("version = 2", "version = oldest = 2"), old, "Bank")
+    new.__quorate__.change_schema(new.__quorate__.schema.decide([], is_complete=True, may_wait=False)[0])
+
+    previous, _ = release(first, new, "Bank")
+
+    previous.pass_time(10)
+    assert previous.paid == 10
+
+
 def test_alarm_follows_a_declared_rename():
     old, _ = release(ALARMS, name="Bank")
     old.apply(request(old, "owe", 5))
