@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import binascii
 import struct
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -17,6 +17,7 @@ from actors.errors import ReplayDiffers
 from actors.log import logger
 from raft.driver.ports import MachineWrapper
 from raft.entries import COMMAND
+from raft.errors import ReadFailed
 from raft.features import SCHEMA_LEVEL
 from raft.machines.session_commands import set_schema
 
@@ -65,6 +66,8 @@ class ReplayCheck(MachineWrapper):
     ) -> None:
         super().__init__(machine)
         self.sessions, self.wall = sessions, wall
+        if hasattr(machine, "snapshot"):
+            self._snapshot, self.snapshot = machine.snapshot, self._whole_snapshot
         self._node, self._apply, self._notes, self._accepted = node, machine.apply, notes, accepted
         self._hooks = hooks = self.sessions.hooks
         self._checksums = hooks.checksums
@@ -163,6 +166,13 @@ class ReplayCheck(MachineWrapper):
     def allows_snapshot(self, is_extra: bool) -> bool:
         """Whether a snapshot is safe. It would make the effects of a class that may yet be refused permanent."""
         return self.is_verified() and not self._hooks.schema.is_lacking and not (is_extra and self._has_skipped)
+
+    def _whole_snapshot(self) -> Iterable[bytes]:
+        """Refuse a backup whose schema would have a field, but not its data."""
+        if self._hooks.schema.is_lacking:
+            raise ReadFailed("this member's class lacks a part that is still in force")
+        chunks: Iterable[bytes] = self._snapshot()
+        return chunks
 
     def why_not_ready(self) -> str:
         """Return why the machine keeps this member from being ready, or ""."""

@@ -2,7 +2,11 @@
 
 import pytest
 
-from quorate import SchemaDiffers
+from actors.machine import with_sessions
+from actors.replay_check import ReplayCheck
+from quorate import ReadFailed, SchemaDiffers
+from raft.machines.session_table import SessionLimits
+from raft.node import Node
 
 pytestmark = pytest.mark.contract("T4")
 
@@ -137,6 +141,18 @@ def test_previous_release_restores_an_alarm_that_holds_a_removed_field():
 
     previous.pass_time(10)
     assert previous.paid == 10
+
+
+def test_class_gives_no_backup_until_its_removal_has_taken_effect():
+    old, _ = release("class Item(Enum): A = 1\nclass Bank(Machine): version = 2; notes: list[str]", name="Bank")
+    new, _ = release("class Item(Enum): A = 1\nclass Bank(Machine): version = oldest = 2", old, "Bank")
+    sessions = with_sessions(new, SessionLimits())
+    member = ReplayCheck(Node("n1", None), sessions, sessions, wall=None, notes=None)
+
+    with pytest.raises(ReadFailed, match="lacks a part"):
+        member.snapshot()
+    new.__quorate__.change_schema(new.__quorate__.schema.decide([], is_complete=True, may_wait=False)[0])
+    assert b"".join(member.snapshot())
 
 
 def test_alarm_follows_a_declared_rename():
