@@ -10,8 +10,8 @@ import sys
 import sysconfig
 import time
 from collections import Counter
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext, suppress
 from datetime import date
 from functools import partial
 from types import BuiltinFunctionType, FrameType
@@ -50,50 +50,49 @@ class Watchdog:
         self._calls: Counter[str] = Counter()
         self._reported: set[str] = set()
 
-    @contextmanager
-    def watching(self, machine: Machine, name: str) -> Iterator[None]:
+    def watching(self, machine: Machine, name: str) -> AbstractContextManager[None]:
         """Watch a call. It gets no extra frame, so a `RecursionError` comes at the same depth in every call."""
         if name in self.done or machine._inside.failures.is_silent or sys.getprofile() is not None:
-            yield
-            return
+            return nullcontext()
         self._calls[name] += 1
         if self._calls[name] >= WATCHED_CALLS:
             self.done.add(name)
-        watch = _Watch(sys._getframe(2))  # above `__enter__`
-        try:
-            watch.start()
-            yield
-        finally:
-            watch.stop()
-            for location, source in watch.found.items():
-                if location not in self._reported:
-                    self._reported.add(location)
-                    logger.warning(
-                        "{}.{} calls {} at {}, which gives another value on each member and at each replay, so "
-                        "replicas may diverge; use self.now(), self.uuid() or self.random(), or take the value as an "
-                        "argument",
-                        machine.name,
-                        name,
-                        source,
-                        location,
-                    )
+        return _Watch(sys._getframe(1), partial(self._warn, machine, name))
+
+    def _warn(self, machine: Machine, name: str, location: str, source: str) -> None:
+        if location not in self._reported:
+            self._reported.add(location)
+            logger.warning(
+                "{}.{} calls {} at {}, which gives another value on each member and at each replay, so replicas may "
+                "diverge; use self.now(), self.uuid() or self.random(), or take the value as an argument",
+                machine.name,
+                name,
+                source,
+                location,
+            )
 
 
 class _Watch:
     """The profiler of one call. `found` maps source locations to what they reached."""
 
-    def __init__(self, caller: FrameType) -> None:
+    def __init__(self, caller: FrameType, warn: Callable[[str, str], None]) -> None:
         self.found: dict[str, str] = {}
-        self._caller = caller
+        self._caller, self._warn = caller, warn
         self._seeded: set[int] = set()
         self._events = self._depth = 0
         self._collects = False
 
-    def start(self) -> None:
+    def __enter__(self) -> None:
         self._collects = gc.isenabled()
         gc.disable()  # a collection would run the host's finalizers inside the command
         with suppress(Exception):  # an audit hook may forbid profilers
             sys.setprofile(self)
+
+    def __exit__(self, *_: object) -> None:
+        """Leave the call's exception alone: `contextmanager` would assign to it, which a frozen dataclass forbids."""
+        self.stop()
+        for location, source in self.found.items():
+            self._warn(location, source)
 
     def stop(self) -> None:
         if sys.getprofile() is self:

@@ -16,7 +16,7 @@ from functools import partial
 import pytest
 from pydantic import BaseModel, Field
 
-from quorate import CommandFailed, Machine, command, query
+from quorate import CommandFailed, Machine, Refused, command, query
 from quorate.typed.determinism import MAX_EVENTS, WATCHED_CALLS
 from tests.typed.test_machine import do
 
@@ -176,6 +176,22 @@ def test_watching_leaves_nothing_behind_and_keeps_the_recursion_depth(running):
             do(machine, "run")
 
     assert (len(set(depths)), sys.getprofile(), gc.isenabled()) == (1, None, collects)
+
+
+@dataclass(frozen=True)
+class Frozen(Refused):
+    reason: str
+
+
+def test_frozen_refusal_gets_the_same_answer_whether_watched_or_not(running):
+    def refuse():
+        raise Frozen("no")
+
+    machine = running(refuse)
+    request = machine._typed.calls["run"].encode((), {})
+
+    assert len({machine.apply(request) for _ in range(WATCHED_CALLS + 1)}) == 1
+    assert not machine.__quorate__.failures
 
 
 def test_existing_profiler_is_kept(running):
