@@ -376,6 +376,7 @@ def test_recovery_keeps_both_the_machine_and_the_store(tmp_path):
     with LocalCluster(1, machine=Flags, directory=tmp_path / "old") as cluster:
         Flags.on(cluster).set("dark", True, timeout=T)
         revision = cluster.put_item("k", "v", T).revision
+        cluster.kill("n1")  # a clean stop takes a snapshot, after which nothing needs the machine
 
     with pytest.raises(MachineFailed):
         recover(tmp_path / "old/n1", tmp_path / "new", {"n1": ""})
