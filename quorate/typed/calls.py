@@ -139,6 +139,8 @@ class _RealMethod(_Method):
         return self._decode(await send(request, timeout))
 
     def _decode(self, result: Any) -> Any:
+        if type(result) is bytes:
+            return self._declared.answer(result)
         if isinstance(result, Result):  # the key-value store has rejected the request as malformed
             from transport_zmq.errors import WrongMachine
 

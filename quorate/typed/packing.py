@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
-from functools import partial
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 import msgpack
@@ -204,8 +203,11 @@ def _refusal(data: bytes) -> Refusal:
     raise ValueError(f"errors are nested more than {_MAX_NESTED_REFUSALS} levels deep")
 
 
-unpack: Callable[[bytes], Any] = partial(msgpack.unpackb, ext_hook=_extended)
-"""Decode the output of `pack`. Raises ValueError or TypeError for malformed input."""
+def unpack(data: bytes) -> Any:
+    """Decode the output of `pack`. Raises ValueError or TypeError for malformed input."""
+    return msgpack.unpackb(data, ext_hook=_extended)
 
-unpack_small: Callable[[bytes], Any] = partial(msgpack.unpackb, ext_hook=_in_request)
-"""`unpack_request` for a body of at most `SMALL_BYTES`."""
+
+def unpack_small(body: bytes) -> Any:
+    """`unpack_request` for a body of at most `SMALL_BYTES`."""
+    return msgpack.unpackb(body, ext_hook=_in_request)

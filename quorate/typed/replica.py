@@ -28,7 +28,7 @@ from .packing import Refusal, pack, pack_refusal, unpack
 from .records import Field, Named, initial
 from .references import Rows, Survey
 from .removed import RemovedFields
-from .requests import Rejected, Requests
+from .requests import Rejected, Requests, Shape
 from .schema import FIELDS, Key
 from .wall_time import WallTime
 
@@ -116,9 +116,6 @@ class Replica:
         except Rejected as rejected:
             return rejected.answer
         declared = shape.declared
-        encoding = VALUE_1 if is_first or shape.is_first else _canonical(self.version)
-        if self.level < SCHEMA_LEVEL and known.are_commands:
-            encoding = encoding.strict  # as earlier releases answered
         try:
             try:
                 if known.are_commands:
@@ -129,17 +126,24 @@ class Replica:
                     with self.watchdog.watching(machine, declared.name):
                         result = declared.call(machine, *arguments)
             except Refused as refusal:
-                return answers.refused(refusal, encoding)
+                return answers.refused(refusal, self._encoding(shape))
             kind = declared.result
             try:
-                return pack(result if type(result) in kind.types else kind.encode(result, encoding))
+                return pack(result if type(result) in kind.types else kind.encode(result, self._encoding(shape)))
             except (Misfit, UnicodeEncodeError) as problem:
+                encoding = self._encoding(shape)
                 return answers.unfit(declared.place if encoding.is_first else declared.stable_place, problem, encoding)
         except Exception as error:
             if not (known.are_commands and self._contains(machine, error)):
                 raise
             self.failures.add(machine, f"command {declared.name}", error)
             return answers.FAILED
+
+    def _encoding(self, shape: Shape) -> Encoding:
+        """Return the encoding of an answer. Below `SCHEMA_LEVEL`, commands answer as earlier releases did."""
+        is_command = shape.declared.mark.is_command
+        encoding = VALUE_1 if shape.is_first or (self.is_first and is_command) else _canonical(self.version)
+        return encoding.strict if is_command and self.level < SCHEMA_LEVEL else encoding
 
     def ring(self, machine: Machine, alarm: Alarm) -> None:
         """Call the method of an alarm that is due."""
