@@ -65,16 +65,34 @@ def _simulation(seed):
     return Simulation(seed, nodes=3 if seed % 2 else 5, seconds=SECONDS)
 
 
+def _violation(seed):
+    signal.signal(signal.SIGPROF, _give_up)
+    signal.setitimer(signal.ITIMER_PROF, SEED_TIMEOUT_S, 1)  # again and again: an actor may swallow the first one
+    try:
+        return _simulation(seed).run().violation
+    finally:
+        signal.setitimer(signal.ITIMER_PROF, 0)
+
+
+def first_failure(edits, seeds):
+    """Return how the first failing seed fails, whatever the cause; "" if all pass."""
+    sys.meta_path.insert(0, EditedModules(edited(edits)))
+    for seed in seeds:
+        try:
+            if violation := _violation(seed):
+                return f"seed {seed}: {violation.invariant}: {violation.message}"
+        except (Exception, EndlessError) as error:
+            return f"seed {seed}: {error!r}"
+    return ""
+
+
 def hunt(edits, seeds):
     """Return the first seed that breaks a promise, the promise, and the message; the seed is None if none does."""
     sys.meta_path.insert(0, EditedModules(edited(edits)))
-    signal.signal(signal.SIGPROF, _give_up)
     own_error = ""
     for seed in seeds:
         try:
-            signal.setitimer(signal.ITIMER_PROF, SEED_TIMEOUT_S)
-            violation = _simulation(seed).run().violation
-            signal.setitimer(signal.ITIMER_PROF, 0)
+            violation = _violation(seed)
         except EndlessError:
             continue
         if violation is None:
@@ -116,4 +134,4 @@ def _features(simulation):
 
 if __name__ == "__main__":
     command, *arguments = json.loads(sys.argv[1])
-    print(json.dumps({"hunt": hunt, "features": features}[command](*arguments)))
+    print(json.dumps({"hunt": hunt, "first_failure": first_failure, "features": features}[command](*arguments)))

@@ -95,14 +95,15 @@ def _share(source: str, target: str) -> None:
 def hunt(mutation: Mutation, seeds: Iterable[int]) -> Catch:
     """Simulate the mutated sources, seed after seed, until a promise is broken; or run the test that the bug names."""
     if not mutation.test:
-        return Catch(mutation, *_ask_hunter("hunt", mutation.edits, list(seeds)))
+        return Catch(mutation, *ask_hunter("hunt", mutation.edits, list(seeds)))
     with tempfile.TemporaryDirectory() as folder:
         apply(mutation, Path(folder), shared=True)
         return _hunt_by_test(mutation, Path(folder))
 
 
-def _ask_hunter(*request: object) -> list:
-    ran = _run(ROOT, ["-m", "tests.mutations.hunter", json.dumps(request)])
+def ask_hunter(*request: object):
+    """Call a function of `hunter.py` in a process of its own."""
+    ran = run_python(ROOT, ["-m", "tests.mutations.hunter", json.dumps(request)])
     if ran.returncode:
         raise RuntimeError(f"the hunter failed on {request!r}:\n{ran.stderr}")
     return json.loads(ran.stdout)
@@ -113,7 +114,9 @@ def _hunt_by_test(mutation: Mutation, folder: Path) -> Catch:
     last_failed = folder / LAST_FAILED
     last_failed.parent.mkdir(parents=True)
     last_failed.write_text(json.dumps({str(remembered().get(mutation.name)): True}))
-    ran = _run(folder, ["-P", "-m", "pytest", "-x", "-q", "-p", "no:random_order", "--failed-first", mutation.test])
+    ran = run_python(
+        folder, ["-P", "-m", "pytest", "-x", "-q", "-p", "no:random_order", "--failed-first", mutation.test]
+    )
     if ran.returncode not in (0, 1):
         raise RuntimeError(f"the hunt for {mutation.name!r} failed:\n{ran.stdout}{ran.stderr}")
     if not ran.returncode:
@@ -125,7 +128,7 @@ def _hunt_by_test(mutation: Mutation, folder: Path) -> Catch:
     return Catch(mutation, 0, "test", failed.partition(" ")[2][:200], test)
 
 
-def _run(folder: Path, arguments: list[str]) -> subprocess.CompletedProcess[str]:
+def run_python(folder: Path, arguments: list[str], timeout_s=HUNT_TIMEOUT_S) -> subprocess.CompletedProcess[str]:
     """Run Python with the sources in a folder."""
     return subprocess.run(
         ["nice", sys.executable, *arguments],  # tests of real daemons run at the same time
@@ -135,7 +138,7 @@ def _run(folder: Path, arguments: list[str]) -> subprocess.CompletedProcess[str]
         capture_output=True,
         text=True,
         check=False,
-        timeout=HUNT_TIMEOUT_S,
+        timeout=timeout_s,
     )
 
 
@@ -147,7 +150,7 @@ def remembered() -> dict[str, int | str]:
 
 @cache
 def _features() -> list[list[str]]:
-    return _ask_hunter("features", POOL)
+    return ask_hunter("features", POOL)
 
 
 def likely_seeds(known: int | str | None) -> list[int]:
