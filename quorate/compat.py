@@ -75,7 +75,7 @@ MOVED = {
         "walk"
     ),
     ("transport_sim", "quorate.cli"): "commands=sim",
-    ("transport_sim", "transport_sim"): "forks=workers heirs=neighbour stage=scenario trial=user_test",
+    ("transport_sim", "transport_sim"): "forks=workers heirs=neighbour trial=user_test",
     ("transport_sim", "transport_sim.checks"): (
         "ages audit chains committed conditions cost durability health invariants levels liveness "
         "mandates=membership_requests parts quorums session_model situations spotter=coverage standing=removals "

@@ -3,6 +3,7 @@
 import gc
 import signal
 
+import pytest
 from hypothesis import HealthCheck, settings
 
 from tests.micropython.interpreters import any_micropython, micropython
@@ -10,6 +11,7 @@ from tests.micropython.interpreters import any_micropython, micropython
 __all__ = ["any_micropython", "micropython"]
 
 pytest_plugins = ["tests.tiers"]
+pytest.register_assert_rewrite("tests.support.local_fixtures", "tests.support.socket_fixtures")
 
 # A slow machine is no bug: properties fail for what they find, never for how long they took.
 settings.register_profile("quorate", deadline=None, print_blob=True, suppress_health_check=[HealthCheck.too_slow])

@@ -3,7 +3,7 @@
 from contextlib import ExitStack, closing
 
 from quorate import Client
-from tests.transport_zmq.daemon.daemons import T, leader_of, trio, until
+from tests.support.daemons import T, leader_of, trio, until
 
 
 def test_three_daemons_keep_a_write_when_the_leader_is_killed(tmp_path):

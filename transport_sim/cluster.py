@@ -1,6 +1,6 @@
 """A simulated cluster: hosts that run real nodes, a network between them, and the checker.
 
-A cluster is passive: a random run (`simulation.py`) or a script (`scenario.py`) drives it.
+A cluster is passive: a random run (`simulation.py`) or a test's script drives it.
 """
 
 from __future__ import annotations

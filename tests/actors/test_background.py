@@ -11,8 +11,8 @@ import pytest
 
 from actors.runtime import background, sigint
 from actors.runtime.loop import TimedOut
-from tests.forked import in_a_fork
-from tests.threads import directly, in_a_thread
+from tests.support.forked import in_a_fork
+from tests.support.threads import directly, in_a_thread
 
 pytestmark = pytest.mark.real_time  # the time of tests is that of one thread
 

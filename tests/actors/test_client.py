@@ -1,4 +1,4 @@
-"""The client against scripted members; test_cluster.py uses real ones."""
+"""The client against scripted members; tests/cluster uses real ones."""
 
 import time
 

@@ -27,8 +27,8 @@ from raft.events.observer import Committed, ConfigurationChanged, MessageReceive
 from raft.membership import Configuration
 from raft.messages import Append, SnapshotChunk
 from raft.snapshot import Snapshot
-from tests.actors.clusters import wait_until
-from tests.patience import Patience
+from tests.support.local_clusters import wait_until
+from tests.support.patience import Patience
 
 SECRET = b"secret"
 MEMBERS = Configuration(("n1", "n2"))

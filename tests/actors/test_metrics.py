@@ -25,7 +25,7 @@ from raft.driver.requests import STALE, Backup, Propose, ProposeAll, Read, ReadA
 from raft.errors import NotLeader, OutcomeUnknown
 from raft.events.observer import CampaignLost, RoleChanged, TransferEnded
 from raft.members.eligibility import _MAY_HAVE_LOST
-from tests.actors.clusters import T, raft_status, wait_until
+from tests.support.local_clusters import T, raft_status, wait_until
 
 STRANGE = 'a"b\\c{d="e"}\nf,g|h:i#é'
 

@@ -8,7 +8,7 @@ import pytest
 from actors import Config, KeyValue, LocalCluster
 from actors.supervision.restorer import SLICE_S, SMALL_BYTES, GeventRestorer
 from raft.events.observer import RestoreProgress
-from tests.actors.clusters import T, contents, level, others, wait_until
+from tests.support.local_clusters import T, contents, level, others, wait_until
 
 pytestmark = pytest.mark.real_time  # machines that compute block the thread
 

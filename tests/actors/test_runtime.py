@@ -7,7 +7,7 @@ import pytest
 
 from actors.runtime import gevent_actor
 from actors.runtime.gevent_actor import MAX_TURN_MESSAGES, GeventActor, GeventFuture, GeventInbox, describe
-from tests.work import Work
+from tests.support.work import Work
 
 pytestmark = pytest.mark.real_time  # some of its actors block the thread
 

@@ -25,7 +25,7 @@ from quorate.cluster.local_cluster import LOCAL_CONFIG
 from raft.driver.requests import Propose
 from raft.machines.session_commands import in_session, register
 from raft.machines.session_table import AHEAD, APPLIED, EXPIRED, FULL, NARROWED, REGISTERED, Reply
-from tests.actors.clusters import Counter, T, level, others, raft_status, wait_until
+from tests.support.local_clusters import Counter, T, level, others, raft_status, wait_until
 
 pytestmark = pytest.mark.contract("C1")
 

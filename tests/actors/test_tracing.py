@@ -27,8 +27,8 @@ from raft.machines.kv import KeyValue
 from raft.machines.kv_commands import put
 from raft.machines.session_commands import StoreBytes, in_session, plain, register
 from raft.messages import Append
-from tests.actors.clusters import wait_until
-from tests.collector import Collector
+from tests.support.collector import Collector
+from tests.support.local_clusters import wait_until
 
 CLIENT = TraceContext(0xA1 << 100, 0xB1)
 LEADER = TraceContext(0xA2 << 100, 0xB2)

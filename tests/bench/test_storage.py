@@ -4,7 +4,7 @@ import os
 
 from actors.storage.directory import DirectoryStorage
 from bench.storage import BYTES, ENTRIES, RESERVED_BYTES, bare, stored
-from tests.work import Work
+from tests.support.work import Work
 
 BATCHES = 100
 OVERHEAD = 20  # writes and syncs to create the directory, store the term and shut down

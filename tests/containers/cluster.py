@@ -6,7 +6,7 @@ import subprocess
 from contextlib import contextmanager
 
 from tests.containers.podman import attempt, podman
-from tests.transport_zmq.daemon.daemons import CHECKOUT, Pages, leader_of, until
+from tests.support.daemons import CHECKOUT, Pages, leader_of, until
 
 FOUNDERS = ("n1", "n2", "n3")
 HTTP_PORT = 7301

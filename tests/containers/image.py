@@ -7,7 +7,7 @@ from functools import cache
 from pathlib import Path
 
 from tests.containers.podman import FETCHED, podman
-from tests.transport_zmq.daemon.daemons import CHECKOUT
+from tests.support.daemons import CHECKOUT
 
 COMMAND = ("build", "-t", "quorate", "-f", "ops/docker/Dockerfile", ".")
 BASE = "debian:bookworm-slim"

@@ -7,7 +7,7 @@ import subprocess
 from tests.containers.image import ENVIRONMENT, image
 from tests.containers.podman import program
 from tests.docs.pages import CHECKOUT, blocks
-from tests.transport_zmq.daemon.daemons import Pages, free_ports, until
+from tests.support.daemons import Pages, free_ports, until
 
 FILE = "ops/docker/compose.yaml"
 TYPED = f"docker compose -f {FILE} "

@@ -22,7 +22,7 @@ from raft.machines.kv import Result
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SnapshotSessionMachine
 from raft.status import Status
-from tests.transport_zmq.machines import CountingStore
+from tests.support.machines import CountingStore
 
 
 class NetworkConditions:

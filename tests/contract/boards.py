@@ -34,8 +34,8 @@ from tests.contract.blocking_client import BlockingClient
 from tests.contract.local import RealTime, apply_in_session, close_session, open_session
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, VOTERS, Capability, Cluster, Seen, T
 from tests.micropython.interpreters import find, none_found
-from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, free_ports
-from tests.transport_zmq.machines import CountingStore
+from tests.support.daemons import CALM, CHECKOUT, free_ports
+from tests.support.machines import CountingStore
 from transport_zmq.security.mesh import BOARD_FILE, Mesh, NewMember
 
 SETTINGS = {

@@ -4,12 +4,12 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests import time_lapse
 from tests.contract.boards import BoardCluster
 from tests.contract.daemons import DaemonCluster
 from tests.contract.local import ActorCluster
 from tests.contract.port import FORGETFUL_S
 from tests.contract.simulated import SimulatedCluster
+from tests.support import time_lapse
 
 time_lapse.install()
 
@@ -138,7 +138,7 @@ def realization(request, tmp_path_factory):
 
 @pytest.fixture
 def clock(realization, monkeypatch):
-    """Actors run on the clock of tests/time_lapse.py, so that a busy machine causes no election."""
+    """Actors run on the clock of tests/support/time_lapse.py, so that a busy machine causes no election."""
     if realization.name == "actors":
         yield from time_lapse.lapse(monkeypatch)
     else:

@@ -14,15 +14,15 @@ from raft.changes import LEARNER, VOTER, Change
 from raft.errors import OutcomeUnknown
 from tests.contract.local import RealTime, apply_in_session, close_session, open_session
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, VOTERS, Capability, Cluster, Seen, T
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports
-from tests.transport_zmq.keyring import Keyring
-from tests.transport_zmq.machines import CountingStore
+from tests.support.daemons import Daemon, free_ports
+from tests.support.keyring import Keyring
+from tests.support.machines import CountingStore
 from transport_zmq import Client
 
 ELECTION_TIMEOUT_MS = 400
 OPTIONS = (
     "--machine",
-    "tests.transport_zmq.machines:CountingStore",
+    "tests.support.machines:CountingStore",
     "--election-timeout-ms",
     ELECTION_TIMEOUT_MS,
     "--heartbeat-interval-ms",

@@ -15,7 +15,7 @@ from raft.driver.requests import Propose
 from raft.machines.session_commands import close, in_session, register
 from raft.machines.session_table import SessionLimits
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, Cluster, Seen, T, told
-from tests.transport_zmq.machines import CountingStore
+from tests.support.machines import CountingStore
 from transport_zmq.server.node_info import report
 
 

@@ -14,7 +14,7 @@ from actors.errors import SessionExpired
 from raft.changes import REMOVED, VOTER, Change
 from raft.machines.session_table import APPLIED, EXPIRED
 from raft.quorum import majority
-from tests.patience import Patience
+from tests.support.patience import Patience
 
 T = 30.0  # seconds after which a test calls something lost; only a broken cluster takes so long
 LOOK_S = 0.02  # how often a test looks whether what it waits for has come about

@@ -31,7 +31,7 @@ from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
 from tests.contract.blocking_client import BlockingClient
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, Cluster, Seen, T, told
-from tests.transport_zmq.machines import CountingStore
+from tests.support.machines import CountingStore
 from transport_sim import cluster as simulated
 from transport_sim.recovery import Recovery
 from transport_sim.workloads.caller import Caller

@@ -17,7 +17,7 @@ from raft.machines.state_digest import EVERY_MS
 from tests.deploys.designs import ALARM_MS
 from tests.deploys.edits import BEHAVIOUR, DECLARED, SAFE, UNDECLARED, Edit, Editor
 from tests.deploys.model import Call, Model, by_id
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 from transport_sim.world.application import Application
 from transport_sim.world.machine import SnapshotMachine
 from transport_sim.world.rng import RandomSource

@@ -24,8 +24,8 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.patience import Patience
-from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, free_ports
+from tests.support.daemons import CALM, CHECKOUT, free_ports
+from tests.support.patience import Patience
 
 RUN = ("sh", "python", "js", "ts", "toml", "ini", "text")
 FENCE = re.compile(r"^```([\w-]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)

@@ -7,7 +7,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-from tests.patience import Patience
+from tests.support.patience import Patience
 
 
 def answers(pid):

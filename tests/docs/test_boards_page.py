@@ -11,8 +11,8 @@ import pytest
 from tests.docs.pages import CHECKOUT, Block, blocks, missing, run
 from tests.micro.mixed_cluster import interpreter  # noqa: F401
 from tests.micro.test_example import EXAMPLE, MACHINE
-from tests.patience import Patience
-from tests.transport_zmq.daemon.daemons import free_ports
+from tests.support.daemons import free_ports
+from tests.support.patience import Patience
 
 TEXT = "".join((CHECKOUT / "docs" / name).read_text(encoding="utf-8") for name in ("boards.md", "boards-operation.md"))
 PAGES = blocks(TEXT)

@@ -3,7 +3,7 @@
 import json
 
 from tests.docs.pages import CHECKOUT, blocks
-from tests.transport_zmq.daemon.daemons import quorate
+from tests.support.daemons import quorate
 
 
 def test_documented_transcript_matches_node_output(tmp_path):

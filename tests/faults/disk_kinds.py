@@ -9,7 +9,7 @@ from raft.errors import RaftError
 from tests.faults.cluster import DISK
 from tests.faults.conditions import ELECTION_TIMEOUT_S, Out, Slow
 from tests.faults.victims import WITHIN_S, NotDone, leader_or_any, names, taken
-from tests.patience import Patience
+from tests.support.patience import Patience
 
 FLOOD_BYTES = 1 << 20
 FLOODS = 200

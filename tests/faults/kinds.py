@@ -16,8 +16,8 @@ from tests.faults.cluster import CLIENT_HOSTS
 from tests.faults.conditions import Changing, Cut, Out, Poor
 from tests.faults.disk_kinds import failing_disk, full_disk, hanging_disk, power_loss, slow_disk, slow_disks
 from tests.faults.victims import WITHIN_S, NotDone, leader_or_any, names, taken
-from tests.patience import Patience
-from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT
+from tests.support.daemons import CALM, CHECKOUT
+from tests.support.patience import Patience
 
 
 def kill(cluster, lasts_s, chance):

@@ -6,8 +6,8 @@ Runs in a private network and prints how long frames took to arrive again after 
 import gevent
 
 from tests.faults.lan import run
-from tests.patience import Stopwatch
-from tests.transport_zmq.nodes import wait_until
+from tests.support.nodes import wait_until
+from tests.support.patience import Stopwatch
 from transport_zmq.sockets import connection
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.connection import Connection, Route

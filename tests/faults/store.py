@@ -3,7 +3,7 @@
 import hashlib
 
 from raft.machines.kv import DONE, Result
-from tests.transport_zmq.machines import CountingStore
+from tests.support.machines import CountingStore
 
 DIGEST = b"digest"
 

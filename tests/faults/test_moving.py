@@ -4,7 +4,7 @@ import json
 import subprocess
 import sys
 
-from tests.transport_zmq.daemon.daemons import CHECKOUT
+from tests.support.daemons import CHECKOUT
 
 
 def test_member_is_reachable_after_its_dns_address_changes(in_namespaces, tmp_path):

@@ -3,7 +3,7 @@
 import subprocess
 import sys
 
-from tests.transport_zmq.daemon.daemons import CHECKOUT
+from tests.support.daemons import CHECKOUT
 
 
 def test_loaded_link_recovers_quickly_after_a_partition(in_namespaces):

@@ -6,9 +6,9 @@ import sys
 
 import pytest
 
-from tests import patience
 from tests.faults.service import KINDS
-from tests.transport_zmq.daemon.daemons import CHECKOUT
+from tests.support import patience
+from tests.support.daemons import CHECKOUT
 
 SECONDS = os.environ.get("QUORATE_FAULT_SECONDS", "60")
 SEED = os.environ.get("QUORATE_FAULT_SEED", "1")

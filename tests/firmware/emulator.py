@@ -15,7 +15,7 @@ import tempfile
 from collections import defaultdict
 from pathlib import PurePosixPath
 
-from tests.patience import Patience
+from tests.support.patience import Patience
 
 KB = 1024
 PICO_W_FLASH_BYTES = 848 * KB

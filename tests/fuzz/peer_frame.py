@@ -3,7 +3,7 @@
 from raft.config import Config
 from raft.messages import Message
 from tests.golden.wire import samples as wire_samples
-from tests.transport_zmq import wire
+from tests.support import wire
 from transport_zmq.refusal import Refusal
 from transport_zmq.wire.codec import MessageUnpacker
 from transport_zmq.wire.frame import PEER, Header, split

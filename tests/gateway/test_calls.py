@@ -9,7 +9,7 @@ from jsonschema import Draft202012Validator
 from quorate.cli.main import cli
 from quorate.gateway import calls
 from tests.gateway.served import connect, one_member, problem, served
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports, until
 
 SHOP, LATER_SHOP = ("--machine", "tests.gateway.shop:Shop"), ("--machine", "tests.gateway.shop:LaterShop")
 LAMP = {"label": "lamp", "parts": [{"label": "bulb", "parts": []}]}

@@ -12,8 +12,8 @@ from click.testing import CliRunner
 from quorate import Client
 from quorate.cli.main import cli
 from tests.gateway.served import Gateway, T, connect, problem
-from tests.patience import run
-from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, Daemon, free_ports, until
+from tests.support.daemons import CALM, CHECKOUT, Daemon, free_ports, until
+from tests.support.patience import run
 
 
 def refusal(*options, prelude=""):

@@ -9,7 +9,7 @@ import pytest
 from quorate import AsyncClient, FatalError, NoEffect, OutcomeUnknown, QuorateError, TookEffect, errors
 from quorate.gateway.problems import COMMON_STATUSES, Problem
 from tests.gateway.served import connect, one_member, problem, served
-from tests.transport_zmq.daemon.daemons import free_ports, until
+from tests.support.daemons import free_ports, until
 
 JSON = {"Content-Type": "application/json"}
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from tests import patience
 from tests.docs import pages
 from tests.gateway.programs import NODE_MODULES, SCHEMATHESIS, require_programs
 from tests.gateway.served import Gateway, connect, one_member
-from tests.transport_zmq.daemon.daemons import CALM
+from tests.support import patience
+from tests.support.daemons import CALM
 
 HERE = Path(__file__).parent
 MACHINE = "tests.gateway.laundry:Laundry"

@@ -7,7 +7,7 @@ from functools import cache
 
 import pytest
 
-from tests.transport_zmq.daemon.daemons import CHECKOUT
+from tests.support.daemons import CHECKOUT
 
 CHART = CHECKOUT / "ops" / "helm" / "quorate"
 FETCHED = CHECKOUT / ".helm"

@@ -17,7 +17,7 @@ from tests.kubernetes.namespace import Namespace
 from tests.kubernetes.previous import PACKAGES
 from tests.kubernetes.programs import require
 from tests.kubernetes.release import Release
-from tests.transport_zmq.daemon.daemons import CHECKOUT
+from tests.support.daemons import CHECKOUT
 
 NAMESPACES = pytest.StashKey[list]()
 

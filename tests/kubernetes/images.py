@@ -8,7 +8,7 @@ import tarfile
 
 from tests.faults.lan import run
 from tests.kubernetes.programs import program
-from tests.transport_zmq.daemon.daemons import until
+from tests.support.daemons import until
 
 BUSYBOX = "localhost/busybox:1"  # of the pods' own infrastructure, too
 APPLETS = ("hostname", "httpd", "sh", "sleep", "wget")

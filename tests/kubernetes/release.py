@@ -8,7 +8,7 @@ from tests.kubernetes.clients import Clients
 from tests.kubernetes.cluster import REPOSITORY
 from tests.kubernetes.namespace import TIMEOUT
 from tests.kubernetes.waiting import eventually
-from tests.transport_zmq.daemon.daemons import CHECKOUT
+from tests.support.daemons import CHECKOUT
 
 CHART = CHECKOUT / "ops" / "helm" / "quorate"
 NAME = "quorate"  # of the release, and so of its StatefulSet

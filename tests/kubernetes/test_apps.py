@@ -15,7 +15,7 @@ from tests.kubernetes.namespace import TIMEOUT
 from tests.kubernetes.previous import PACKAGES
 from tests.kubernetes.release import NAME, Release
 from tests.kubernetes.waiting import eventually
-from tests.transport_zmq.daemon.daemons import CHECKOUT
+from tests.support.daemons import CHECKOUT
 
 pytestmark = pytest.mark.extended
 

@@ -4,7 +4,7 @@ import subprocess
 import time
 from contextlib import suppress
 
-from tests.patience import Patience
+from tests.support.patience import Patience
 
 MAX_WAIT_S = 240.0
 PAUSE_S = 1.0  # most conditions start kubectl, which costs a tenth of a second of CPU

@@ -19,9 +19,9 @@ import pytest
 
 from tests.docs.pages import CHECKOUT
 from tests.machines_aws.balancer import Listener
+from tests.support.daemons import until
 from tests.terraform.tools import FETCHED as TOOLS
 from tests.terraform.tools import program
-from tests.transport_zmq.daemon.daemons import until
 
 HERE = CHECKOUT / "tests" / "machines_aws"
 MODULE = Path("ops/terraform/modules/cluster/machine")

@@ -6,9 +6,9 @@ import gevent
 import pytest
 
 from actors.runtime import background
-from tests.logs import captured_log
 from tests.member.ledger import CALLS, HOOKS
 from tests.member.members import create, running
+from tests.support.logs import captured_log
 
 
 @pytest.fixture(autouse=True)

@@ -4,8 +4,8 @@ import asyncio
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 
 from quorate import AsyncMember, Machine, Member, command, query
-from tests.patience import Patience
-from tests.transport_zmq.daemon.daemons import T, free_ports, until
+from tests.support.daemons import T, free_ports, until
+from tests.support.patience import Patience
 
 __all__ = ["QUICK", "Flags", "T", "async_running", "async_until", "create", "leader_of", "running", "until"]
 

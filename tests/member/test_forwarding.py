@@ -9,7 +9,7 @@ from quorate import Client, KeyPair, Member, Unauthorized
 from raft.machines import kv_commands
 from tests.member.members import QUICK, T, running, runtime_of, until
 from tests.member.test_calls import fixed_roles, transfer
-from tests.transport_zmq.daemon.daemons import free_ports
+from tests.support.daemons import free_ports
 from transport_zmq.security.allow_list_file import allow
 
 

@@ -10,10 +10,10 @@ from prometheus_client import CollectorRegistry, generate_latest
 from actors.debugging import gil_watch
 from actors.runtime import background
 from quorate.member.settings import settings_from
-from tests import patience
 from tests.member.members import create, running, until
-from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, free_ports
-from transport_sim.scenario import Scenario
+from tests.support import patience
+from tests.support.daemons import CALM, CHECKOUT, free_ports
+from tests.support.scenario import Scenario
 
 HOST = """
 import logging

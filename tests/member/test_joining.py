@@ -11,7 +11,7 @@ from quorate.member.joining import Joining
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.driver.requests import ChangeMembership, Read
 from tests.member.members import QUICK, Flags, T, create, leader_of, running, runtime_of, until
-from tests.transport_zmq.daemon.daemons import free_ports
+from tests.support.daemons import free_ports
 from transport_zmq.refusal import SENDER
 from transport_zmq.security.secret import generate
 

@@ -33,9 +33,9 @@ from quorate import (
     command,
     query,
 )
-from tests.forked import in_a_fork
 from tests.member.members import QUICK, Flags, T, async_running, create, leader_of, running, runtime_of, until
-from tests.transport_zmq.daemon.daemons import free_ports
+from tests.support.daemons import free_ports
+from tests.support.forked import in_a_fork
 
 
 class Fragile(Machine, stop_on_error=True):

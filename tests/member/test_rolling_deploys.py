@@ -6,7 +6,7 @@ import pytest
 
 from quorate import Machine, Member, NeedsVersion, QuorateError, UnknownCommand, command, query
 from tests.member.members import QUICK, T, leader_of, until
-from tests.transport_zmq.daemon.daemons import free_ports
+from tests.support.daemons import free_ports
 
 
 class Till(Machine):

@@ -8,8 +8,8 @@ import pytest
 from quorate import Client, InvalidConfig, Member, MemberNotReady
 from quorate.daemon import keys
 from tests.member.members import QUICK, T, runtime_of, until
-from tests.transport_zmq.daemon.daemons import free_ports
-from tests.transport_zmq.keyring import Keyring
+from tests.support.daemons import free_ports
+from tests.support.keyring import Keyring
 from tests.transport_zmq.test_tokens import NEW, OLD, assert_is_locked_out, token
 from transport_zmq.security.secret import Secrets
 

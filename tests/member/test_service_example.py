@@ -9,7 +9,7 @@ import pytest
 
 from quorate import LocalCluster
 from tests.docs.pages import blocks
-from tests.transport_zmq.daemon.daemons import CHECKOUT, free_ports, quorate, until
+from tests.support.daemons import CHECKOUT, free_ports, quorate, until
 
 SOURCE = (CHECKOUT / "examples/web/service.py").read_text(encoding="utf-8")
 

@@ -6,7 +6,7 @@ from contextlib import closing
 
 from quorate import Client, Member
 from tests.member.members import QUICK, Flags, T, create, leader_of, running, runtime_of, until
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports
+from tests.support.daemons import Daemon, free_ports
 
 
 def test_two_replicas_and_a_witness_daemon_survive_the_loss_of_a_replica(tmp_path):

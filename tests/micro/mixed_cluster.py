@@ -9,8 +9,8 @@ import pytest
 from quorate.client.client import Client
 from raft.errors import RaftError
 from tests.micropython.interpreters import find, none_found
-from tests.transport_zmq.daemon.daemons import CHECKOUT, Daemon, free_ports, leader_of, quorate, until
-from tests.transport_zmq.daemon.operated import QUICK
+from tests.support.daemons import CHECKOUT, Daemon, free_ports, leader_of, quorate, until
+from tests.support.operated import QUICK
 
 TIMES = {"election_timeout_ms": 250, "heartbeat_interval_ms": 50}
 

@@ -16,7 +16,7 @@ from raft.membership import Configuration
 from raft.messages import MESSAGES, Append, HigherTerm, SnapshotChunk
 from raft.snapshot import Snapshot
 from tests.micro.bad_bodies import BODIES
-from tests.transport_zmq.wire import LIMITS, frame_of, of_kind
+from tests.support.wire import LIMITS, frame_of, of_kind
 from transport_zmq.refusal import Refusal
 from transport_zmq.wire.codec import MessageUnpacker
 from transport_zmq.wire.frame import PEER, Header, split

@@ -9,7 +9,7 @@ import pytest
 
 from quorate.cli.demo import micropython
 from tests.micropython.interpreters import find, none_found
-from tests.transport_zmq.daemon.daemons import quorate
+from tests.support.daemons import quorate
 
 
 @pytest.fixture

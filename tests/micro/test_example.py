@@ -3,8 +3,8 @@
 import signal
 
 from tests.micro.mixed_cluster import interpreter, mesh_of_three  # noqa: F401
-from tests.transport_zmq.conftest import closing, nothing_left_behind  # noqa: F401
-from tests.transport_zmq.daemon.daemons import CHECKOUT, until
+from tests.support.daemons import CHECKOUT, until
+from tests.support.socket_fixtures import closing, nothing_left_behind  # noqa: F401
 
 EXAMPLE = CHECKOUT / "examples" / "boards" / "main.py"
 MACHINE = """

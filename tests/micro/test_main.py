@@ -12,7 +12,7 @@ import pytest
 
 from tests.micro.packages import CHECKOUT
 from tests.micropython.interpreters import find, none_found
-from tests.patience import Patience
+from tests.support.patience import Patience
 
 SETTINGS = {"id": "a", "link": "udp://127.0.0.1:0", "peers": {}, "config": {"election_timeout_ms": 300}}
 PRELUDE = """

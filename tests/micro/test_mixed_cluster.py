@@ -11,8 +11,8 @@ from tests.micro.mixed_cluster import (
     leader_that_hears_the_board,
     servers,
 )
-from tests.transport_zmq.conftest import closing, nothing_left_behind  # noqa: F401
-from tests.transport_zmq.daemon.daemons import free_ports, leader_of, quorate, until
+from tests.support.daemons import free_ports, leader_of, quorate, until
+from tests.support.socket_fixtures import closing, nothing_left_behind  # noqa: F401
 
 
 def test_two_daemons_and_a_board_survive_the_loss_of_any_member(interpreter, tmp_path, closing):  # noqa: F811

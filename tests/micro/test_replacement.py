@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from quorate.cli.commands.boards import command
 from tests.micro.test_udp import free_ports
 from tests.micropython.interpreters import find, none_found
-from tests.patience import Patience
+from tests.support.patience import Patience
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 CONFIG = {"election_timeout_ms": 300}

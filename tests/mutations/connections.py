@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from .mutation import Mutation, in_core
 
-HTTP = "tests/transport_zmq/daemon/test_http.py"
+HTTP = "tests/daemon/test_http.py"
 INBOUND = "tests/transport_zmq/test_inbound.py"
 LATE = "tests/raft/test_late_turns.py"
 SECRET = "tests/transport_zmq/test_secret.py"
-REVOCATIONS = "tests/actors/test_revocations.py"
+REVOCATIONS = "tests/machines/test_revocations.py"
 DECODING = "tests/transport_zmq/test_bounded_decoding.py"
 
 
@@ -22,14 +22,14 @@ CONNECTIONS = (
         "quorate/client/member_list",
         "is_newest = report.commit_index >= self.commit_index",
         "is_newest = True",
-        "tests/transport_zmq/test_member_list.py",
+        "tests/client/test_member_list.py",
     ),
     in_network(
         "members do not say where clients reach them",
         "transport_zmq/wire/frame",
         "if version >= CLIENT_ADDRESSES and self.client_address:",
         "if False:",
-        "tests/transport_zmq/daemon/test_client_addresses.py",
+        "tests/daemon/test_client_addresses.py",
     ),
     in_network(
         "of many silent connections the newest goes first",
@@ -69,7 +69,7 @@ CONNECTIONS = (
         "quorate/daemon/http",
         "elif path == EVENTS and self._is_from_unknown_peer(environment):",
         "elif False:",
-        "tests/transport_zmq/daemon/test_streams.py",
+        "tests/daemon/test_streams.py",
     ),
     in_network(
         "names that end in an address are taken for one",

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from .mutation import Mutation, in_core
 
-WATCHERS = "tests/actors/test_kv_watchers.py"
-STORE_CALLS = "tests/actors/test_store_calls.py"
+WATCHERS = "tests/machines/test_kv_watchers.py"
+STORE_CALLS = "tests/cluster/test_store_calls.py"
 
 
 def _in_store(name: str, file: str, before: str, after: str, test: str = "") -> Mutation:

@@ -37,6 +37,6 @@ LOCKS = (
         "client/held_keys",
         "            for each in self.keys.values():\n                each.in_doubt.set()\n",
         "",
-        "tests/actors/test_recipe_ownership.py",
+        "tests/recipes/test_recipe_ownership.py",
     ),
 )

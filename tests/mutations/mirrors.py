@@ -18,7 +18,7 @@ MIRRORS = (
         "keys outside the prefix are replayed",
         "elif event.key.startswith(self._prefix):",
         "else:",
-        "tests/actors/test_scans_and_mirrors.py",
+        "tests/cluster/test_scans_and_mirrors.py",
     ),
     _in_mirror(
         "watch starts one revision late", "from_revision=listing.revision + 1", "from_revision=listing.revision + 2"

@@ -356,7 +356,7 @@ MUTATIONS = (
         "machines/session_table",
         "if self._reply_bytes >= self._limits.reply_bytes and not self.is_agreed:",
         "if False:",
-        "tests/actors/test_sessions.py",
+        "tests/machines/test_sessions.py",
     ),
     in_core(
         "session replies not in the snapshot",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from .mutation import Mutation
 
 _SIMULATED = "tests/transport_sim/test_restored_numbers.py"
-_LOCAL = "tests/actors/test_restored_clusters.py"
+_LOCAL = "tests/cluster/test_restored_clusters.py"
 
 RESTORED = (
     Mutation(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from .mutation import Mutation
 
-RULES = "tests/actors/test_session_limits.py"
+RULES = "tests/machines/test_session_limits.py"
 
 
 def _in_table(name: str, before: str, after: str) -> Mutation:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from .mutation import Mutation, in_core
 
 SIMULATED = "tests/transport_sim/test_side_store.py::test_store_workload_reaches_locks_and_snapshots"
-UNIT = "tests/actors/test_side_store.py"
+UNIT = "tests/machines/test_side_store.py"
 
 SIDE_STORE = (
     in_core(

@@ -6,10 +6,10 @@ from .mutation import Mutation, in_core
 
 TEXT = "tests/actors/test_text.py"
 CHANGES = "tests/raft/test_refused_changes.py"
-FILES = "tests/transport_zmq/test_strange_files.py"
+FILES = "tests/daemon/test_strange_files.py"
 CLAIMS = "tests/storage/test_claims.py"
 OWNERSHIP = "tests/actors/test_ownership.py"
-SESSIONS = "tests/actors/test_sessions.py"
+SESSIONS = "tests/machines/test_sessions.py"
 
 STRANGERS = (
     Mutation(

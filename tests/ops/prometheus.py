@@ -11,7 +11,7 @@ import urllib.request
 import pytest
 
 from tests.docs.pages import CHECKOUT
-from tests.transport_zmq.daemon.daemons import free_ports, until
+from tests.support.daemons import free_ports, until
 
 FETCHED = CHECKOUT / ".prometheus" / "usr" / "bin"
 REQUIRED = "QUORATE_REQUIRE_PROMETHEUS"

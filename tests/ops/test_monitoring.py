@@ -11,7 +11,7 @@ from tests.faults.conftest import in_namespaces
 from tests.ops.dashboard import FILE
 from tests.ops.prometheus import Prometheus, hastened, program, promtool
 from tests.ops.troubled import TroubledCluster
-from tests.transport_zmq.daemon.daemons import quorate, trio, until
+from tests.support.daemons import quorate, trio, until
 from tests.typed.machines import Process
 
 __all__ = ["in_namespaces"]

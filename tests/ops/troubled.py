@@ -10,8 +10,8 @@ import zmq
 from actors.errors import Unavailable
 from raft.errors import OutcomeUnknown, TransferFailed, TransferRefused
 from tests.faults.disks import Disk, build
-from tests.transport_zmq.daemon.daemons import T, leader_of, trio, until
-from tests.transport_zmq.ports import Stranger
+from tests.support.daemons import T, leader_of, trio, until
+from tests.support.ports import Stranger
 from transport_zmq import Client
 
 DISK_BYTES = 400 << 20

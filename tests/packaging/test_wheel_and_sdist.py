@@ -12,8 +12,8 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
-from tests import patience
 from tests.micro.packages import listed
+from tests.support import patience
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 NOT_SHIPPED = {"tests", "docs", "bench", "ops", "examples"}

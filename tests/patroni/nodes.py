@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.patience import Patience
-from tests.transport_zmq.daemon.daemons import free_ports
+from tests.support.daemons import free_ports
+from tests.support.patience import Patience
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 IS_ROOT = os.geteuid() == 0

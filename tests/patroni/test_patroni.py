@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from tests import patience
 from tests.patroni.nodes import BIN, CHECKOUT, Cluster, require_patroni, wait_for
+from tests.support import patience
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ import pytest
 
 from quorate import Client
 from tests.shell.shells import Shell, Terminal
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports, until
 
 
 @pytest.fixture(scope="module")

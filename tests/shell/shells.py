@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.docs.pages import end_session
-from tests.transport_zmq.daemon.daemons import CALM, CHECKOUT, until
+from tests.support.daemons import CALM, CHECKOUT, until
 
 T = 60
 

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from quorate import LocalCluster
 from quorate.cli.main import cli
-from tests.transport_zmq.daemon.daemons import until
+from tests.support.daemons import until
 
 BANK = """
 from dataclasses import dataclass

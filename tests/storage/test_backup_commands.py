@@ -18,8 +18,8 @@ from actors.storage.backup_file import opened_backup, write_backup
 from quorate.cli.main import cli
 from raft.snapshot import Snapshot
 from raft.storage.segment import HEADER_BYTES
-from tests.actors.clusters import T, level, wait_until
-from tests.patience import Patience
+from tests.support.local_clusters import T, level, wait_until
+from tests.support.patience import Patience
 
 ROOT = Path(__file__).resolve().parents[2]
 STORE = ("--machine", "actors:KeyValue")

@@ -22,8 +22,8 @@ from quorate.errors import DamagedBackup, FileIsThere, InvalidConfig, MachineFai
 from raft.membership import Configuration
 from raft.snapshot import Snapshot
 from raft.storage.snapshots import PIECE_BYTES, encode_header
-from tests.actors.clusters import T
 from tests.storage.test_backup_commands import ConfigurationToCome
+from tests.support.local_clusters import T
 
 pytestmark = pytest.mark.contract("D7")
 

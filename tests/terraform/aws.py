@@ -5,8 +5,8 @@ import os
 import subprocess
 from http.client import HTTPConnection
 
+from tests.support.daemons import free_ports, until
 from tests.terraform.tools import FETCHED, HERE
-from tests.transport_zmq.daemon.daemons import free_ports, until
 
 REGION = "eu-central-1"
 SERVICES = (

@@ -3,7 +3,7 @@
 import pytest
 
 from raft.changes import LEARNER, REMOVED, Change
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 
 
 @pytest.mark.contract("M1")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.work import Work
+from tests.support.work import Work
 from transport_sim import Simulation
 
 ROOT = Path(__file__).resolve().parents[2]

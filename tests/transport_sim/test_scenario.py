@@ -5,7 +5,7 @@ from pykka import ActorRegistry
 
 from raft.errors import NotLeader
 from raft.messages import Append, Heartbeat, PreVoteRequest
-from transport_sim.scenario import Scenario, ScenarioError
+from tests.support.scenario import Scenario, ScenarioError
 from transport_sim.world.checker_state import InvariantError
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from raft.changes import VOTER, Change
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 
 E = 1000
 

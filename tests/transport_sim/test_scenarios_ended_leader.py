@@ -4,7 +4,7 @@ from statistics import median
 
 import pytest
 
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 from transport_sim.simulation import Simulation
 
 E = 1000

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from raft.errors import NotLeader
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 
 MAJORITY_OF = {3: 2, 5: 3}
 

@@ -5,7 +5,7 @@ import pytest
 from raft.changes import REMOVED, Change
 from raft.errors import InvalidChange, TransferFailed, WrongKind
 from raft.messages import Append, PreVoteRequest, SnapshotChunk, TimeoutNow
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 
 pytestmark = pytest.mark.parametrize("seed", range(3))
 

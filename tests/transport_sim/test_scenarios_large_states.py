@@ -2,7 +2,7 @@
 
 import pytest
 
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 
 pytestmark = pytest.mark.contract("N10")
 

@@ -4,7 +4,7 @@ import pytest
 
 from raft.errors import TransferFailed, TransferInProgress, TransferRefused
 from raft.messages import Append, TimeoutNow, VoteReply
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 
 E = 1000
 

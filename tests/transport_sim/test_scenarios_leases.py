@@ -11,8 +11,8 @@ from raft.errors import ReadFailed
 from raft.leader import Leader
 from raft.members.eligibility import Eligibility
 from raft.messages import HeartbeatEcho, TimeoutNow, VoteReply
+from tests.support.scenario import Scenario
 from transport_sim.checks.tenures import TenureChecker
-from transport_sim.scenario import Scenario
 from transport_sim.world.checker_state import InvariantError
 
 E = 1000

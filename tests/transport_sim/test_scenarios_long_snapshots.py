@@ -2,8 +2,8 @@
 
 import pytest
 
+from tests.support.scenario import Scenario
 from transport_sim import Simulation
-from transport_sim.scenario import Scenario
 
 pytestmark = pytest.mark.contract("N9")
 

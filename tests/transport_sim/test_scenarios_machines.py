@@ -8,7 +8,7 @@ from raft.machines.kv_commands import put
 from raft.machines.state_digest import StateDigest
 from raft.members.machine_versions import MachineNote
 from raft.members.state_comparison import DigestReport
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 from transport_sim.world.checker_state import InvariantError
 
 THREE = ("n1", "n2", "n3")

@@ -13,7 +13,7 @@ from raft.errors import (
     TermNotCommitted,
 )
 from raft.messages import Append, TimeoutNow
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 
 CHANGES = {
     "two voters are added": (3, lambda cluster: cluster.add("n4", "n5"), ("n1", "n2", "n3", "n4", "n5")),

@@ -6,8 +6,8 @@ The simulator checks progress continuously. These tests set up the conditions an
 import pytest
 
 from raft.messages import AppendAccepted, VoteReply
+from tests.support.scenario import Scenario
 from transport_sim.checks.liveness import STEPS
-from transport_sim.scenario import Scenario
 from transport_sim.world.checker_state import InvariantError
 
 TROUBLES = {

@@ -4,7 +4,7 @@ import pytest
 
 from raft.errors import NotLeader
 from raft.messages import Append, Heartbeat
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 
 E = 1000
 BEATS_OFF = 10

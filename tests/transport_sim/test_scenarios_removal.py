@@ -7,7 +7,7 @@ import pytest
 from raft.changes import VOTER, Change
 from raft.errors import MemberRemoved
 from raft.messages import NotMember
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 
 ALL_NEW = {f"n{number}": 3 for number in range(1, 7)}
 

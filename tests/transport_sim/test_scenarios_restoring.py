@@ -4,7 +4,7 @@ import pytest
 
 from raft.driver.requests import STALE
 from raft.errors import NotCaughtUp, ReadFailed, TransferRefused
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 
 SETTINGS = {
     "election_timeout_ms": 300,

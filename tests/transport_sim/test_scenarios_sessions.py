@@ -5,8 +5,8 @@ import pytest
 from raft.config import Config
 from raft.machines.session_commands import close, in_session, register, set_limits
 from raft.machines.session_table import APPLIED, EXPIRED, INVALID, SessionLimits
+from tests.support.scenario import Scenario
 from transport_sim import Simulation
-from transport_sim.scenario import Scenario
 
 pytestmark = pytest.mark.contract("C5")
 

@@ -7,7 +7,7 @@ from raft.machines.kv import KeyValue
 from raft.machines.kv_commands import put
 from raft.machines.kv_quota import DEFAULT_BYTES, set_quota
 from raft.messages import Append
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 from transport_sim.world.machine import sender_and_payload
 
 THREE = ("n1", "n2", "n3")

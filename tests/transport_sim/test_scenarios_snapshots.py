@@ -3,7 +3,7 @@
 import pytest
 
 from raft.messages import Append, SnapshotChunk
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 from transport_sim.world.delays import DiskSpeed
 
 CHUNK_BYTES = 100

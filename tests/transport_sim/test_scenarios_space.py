@@ -3,7 +3,7 @@
 import pytest
 
 from raft.errors import NoSpace
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 
 pytestmark = pytest.mark.contract("D2")
 RESERVE_BYTES = 1_000

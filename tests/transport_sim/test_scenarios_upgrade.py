@@ -10,7 +10,7 @@ from raft.errors import MemberTooOld, NotCaughtUp
 from raft.features import Upgrade
 from raft.messages import HeartbeatEcho
 from raft.snapshot import Snapshot
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 from transport_sim.simulation import Simulation
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.programs import LATEST

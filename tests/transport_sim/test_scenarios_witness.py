@@ -4,7 +4,7 @@ import pytest
 
 from raft.changes import REMOVED, Change
 from raft.members.witness import WitnessMode
-from transport_sim.scenario import Scenario
+from tests.support.scenario import Scenario
 
 E = 1000
 FULL = ("n1", "n2")

@@ -4,9 +4,9 @@ import pytest
 
 from raft.changes import REMOVED, VOTER, Change
 from raft.messages import Append, VoteRequest
+from tests.support.scenario import Scenario
 from transport_sim import Simulation
 from transport_sim.checks.situations import SITUATIONS, Situations
-from transport_sim.scenario import Scenario
 from transport_sim.world.disk import DiskSpeed
 
 

@@ -17,7 +17,7 @@ from click.testing import CliRunner
 
 from quorate.cli.sim.soak import command
 from tests.mutations.run import ROOT
-from tests.patience import Patience
+from tests.support.patience import Patience
 from tests.transport_sim.traces import mutated
 from transport_sim.faults.fault_profile import CLIMATES
 from transport_sim.simulation import Violation

@@ -4,8 +4,8 @@ import pytest
 
 from raft.driver.actor import StorageBroke
 from raft.errors import OutcomeUnknown
+from tests.support.scenario import Scenario
 from transport_sim import Simulation
-from transport_sim.scenario import Scenario
 from transport_sim.world.checker_state import InvariantError
 
 

@@ -19,8 +19,8 @@ from raft.storage.disk import RENAME, SYNC
 from raft.storage.fingerprint import EMPTY, extended
 from raft.storage.log import Log
 from raft.storage.segment import number_of
+from tests.support.scenario import Scenario
 from transport_sim import Simulation
-from transport_sim.scenario import Scenario
 from transport_sim.world import byte_disk
 from transport_sim.world.byte_disk import SEGMENT_BYTES
 from transport_sim.world.checker_state import InvariantError

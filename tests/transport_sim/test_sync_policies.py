@@ -12,12 +12,12 @@ from raft.events.observer import AcknowledgedLost
 from raft.machines.kv import KeyValue
 from raft.messages import AppendAccepted, AppendRejected, PreVoteRequest
 from raft.ready import Write
+from tests.support.scenario import Scenario
 from transport_sim import Simulation
 from transport_sim.aftermath import Aftermath
 from transport_sim.checks import evidence
 from transport_sim.faults.kinds import KINDS
 from transport_sim.replay.replaying import Recipe
-from transport_sim.scenario import Scenario
 from transport_sim.setting import FORGETTING, INTERVALS, _draw_policy
 from transport_sim.world.checker_state import CommittedLost, InvariantError
 from transport_sim.world.delays import DiskSpeed

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.patience import Patience
+from tests.support.patience import Patience
 from transport_sim.workers import MAX_AHEAD, NoAnswer, TimeIsUpError, Workers
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -7,7 +7,7 @@ import time
 import gevent
 
 from micro.link import Link
-from tests.transport_zmq.ports import LIMITS, Inbox
+from tests.support.ports import LIMITS, Inbox
 from transport_zmq.peers.boards import Boards
 from transport_zmq.peers.transport import PeerTransport
 from transport_zmq.security.board_keys import BoardKeys, new_key

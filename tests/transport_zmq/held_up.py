@@ -11,8 +11,8 @@ import time
 import gevent
 import zmq
 
-from tests.transport_zmq.nodes import wait_until
-from tests.transport_zmq.ports import Port
+from tests.support.nodes import wait_until
+from tests.support.ports import Port
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.client_connection import ClientConnection
 from transport_zmq.sockets.connection import Route

@@ -11,7 +11,7 @@ import gevent
 from gevent.fileobject import FileObject
 
 from raft.membership import Configuration
-from tests.transport_zmq.nodes import Node
+from tests.support.nodes import Node
 from transport_zmq.security.allow_list import AllowList
 from transport_zmq.security.keys import KeyPair
 from transport_zmq.sockets.security import Security

@@ -11,9 +11,9 @@ from raft.errors import InvalidChange
 from raft.machines.result_codec import Budget
 from raft.membership import Configuration
 from raft.messages import Append, Heartbeat, HeartbeatEcho
+from tests.support.nodes import wait_until
+from tests.support.ports import Stranger
 from tests.transport_zmq.boards import SIGNATURE, Server, TinyBoard, key_file, new_key
-from tests.transport_zmq.nodes import wait_until
-from tests.transport_zmq.ports import Stranger
 from transport_zmq.refusal import CLUSTER, FORGED, NOT_OURS, SENDER, UNKNOWN_KEY
 from transport_zmq.server.translation import message_of
 from transport_zmq.wire.client_answers import encode_changes

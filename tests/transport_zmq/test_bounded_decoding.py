@@ -15,8 +15,8 @@ from raft.config import Config
 from raft.machines import result_codec
 from raft.machines.result_codec import Budget, MalformedResult
 from raft.messages import Heartbeat
-from tests.transport_zmq import wire
-from tests.work import Work
+from tests.support import wire
+from tests.support.work import Work
 from transport_zmq.refusal import MALFORMED, TOO_MANY, Refusal
 from transport_zmq.wire.client_answers import MAX_CHANGES, decode_changes, encode_changes
 from transport_zmq.wire.client_codec import REQUESTS, STATUS, Request, RowPacker, RowReader, frame_of, split

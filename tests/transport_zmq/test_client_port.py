@@ -15,11 +15,11 @@ from raft.changes import VOTER, Change
 from raft.errors import NotLeader
 from raft.machines import kv_commands, kv_history, kv_quota, result_codec
 from raft.machines.session_commands import in_session, plain
-from tests.patience import Stopwatch
-from tests.transport_zmq.keyring import Keyring
-from tests.transport_zmq.nodes import CONFIG, leader_of, wait_until
-from tests.transport_zmq.ports import Stranger
-from tests.transport_zmq.served import ServedNode, cluster, endpoints_of, leading
+from tests.support.keyring import Keyring
+from tests.support.nodes import CONFIG, leader_of, wait_until
+from tests.support.patience import Stopwatch
+from tests.support.ports import Stranger
+from tests.support.served import ServedNode, cluster, endpoints_of, leading
 from tests.transport_zmq.test_hostile import MEBIBYTE, half_open, resident_bytes
 from transport_zmq import Client, ClientLimits, PortOverloaded, Unauthorized
 from transport_zmq.errors import NotAnswerable, NotUnderstood

@@ -6,8 +6,8 @@ import pytest
 from raft.changes import LEARNER, VOTER, Change
 from raft.config import Config
 from raft.driver.requests import ChangeMembership
-from tests.transport_zmq.keyring import Keyring
-from tests.transport_zmq.nodes import Node, configuration_of, have, leader_of, put, wait_until
+from tests.support.keyring import Keyring
+from tests.support.nodes import Node, configuration_of, have, leader_of, put, wait_until
 
 
 def change_members(nodes, change):

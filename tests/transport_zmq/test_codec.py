@@ -12,7 +12,7 @@ from raft.config import Config
 from raft.entries import COMMAND, Entry
 from raft.messages import Append, Heartbeat, Message
 from tests.golden.wire import samples
-from tests.transport_zmq import wire
+from tests.support import wire
 from transport_zmq.refusal import (
     CLUSTER,
     FRAME_KIND,

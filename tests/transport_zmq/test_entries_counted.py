@@ -8,7 +8,7 @@ from raft.config import Config
 from raft.messages import Append
 from raft.storage.log import Log
 from tests.raft.member import Member, leading
-from tests.work import Work
+from tests.support.work import Work
 from transport_zmq.wire.codec import MessageUnpacker
 from transport_zmq.wire.frame import split
 from transport_zmq.wire.framing import Framer

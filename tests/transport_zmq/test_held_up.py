@@ -6,7 +6,7 @@ import sys
 import pytest
 import zmq
 
-from tests.transport_zmq.daemon.daemons import CHECKOUT
+from tests.support.daemons import CHECKOUT
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.client_connection import ClientConnection
 from transport_zmq.sockets.connection import Route

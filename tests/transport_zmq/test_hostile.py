@@ -11,11 +11,11 @@ import zmq
 from raft.membership import Configuration
 from raft.messages import Heartbeat, HigherTerm, VoteRequest
 from tests.golden.wire import samples
-from tests.patience import Stopwatch
-from tests.transport_zmq import wire
-from tests.transport_zmq.keyring import Keyring
-from tests.transport_zmq.nodes import CONFIG, Node, configuration_of, have, leader_of, put, wait_until
-from tests.transport_zmq.ports import Stranger
+from tests.support import wire
+from tests.support.keyring import Keyring
+from tests.support.nodes import CONFIG, Node, configuration_of, have, leader_of, put, wait_until
+from tests.support.patience import Stopwatch
+from tests.support.ports import Stranger
 from transport_zmq.refusal import (
     CLUSTER,
     HANDSHAKE,

@@ -8,10 +8,10 @@ import pytest
 import zmq
 
 from raft.messages import Heartbeat
-from tests.transport_zmq import wire
-from tests.transport_zmq.keyring import Keyring
-from tests.transport_zmq.nodes import wait_until
-from tests.transport_zmq.ports import LIMITS, Port, Stranger, refused
+from tests.support import wire
+from tests.support.keyring import Keyring
+from tests.support.nodes import wait_until
+from tests.support.ports import LIMITS, Port, Stranger, refused
 from tests.transport_zmq.test_hostile import MEBIBYTE, greeted, half_open
 from transport_zmq.refusal import FLOOD, HANDSHAKE, NOT_OURS, PARTS, REVOKED, TOO_MANY_CONNECTIONS, UNFINISHED
 from transport_zmq.sockets import inbound, listener

@@ -11,8 +11,8 @@ from actors.errors import Unavailable
 from quorate.daemon.http import HttpServer
 from quorate.daemon.server_sent_events import Streams
 from raft.messages import Heartbeat
-from tests.transport_zmq.nodes import wait_until
-from tests.transport_zmq.ports import Port, configuration
+from tests.support.nodes import wait_until
+from tests.support.ports import Port, configuration
 from transport_zmq import AsyncClient, Client
 from transport_zmq.errors import CannotListen
 from transport_zmq.sockets.address import Address, resolve

@@ -9,11 +9,11 @@ from raft.entries import COMMAND, Entry
 from raft.members.leader_loss import MemberDown
 from raft.messages import Append, Heartbeat, HeartbeatEcho, SnapshotChunk
 from raft.snapshot import Snapshot
-from tests.patience import Stopwatch
-from tests.transport_zmq import wire
-from tests.transport_zmq.nodes import wait_until
-from tests.transport_zmq.ports import LIMITS, Port, Stranger, configuration
-from tests.transport_zmq.slow_link import SlowLink
+from tests.support import wire
+from tests.support.nodes import wait_until
+from tests.support.patience import Stopwatch
+from tests.support.ports import LIMITS, Port, Stranger, configuration
+from tests.support.slow_link import SlowLink
 from transport_zmq.errors import CannotListen, InsecureBind, InvalidAddress
 from transport_zmq.sockets.connection import ZEROMQ_FRAMES
 from transport_zmq.sockets.listener import TURN_FRAMES

@@ -7,9 +7,9 @@ from pathlib import Path
 import gevent
 import pytest
 
-from tests.transport_zmq.children import DEVNULL, PIPE, Child
-from tests.transport_zmq.keyring import Keyring
-from tests.transport_zmq.nodes import wait_until
+from tests.support.children import DEVNULL, PIPE, Child
+from tests.support.keyring import Keyring
+from tests.support.nodes import wait_until
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 ANSWER_S = 20

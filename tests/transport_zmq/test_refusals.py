@@ -8,9 +8,9 @@ import pytest
 import zmq
 
 from raft.messages import Heartbeat, HeartbeatEcho
-from tests.transport_zmq import wire
-from tests.transport_zmq.nodes import wait_until
-from tests.transport_zmq.ports import LIMITS, Port, Stranger, refused
+from tests.support import wire
+from tests.support.nodes import wait_until
+from tests.support.ports import LIMITS, Port, Stranger, refused
 from transport_zmq.refusal import (
     CLUSTER,
     FRAME_KIND,

@@ -9,11 +9,11 @@ import pytest
 from raft.entries import COMMAND, Entry
 from raft.events.observer import DEBUG, ESSENTIAL, ConfigurationChanged
 from raft.messages import Append, Heartbeat, HeartbeatEcho
-from tests.descriptors import no_descriptor_leaked
-from tests.transport_zmq import wire
-from tests.transport_zmq.keyring import Keyring
-from tests.transport_zmq.nodes import wait_until
-from tests.transport_zmq.ports import Port, Stranger, configuration, refused, reopened
+from tests.support import wire
+from tests.support.descriptors import no_descriptor_leaked
+from tests.support.keyring import Keyring
+from tests.support.nodes import wait_until
+from tests.support.ports import Port, Stranger, configuration, refused, reopened
 from transport_zmq.peers.transport import RoutingObserver
 from transport_zmq.refusal import HANDSHAKE, RECEIVER
 from transport_zmq.sockets import channel, connection

@@ -8,10 +8,10 @@ import zmq
 
 from raft.membership import Configuration
 from raft.messages import Heartbeat
-from tests.transport_zmq import wire
-from tests.transport_zmq.keyring import Keyring
-from tests.transport_zmq.nodes import wait_until
-from tests.transport_zmq.ports import Port, Stranger, refused, reopened
+from tests.support import wire
+from tests.support.keyring import Keyring
+from tests.support.nodes import wait_until
+from tests.support.ports import Port, Stranger, refused, reopened
 from transport_zmq.refusal import HANDSHAKE, NOT_OURS, REVOKED, ROLE, SENDER, TRUNCATED, UNKNOWN_KEY
 from transport_zmq.wire.frame import PEER, Header
 

@@ -7,10 +7,10 @@ from quorate.client import node_connection
 from raft.entries import COMMAND, Entry
 from raft.messages import Append, SnapshotChunk
 from raft.snapshot import Snapshot
-from tests.transport_zmq.nodes import wait_until
-from tests.transport_zmq.ports import Port, configuration
-from tests.transport_zmq.served import cluster, endpoints_of
-from tests.transport_zmq.slow_link import SlowLink
+from tests.support.nodes import wait_until
+from tests.support.ports import Port, configuration
+from tests.support.served import cluster, endpoints_of
+from tests.support.slow_link import SlowLink
 from transport_zmq import Client
 from transport_zmq.sockets import client_connection, connection, listener
 

@@ -10,10 +10,10 @@ from actors.runtime.gevent_actor import MAX_TURN_S
 from raft.driver.requests import Propose
 from raft.machines.session_commands import FIRST_CHOSEN, close, in_session
 from raft.machines.session_table import EXPIRED
-from tests.transport_zmq.front_ends import FRONT_ENDS
-from tests.transport_zmq.machines import Sums
-from tests.transport_zmq.nodes import wait_until
-from tests.transport_zmq.served import cluster, endpoints_of, leading
+from tests.support.front_ends import FRONT_ENDS
+from tests.support.machines import Sums
+from tests.support.nodes import wait_until
+from tests.support.served import cluster, endpoints_of, leading
 from transport_zmq import Client
 
 

@@ -15,10 +15,10 @@ from actors.runtime import background
 from quorate import AsyncClient, Client, Lock, NotAdmitted, OutcomeUnknown, Unauthorized, Unavailable
 from quorate.cli.commands.asking import _PlainClient
 from quorate.cli.main import cli
-from tests.transport_zmq.keyring import Keyring
-from tests.transport_zmq.nodes import T, wait_until
-from tests.transport_zmq.ports import Stranger, refused
-from tests.transport_zmq.served import cluster, endpoints_of, leading
+from tests.support.keyring import Keyring
+from tests.support.nodes import T, wait_until
+from tests.support.ports import Stranger, refused
+from tests.support.served import cluster, endpoints_of, leading
 from transport_zmq.refusal import HANDSHAKE, REVOKED, ROLE, UNKNOWN_KEY
 from transport_zmq.security.allow_list import AllowList
 from transport_zmq.security.keys import KeyPair

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.client.client import Client
 from raft.config import Config
-from tests.transport_zmq.served import cluster, endpoints_of, leading
+from tests.support.served import cluster, endpoints_of, leading
 
 T = 30.0
 ATTEMPTS = 12

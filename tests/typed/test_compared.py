@@ -10,7 +10,7 @@ import pytest
 from examples.compared.counter_quorate import Counter
 from examples.compared.locks_quorate import Locks
 from quorate import Simulation
-from tests import patience
+from tests.support import patience
 from transport_sim.faults.kinds import KINDS
 
 CHECKOUT = Path(__file__).resolve().parents[2]

@@ -18,7 +18,7 @@ from examples.scheduler import Scheduler
 from examples.users import Users
 from quorate import CommandFailed, Config, LocalCluster, Refused
 from raft.features import FEATURE_LEVEL
-from tests.actors.clusters import T, level, wait_until
+from tests.support.local_clusters import T, level, wait_until
 
 SECONDS = float(os.environ.get("QUORATE_FUZZ_SECONDS", "2"))
 VALUES = {

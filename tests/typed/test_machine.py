@@ -27,7 +27,7 @@ from quorate import (
     command,
     query,
 )
-from tests.logs import captured_log
+from tests.support.logs import captured_log
 
 
 @dataclass

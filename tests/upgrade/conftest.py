@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.transport_zmq.conftest import closing, nothing_left_behind
+from tests.support.socket_fixtures import closing, nothing_left_behind
 from tests.upgrade import programs
 
 __all__ = ["closing", "nothing_left_behind"]

@@ -6,8 +6,8 @@ import subprocess
 import pytest
 
 from tests.micro.mixed_cluster import Board, Writer, addresses, create, interpreter, mesh_of_three, servers  # noqa: F401
-from tests.transport_zmq.daemon.daemons import CHECKOUT, Daemon, free_ports, quorate, until
-from tests.transport_zmq.daemon.operated import QUICK
+from tests.support.daemons import CHECKOUT, Daemon, free_ports, quorate, until
+from tests.support.operated import QUICK
 from tests.upgrade.programs import LATEST, PREVIOUS
 
 

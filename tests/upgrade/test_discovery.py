@@ -3,7 +3,7 @@
 import pytest
 
 from quorate import Client
-from tests.transport_zmq.daemon.daemons import T, leader_of, trio, until
+from tests.support.daemons import T, leader_of, trio, until
 
 
 @pytest.mark.contract("C9")

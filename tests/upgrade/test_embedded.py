@@ -3,7 +3,7 @@
 import pytest
 
 from quorate import Client, Member, Unavailable
-from tests.transport_zmq.daemon.daemons import Daemon, T, free_ports, until
+from tests.support.daemons import Daemon, T, free_ports, until
 from transport_zmq.refusal import FRAME_KIND, MALFORMED, VERSION
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from actors import Compacted
 from raft.members.recovery import SKIPPED
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports, until
 from tests.upgrade.conftest import ROLES
 from tests.upgrade.programs import TODAYS
 from transport_zmq import Client, KeyPair

@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from quorate.client.client import Client
-from tests.transport_zmq.daemon.daemons import trio, until
+from tests.support.daemons import trio, until
 from tests.upgrade.programs import TODAYS
 
 T = 30.0

@@ -3,7 +3,7 @@
 import pytest
 
 from raft.features import FEATURE_LEVEL
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports, until
 from tests.upgrade import programs
 
 BANK = """

@@ -4,7 +4,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from quorate import Lock
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports, until
 from tests.upgrade.lock_users import GREENLETS, TURNS, T
 from tests.upgrade.programs import PIPES, TODAYS
 from transport_zmq import Client

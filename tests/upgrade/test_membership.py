@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.transport_zmq.daemon.daemons import leader_of, trio, until
-from tests.transport_zmq.daemon.operated import DISK_LOST, IDS, QUICK, Cluster, quorate
+from tests.support.daemons import leader_of, trio, until
+from tests.support.operated import DISK_LOST, IDS, QUICK, Cluster, quorate
 from tests.upgrade.programs import PREVIOUS_LEVEL, TODAYS
 
 MIXES = pytest.mark.parametrize("old", [("n1",), ("n1", "n3")], ids=" and ".join)

@@ -2,7 +2,7 @@
 
 from quorate import Client
 from raft.machines import kv_ranges
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports, until
 
 WAIT_S = 30
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, trio, until
-from tests.transport_zmq.daemon.test_moving import QUICK, Cluster, elsewhere
+from tests.daemon.test_moving import QUICK, Cluster, elsewhere
+from tests.support.daemons import Daemon, free_ports, leader_of, trio, until
 from tests.upgrade.programs import TODAYS
 from transport_zmq.refusal import FRAME_KIND, MALFORMED, VERSION
 

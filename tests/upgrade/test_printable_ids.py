@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.transport_zmq.daemon.daemons import trio, until
-from tests.transport_zmq.terminal import on_terminal
+from tests.support.daemons import trio, until
+from tests.support.terminal import on_terminal
 from tests.upgrade.programs import TODAYS
 
 EVIL = "n4\x1b[2J\nn5"

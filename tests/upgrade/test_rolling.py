@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from raft.features import FEATURE_LEVEL
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports, leader_of, trio, until
-from tests.transport_zmq.daemon.test_siege import refused
+from tests.daemon.test_siege import refused
+from tests.support.daemons import Daemon, free_ports, leader_of, trio, until
 from tests.upgrade import programs
 from tests.upgrade.programs import LEVELS, TODAYS
 from transport_sim.histories import KV, check, read_history

@@ -8,7 +8,7 @@ from quorate import Client, CommandRefused, StoreUsage
 from raft.features import FEATURE_LEVEL
 from raft.machines import kv_commands, kv_history, kv_quota, kv_ranges, kv_transactions
 from raft.machines.kv import COMPACTED, INVALID
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports, until
 from tests.upgrade.programs import LEVEL, PREVIOUS_LEVEL
 
 WAIT_S = 30

@@ -5,10 +5,10 @@ from opentelemetry.sdk.trace import TracerProvider
 
 from actors.tracing.client import ClientTracing
 from quorate.client.client import Client
-from tests.collector import Collector
-from tests.transport_zmq.daemon.daemons import leader_of, trio, until
-from tests.transport_zmq.daemon.test_siege import refused
-from tests.transport_zmq.daemon.test_traces import SOON
+from tests.daemon.test_siege import refused
+from tests.daemon.test_traces import SOON
+from tests.support.collector import Collector
+from tests.support.daemons import leader_of, trio, until
 from tests.upgrade.programs import TODAYS
 
 pytestmark = pytest.mark.contract("M10")

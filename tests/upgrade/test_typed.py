@@ -9,9 +9,9 @@ import pytest
 
 from quorate import LocalCluster, restore
 from raft.features import FEATURE_LEVEL
-from tests.actors.clusters import T
-from tests.transport_zmq.daemon.daemons import leader_of, trio, until
-from tests.transport_zmq.test_client_commands import Shell
+from tests.cli.test_client_commands import Shell
+from tests.support.daemons import leader_of, trio, until
+from tests.support.local_clusters import T
 from tests.upgrade.programs import TODAYS
 from tests.upgrade.typed_program import Catalog
 

@@ -3,7 +3,7 @@
 import pytest
 
 from quorate import Client, CommandRefused
-from tests.transport_zmq.daemon.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports, until
 
 WAIT_S = 30
 

@@ -6,9 +6,9 @@ That release cannot diagnose these cases and may need upgrading before the clust
 import pytest
 
 from raft.features import FEATURE_LEVEL
-from tests.transport_zmq.daemon.daemons import until
-from tests.transport_zmq.daemon.operated import DISK_LOST, IDS, Cluster, quorate
-from tests.transport_zmq.daemon.test_who_is_who import LONG_AFTER_S, has_run
+from tests.daemon.test_who_is_who import LONG_AFTER_S, has_run
+from tests.support.daemons import until
+from tests.support.operated import DISK_LOST, IDS, Cluster, quorate
 
 HALVES = pytest.mark.parametrize("old", [("n1",), ("n3",), ("n1", "n3")], ids=" and ".join)
 

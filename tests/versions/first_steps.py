@@ -16,8 +16,8 @@ import gevent
 
 from quorate import Client, KeyPair, LocalCluster
 from quorate.daemon.local_daemons import three
-from tests.collector import Collector
-from tests.patience import Patience
+from tests.support.collector import Collector
+from tests.support.patience import Patience
 from tests.typed import generated
 
 SEED = "7"

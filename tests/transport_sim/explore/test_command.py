@@ -15,7 +15,7 @@ from click.testing import CliRunner
 from quorate.cli.sim.explore import command
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import apply
-from tests.patience import Patience
+from tests.support.patience import Patience
 
 CHECKOUT = Path(__file__).resolve().parents[3]
 SMALL = ["--nodes", "2", "--max-terms", "1", "--max-timeouts", "1", "--max-commands", "0", "--jobs", "1"]

@@ -4,8 +4,8 @@ import time
 
 import pytest
 
+from tests.support.work import Work
 from tests.transport_sim.histories.executed import executed, with_stale_result
-from tests.work import Work
 from transport_sim.histories import check
 
 OPERATIONS = 5000

@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.sim.shrink import command
-from tests.patience import Patience
+from tests.support.patience import Patience
 from tests.transport_sim.traces import mutated, sample
 from transport_sim import Simulation
 from transport_sim.replay.replaying import Recipe

@@ -1,0 +1,3 @@
+from tests.support.socket_fixtures import client, closing, endpoints, logged, nothing_left_behind, pair
+
+__all__ = ["client", "closing", "endpoints", "logged", "nothing_left_behind", "pair"]

@@ -1,0 +1,122 @@
+"""Short-lived clients leave no sessions behind in the cluster (contract C5)."""
+
+import pytest
+
+from actors.errors import Unavailable
+from raft.config import Config
+from raft.driver.requests import Propose
+from raft.errors import ProposalRefused
+from raft.machines.session_commands import set_limits
+from raft.machines.session_table import SessionLimits
+from tests.support.front_ends import FRONT_ENDS
+from tests.support.nodes import CONFIG, wait_until
+from tests.support.patience import Stopwatch
+from tests.support.served import cluster, endpoints_of
+from transport_zmq import Client
+from transport_zmq.refusal import MALFORMED, Refusal
+from transport_zmq.server.translation import farewell
+from transport_zmq.wire import client_codec
+from transport_zmq.wire.client_codec import Request
+
+pytestmark = pytest.mark.contract("C5")
+
+
+class ProgramToCome(Config):
+    """Of a program that supports level 2, whatever this one does."""
+
+    program_level = 2
+
+
+def program(level):
+    settings = {name: value for name, value in vars(CONFIG).items() if name != "feature_level"}
+    return ProgramToCome(**settings, feature_level=level)
+
+
+def served(closing, folder, level, **limits):
+    nodes = cluster(closing, folder, config=program(level), session_limits=SessionLimits(**limits))
+    wait_until(lambda: all(node.actor.feature_level == level for node in nodes))
+    if level > 1:  # the limits follow the level
+        wait_until(lambda: all(node.actor._sessions._table.is_agreed for node in nodes))
+    return nodes
+
+
+@pytest.fixture(params=FRONT_ENDS)
+def connect(request, closing):
+    return lambda *arguments, **settings: closing(FRONT_ENDS[request.param](*arguments, **settings))
+
+
+def test_closing_a_client_closes_its_session(tmp_path, closing, connect):
+    nodes = served(closing, tmp_path, 2)
+    stays = connect(endpoints_of(nodes))
+    stays.put("k", "0")
+    for number in range(5):
+        client = connect(endpoints_of(nodes))
+        client.put("k", str(number))
+        wait_until(lambda: [node.actor.sessions for node in nodes] == [2] * 3)
+
+        client.close()
+
+        wait_until(lambda: [node.actor.sessions for node in nodes] == [1] * 3)
+    stays.put("k", "5")
+    assert stays.get("k") == b"5"
+
+
+def test_session_close_is_not_sent_below_feature_level_2(tmp_path, closing):
+    nodes = served(closing, tmp_path, 1)
+    with Client(endpoints_of(nodes)) as client:
+        client.put("k", "0")
+    with Client(endpoints_of(nodes)) as client:
+        client.put("k", "1")
+
+    assert all(node.actor.sessions == 2 for node in nodes if node.status.role == "leader")
+    assert not any(node.statistics.refused for node in nodes)
+
+
+def test_close_does_not_block_when_the_cluster_is_down(tmp_path, closing):
+    nodes = served(closing, tmp_path, 2)
+    client = closing(Client(endpoints_of(nodes)))
+    client.put("k", "0")
+    for node in nodes:
+        node.stop()
+
+    watch = Stopwatch()
+    client.close()
+
+    assert watch.seconds < 2
+
+
+@pytest.mark.real_time
+@pytest.mark.parametrize("level", [1, 2])
+def test_session_limit_error_names_the_cause_and_the_remedy(tmp_path, closing, level):
+    nodes = served(closing, tmp_path, level, sessions=1)
+    first, second = (closing(Client(endpoints_of(nodes))) for _ in range(2))
+    first.put("k", "0")
+
+    with pytest.raises(Unavailable) as caught:
+        second.put("k", "1", timeout=1)
+
+    assert "the session limit of 1 is reached" in str(caught.value)
+    assert "close clients that you no longer need" in str(caught.value)
+    assert "majority" not in str(caught.value)
+
+
+def test_clients_cannot_set_limits(tmp_path, closing):
+    nodes = served(closing, tmp_path, 2)
+    client = closing(Client(endpoints_of(nodes)))
+    client.put("k", "0")
+    told = []
+    limits = set_limits(SessionLimits(sessions=1).encode())
+
+    client._core.links.start([Propose(limits, lambda error, reply: told.append(error))])
+
+    wait_until(lambda: told)
+    assert isinstance(told[0], ProposalRefused)
+    assert "only members may set" in str(told[0])
+
+
+@pytest.mark.parametrize("session", [0, -1, 1 << 63])
+def test_session_close_request_with_an_invalid_session_is_malformed(session):
+    with pytest.raises(Refusal) as caught:
+        farewell(Request(client_codec.LEAVE, 1, 1, session))
+
+    assert caught.value.reason == MALFORMED

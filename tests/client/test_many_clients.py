@@ -1,0 +1,69 @@
+"""The load that many concurrent clients put on a node, including while it cannot serve them."""
+
+import time
+
+import gevent
+import pytest
+
+from actors.errors import Unavailable
+from quorate.client.client import Client
+from quorate.daemon.local_daemons import free_ports
+from tests.support.nodes import configuration_of, put, wait_until
+from tests.support.served import ServedNode, cluster, endpoints_of, leading
+from transport_zmq.sockets.address import Address
+from transport_zmq.sockets.client_connection import ClientConnection
+from transport_zmq.sockets.connection import RECONNECT_MS, Route
+from transport_zmq.sockets.network import Network
+from transport_zmq.wire.rows import BATCH_ITEMS
+
+CLIENTS = 30
+
+
+def test_leader_search_backs_off(closing, tmp_path):
+    addresses = {}
+    node, away = (closing(ServedNode(id, tmp_path, addresses, advertise="127.0.0.1:0")) for id in ("n1", "n2"))
+    node.start(configuration_of([node, away]))
+    client = closing(Client(node.port.address))
+
+    with pytest.raises(Unavailable):
+        client.put("k", "v", 1.5)
+
+    assert node.statistics.client_requests < 40
+
+
+def test_many_concurrent_clients_are_served_over_one_connection_each(closing, tmp_path):
+    nodes = cluster(closing, tmp_path)
+    put(nodes, b"k", b"v")
+    leader = leading(nodes)
+    members = len(nodes) - 1
+    clients = [closing(Client(endpoints_of(nodes), discover=False)) for _ in range(CLIENTS)]
+
+    asked = [gevent.spawn(client.get, "k", 30.0) for client in clients]
+    assert [each.get() for each in asked] == [b"v"] * CLIENTS
+
+    wait_until(lambda: leader.port.connections == CLIENTS)
+    assert leader.statistics.connections <= CLIENTS + 2 * members
+
+
+def test_idle_client_accumulates_no_monitor_events_for_a_down_member(closing):
+    network = closing(Network())
+    address = Address.parse(f"127.0.0.1:{free_ports(1)[0]}")
+    nothing = [lambda *_: None] * 4
+    connection = closing(ClientConnection(network, Route(address, address.endpoint, None), *nothing))
+
+    time.sleep(5 * RECONNECT_MS / 1000)  # without the event loop
+
+    assert not connection._monitor._watcher.is_ready
+
+
+def test_full_pipeline_batch_is_sent_by_the_event_loop(client, monkeypatch):
+    client.put("key", "value", 30.0)
+    start, senders = client._core.links.start, []
+    monkeypatch.setattr(
+        client._core._session, "_submit", lambda messages: senders.append(gevent.getcurrent()) or start(messages)
+    )
+
+    with client.pipeline() as pipeline:
+        for _ in range(BATCH_ITEMS):
+            pipeline.put("key", "value", 30.0)
+        assert senders == [gevent.get_hub()]

@@ -1,0 +1,107 @@
+"""The store beside a user's state machine, through the client port."""
+
+import pytest
+
+from quorate import Client, Config, KeyValue, NotWatchable, Unauthorized, Unavailable, WrongMachine
+from raft.driver.requests import Propose
+from raft.machines import kv_commands, kv_quota
+from raft.machines.session_commands import StoreBytes, plain
+from tests.cli.test_client_commands import Shell
+from tests.support.front_ends import FRONT_ENDS
+from tests.support.keyring import Keyring
+from tests.support.machines import Sums
+from tests.support.nodes import T
+from tests.support.served import cluster, endpoints_of
+from tests.typed.machines import Stock
+
+ALONE = ("n1",)
+
+
+@pytest.mark.contract("C12")
+@pytest.mark.parametrize("kind", FRONT_ENDS)
+def test_every_client_reaches_the_store_beside_a_typed_machine(kind, tmp_path, closing):
+    endpoints = endpoints_of(cluster(closing, tmp_path, ids=ALONE, machine=Stock))
+    large = bytes(range(256)) * 1000  # the limits for decoding typed commands do not apply
+
+    for machine in (KeyValue, Stock, None):
+        client = closing(FRONT_ENDS[kind](endpoints, machine=machine))
+        client.put("k", large, T)
+        assert client.get("k", T) == client.get_stale("k", T).value == large
+        assert client.delete("k", T)
+
+
+@pytest.mark.contract("C12")
+def test_a_pipeline_mixes_both_recipients_and_watches_need_no_watcher_in_the_machine(tmp_path, closing):
+    endpoints = endpoints_of(cluster(closing, tmp_path, machine=Sums))
+    client, other = closing(Client(endpoints, machine=Sums)), closing(Client(endpoints))
+    watch = other.watch(prefix="", timeout=T)
+
+    for _ in range(2):  # the second round takes the fast path
+        with client.pipeline() as pipeline:
+            puts = [pipeline.put(str(number), "v", T) for number in range(10)]
+            sums = [pipeline.propose(b"1", T) for _ in range(10)]
+        with other.pipeline() as pipeline:
+            gets = [pipeline.get(str(number), T) for number in range(10)]
+            deleted, wrong = pipeline.delete("absent", T), pipeline.propose(b"1", T)
+        assert [future.get() for future in (*puts, *gets, deleted)] == [None] * 10 + [b"v"] * 10 + [False]
+        with pytest.raises(WrongMachine):
+            wrong.get()
+
+    assert max(future.get()["sum"] for future in sums) == 20
+    assert [watch.next(T).value for _ in range(20)] == [b"v"] * 20
+    with pytest.raises(NotWatchable):
+        client.waiter(T).ask(kv_commands.get(b"0"), T)
+
+
+def test_the_command_line_works_on_a_typed_cluster(tmp_path, closing):
+    (endpoint,) = endpoints_of(cluster(closing, tmp_path, ids=ALONE, machine=Stock))
+    shell = Shell("--endpoints", endpoint, "--timeout", "30")
+
+    lease = shell.json("put", "k", "v", "--ttl", "3600")["lease"]
+    shell("quota", "set", "1MiB")
+
+    assert shell("get", "k") == "v\n"
+    assert [each["lease"] for each in shell.json("lease", "list")["leases"]] == [lease]
+
+
+@pytest.mark.contract("C12")
+def test_a_plain_client_shares_the_one_store_of_a_renamed_subclass(tmp_path, closing):
+    class Renamed(KeyValue):
+        name = "Renamed"
+
+        def command_name(self, command):
+            return "any"
+
+    (node,) = cluster(closing, tmp_path, ids=ALONE, machine=Renamed)
+
+    closing(Client(node.port.address)).put("k", "v", T)
+
+    assert node.machine.items() == [(b"k", b"v")]
+
+
+@pytest.mark.contract("C12", "M10")
+def test_store_calls_below_level_5_name_the_cause_and_the_remedy(tmp_path, closing):
+    config = Config(election_timeout_ms=50, heartbeat_interval_ms=10, feature_level=4)
+    (node,) = cluster(closing, tmp_path, ids=ALONE, machine=Sums, config=config)
+    client = closing(Client(node.port.address, machine=Sums))
+    client.propose(b"1", T)
+
+    with pytest.raises(Unavailable, match=r"needs feature level 5.*start every member"):
+        client.put("k", "v", 2)
+
+
+@pytest.mark.contract("C6", "C12")
+def test_only_an_admin_sets_the_quota_of_the_store_beside_a_machine(tmp_path, closing):
+    ring = Keyring(tmp_path, ALONE)
+    ring.add("alice", "alice", "client")
+    ring.write()
+    (node,) = cluster(closing, tmp_path, ids=ALONE, ring=ring, machine=Sums)
+    alice = closing(Client(node.port.address, keys=ring.keys["alice"], server_keys=[ring.keys["n1"].public]))
+    alice.put("k", "v", T)
+    sessionless = plain(StoreBytes(kv_quota.set_quota(None)))
+
+    with pytest.raises(Unauthorized):
+        alice.cluster.set_quota(None, T)
+    with pytest.raises(Unauthorized):
+        alice._core._client.call(lambda reply: Propose(sessionless, reply), T)
+    assert alice.usage(T).quota == kv_quota.DEFAULT_BYTES

@@ -1,0 +1,79 @@
+"""A daemon exports its metrics at /metrics and to statsd."""
+
+import socket
+
+from prometheus_client.parser import text_string_to_metric_families
+
+from actors.metrics.catalogue import METRICS, PREFIX
+from quorate.client.client import Client
+from quorate.daemon.metrics import DROP_REASONS
+from tests.support.daemons import trio, until
+from transport_zmq import statistics as counters
+from transport_zmq.refusal import REASONS
+from transport_zmq.statistics import MAX_ERRORS, OTHER, Statistics
+
+T = 30.0
+
+
+def told(daemon):
+    """What a daemon tells: {(name without prefix, labels beside the node): value}."""
+    code, text = daemon.ask("/metrics")
+    assert code == 200
+    found = {}
+    for family in text_string_to_metric_families(text):
+        for sample in family.samples:
+            labels = dict(sample.labels)
+            assert labels.pop("node") == daemon.id
+            found[sample.name.removeprefix(PREFIX), *labels.values()] = sample.value
+    return found
+
+
+def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as statsd:
+        statsd.bind(("127.0.0.1", 0))
+        statsd.settimeout(T)
+        address = f"127.0.0.1:{statsd.getsockname()[1]}"
+        members = [closing(each).start() for each in trio(tmp_path, ("--statsd", address, "--statsd-tags"))]
+        assert b"|#node:n" in statsd.recv(65536)
+    until(lambda: all(member.is_ready for member in members))
+    # With discovery, the client would open a second connection if this process stalled.
+    client = closing(Client([member.client_address for member in members], discover=False))
+    client.put("k", "v", timeout=T)
+    leader = next(member for member in members if member.status["role"] == "leader")
+    follower = next(member for member in members if member is not leader)
+
+    found = told(leader)
+    names = {name for name, *_ in found}
+    known = {each.name + ("_count" if each.buckets else "") for each in METRICS.values()}
+    assert known - names == {"machine_command_duration_seconds_count"}, "the store does not time its commands"
+    assert found["client_requests_failed_total", "NoSpace"] == 0
+    assert found["client_request_duration_seconds_count", "write"] >= 2, "the session and the put"
+    assert found["server_ready",] == 1
+    assert found["client_sessions",] == 1
+    assert found["client_connections",] == 1
+    assert found["client_requests_total",] >= 1
+    assert found["network_peer_connected", follower.id] == 1
+    assert found["cluster_failure_tolerance",] == 1
+    assert found["raft_follower_stuck", follower.id] == 0
+    assert {reason for name, *labels in found if name == "network_frames_refused_total" for reason in labels} == {
+        *REASONS
+    }
+    assert ("cluster_failure_tolerance",) not in told(follower)
+
+    client.remove(leader.id, timeout=T)
+    others = [member for member in members if member is not leader]
+    until(lambda: not any(leader.id in labels for member in others for labels in told(member)), "has the leader left")
+    assert all(leader.id not in member.status["transport"]["connected"] for member in others)
+
+
+def test_every_reason_for_a_dropped_frame_starts_at_zero():
+    reasons = {value for name, value in vars(counters).items() if name.isupper() and isinstance(value, str)}
+    assert reasons - {OTHER} == {*DROP_REASONS}
+
+
+def test_errors_are_counted_by_class_up_to_a_limit():
+    statistics = Statistics()
+    for number in range(2 * MAX_ERRORS):
+        statistics.count_error(type(f"Error{number}", (Exception,), {})())
+    assert len(statistics.client_errors) == MAX_ERRORS + 1
+    assert statistics.client_errors[OTHER] == MAX_ERRORS

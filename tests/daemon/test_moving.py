@@ -1,0 +1,259 @@
+"""Daemons that restart at new addresses with their disks reconnect, and disturb no other node."""
+
+import contextlib
+import shutil
+import socket
+
+import pytest
+
+from quorate.client.client import Client
+from tests.daemon.test_key_rotation import Keys
+from tests.support.daemons import Daemon, free_ports, leader_of, quorate, trio, until
+
+T = 30.0
+QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "100")
+
+
+class Cluster:
+    """Daemons by id, and what clients of them need."""
+
+    def __init__(self, daemons, keys=None):
+        self.daemons = {daemon.id: daemon for daemon in daemons}
+        self.keys = keys
+
+    def options(self, id):
+        if self.keys is None:
+            return QUICK
+        return (*QUICK, "--allow-list", self.keys.allowed, "--key-file", self.keys.folder / id)
+
+    @property
+    def members(self):
+        return members_of(self.daemons.values())
+
+    def client(self):
+        endpoints = [daemon.client_address for daemon in self.daemons.values()]
+        if self.keys is None:
+            return Client(endpoints)
+        return Client(
+            endpoints,
+            keys=self.keys.pairs["ann"],
+            server_keys=[self.keys.pairs[id].public for id in self.daemons],
+        )
+
+    def is_known(self):
+        """Whether every member has the addresses of all as they are."""
+        wanted = {id: daemon.address for id, daemon in self.daemons.items()}
+        return all(known(daemon) == wanted for daemon in self.daemons.values())
+
+
+def members_of(daemons):
+    return ",".join(f"{daemon.id}={daemon.address}" for daemon in daemons)
+
+
+def known(daemon):
+    return daemon.status.get("configuration", {}).get("addresses")
+
+
+def ready(*daemons):
+    for daemon in daemons:
+        until(lambda daemon=daemon: daemon.is_ready or not daemon.runs, daemon.told)
+        assert daemon.runs, daemon.told
+
+
+def elsewhere(daemon, members=None, address=None, options=()):
+    """The same member with its disk, at other ports."""
+    ports = free_ports(3)
+    if address is not None:
+        ports[0] = address.rpartition(":")[2]
+    moved = Daemon(daemon.id, daemon.data.parent, ports, "", options)
+    moved.arguments += ["--peers", members] if members else []
+    return moved
+
+
+class Watched:
+    """Listens where nobody is to come any more."""
+
+    def __init__(self, addresses):
+        self._sockets = [socket.create_server(("127.0.0.1", port_of(address))) for address in addresses]
+        for each in self._sockets:
+            each.setblocking(False)
+
+    def visits(self):
+        """How many have come."""
+        count = 0
+        for listening in self._sockets:
+            with contextlib.suppress(BlockingIOError):
+                while True:
+                    listening.accept()[0].close()
+                    count += 1
+        return count
+
+    def close(self):
+        for each in self._sockets:
+            each.close()
+
+
+def port_of(address):
+    return int(address.rpartition(":")[2])
+
+
+@pytest.fixture(params=["plain", "with keys"])
+def cluster(request, tmp_path, closing):
+    """Three members that serve, and have stored something."""
+    keys = None
+    if request.param == "with keys":
+        keys = Keys(tmp_path)
+        for id in ("n1", "n2", "n3"):
+            keys.make(id, "peer")
+        keys.make("ann", "client")
+    cluster = Cluster(trio(tmp_path), keys)
+    for id, daemon in cluster.daemons.items():
+        daemon.arguments += cluster.options(id)
+        closing(daemon.start())
+    ready(*cluster.daemons.values())
+    with cluster.client() as client:
+        client.put("kept", "1", T)
+    return cluster
+
+
+@pytest.mark.contract("M11")
+def test_cluster_survives_simultaneous_rolling_and_swapped_address_changes(cluster, closing):
+    # All at once. Where they were, nobody comes any more.
+    before = list(cluster.daemons.values())
+    for daemon in before:
+        daemon.kill()
+    after = [elsewhere(daemon, options=cluster.options(daemon.id)) for daemon in before]
+    watched = closing(Watched([daemon.address for daemon in before]))
+    for daemon in after:
+        daemon.arguments += ["--peers", members_of(after)]
+        closing(daemon.start())
+    ready(*after)
+    cluster.daemons = {daemon.id: daemon for daemon in after}
+    until(cluster.is_known, "do all know where all are")
+    with cluster.client() as client:
+        assert client.get("kept", T) == b"1"
+    assert watched.visits() == 0
+
+    # One alone: it has the new list, the others run on and have never seen it.
+    n1, n2, n3 = after
+    n3.kill()
+    n3 = cluster.daemons["n3"] = elsewhere(n3, options=cluster.options("n3"))
+    n3.arguments += ["--peers", cluster.members]
+    closing(n3.start())
+    until(cluster.is_known, "do all know where n3 is")
+
+    # Two in each other's place, and nobody else hears of it but from them.
+    n2.kill()
+    n3.kill()
+    places = {"n2": n3.address, "n3": n2.address}
+    for old in (n2, n3):
+        cluster.daemons[old.id] = elsewhere(old, address=places[old.id], options=cluster.options(old.id))
+    for id in ("n2", "n3"):
+        cluster.daemons[id].arguments += ["--peers", cluster.members]
+        closing(cluster.daemons[id].start())
+    ready(*cluster.daemons.values())
+    until(cluster.is_known, "do all know that they have swapped")
+
+    # All start again by the very command lines that they have: that of n1 has an old list, which does no harm.
+    assert places["n2"] not in n1.arguments[-1]
+    for daemon in cluster.daemons.values():
+        daemon.kill()
+    for daemon in cluster.daemons.values():
+        daemon.start()
+    ready(*cluster.daemons.values())
+    assert cluster.is_known()
+    with cluster.client() as client:
+        assert client.get("kept", T) == b"1"
+
+
+@pytest.mark.contract("M11")
+def test_copied_member_does_not_contact_the_original_cluster(tmp_path, closing):
+    originals = trio(tmp_path, QUICK)
+    for daemon in originals:
+        closing(daemon.start())
+    ready(*originals)
+    for daemon in originals:
+        assert daemon.stop() == 0
+    (tmp_path / "copy").mkdir()
+    copies = [Daemon(daemon.id, tmp_path / "copy", free_ports(3), "", QUICK) for daemon in originals]
+    watched = closing(Watched([daemon.address for daemon in originals]))
+    for original, copy in zip(originals, copies, strict=True):
+        shutil.copytree(original.data, copy.data)
+        copy.arguments += ["--peers", members_of(copies)]
+
+    # One has nobody to talk to; it says so, and where it looks, which is not where the original is.
+    first, *others = copies
+    closing(first.start())
+    until(lambda: "n2 cannot be reached at" in first.ask("/readyz")[1], first.told)
+    until(lambda: "restart this member with their new addresses in --peers" in first.told, first.told)
+    assert first.told.count("WARNING") - first.told.count("the event loop") == 1  # a slow machine may hold it up
+    assert not any(original.address in first.ask("/readyz")[1] for original in originals)
+
+    # Before a leader is there, after it has told the new addresses, and after another start.
+    for copy in others:
+        closing(copy.start())
+    ready(*copies)
+    until(lambda: all(set(known(copy).values()) == {each.address for each in copies} for copy in copies))
+    for copy in copies:
+        copy.kill()
+    for copy in copies:
+        copy.start()
+    ready(*copies)
+    assert watched.visits() == 0
+
+
+@pytest.mark.contract("M11")
+def test_copied_member_does_not_contact_a_peer_missing_from_its_log(tmp_path, closing):
+    (tmp_path / "copy").mkdir()
+    original, later = Daemon("n1", tmp_path, free_ports(3)), Daemon("n2", tmp_path, free_ports(3))
+    copy = Daemon("n1", tmp_path / "copy", free_ports(3))
+    ready(closing(original.start(options=(*QUICK, "--peers", members_of([original])))))
+    assert original.stop() == 0
+    shutil.copytree(original.data, copy.data)
+    watched = closing(Watched([later.address]))  # it may have joined the original since, and lead it
+
+    ready(closing(copy.start(options=(*QUICK, "--peers", members_of([copy, later])))))
+
+    until(lambda: known(copy) == {"n1": copy.address})
+    assert watched.visits() == 0
+
+
+@pytest.mark.contract("M11", "M9")
+@pytest.mark.parametrize("given", ["n1,n2,n3", "n1=127.0.0.1:1,n2=127.0.0.1:2,n3=127.0.0.1:3"])
+def test_restored_cluster_uses_the_addresses_in_peers(tmp_path, closing, given):
+    daemon = closing(Daemon("n1", tmp_path, ports := free_ports(3), f"n1=127.0.0.1:{ports[0]}", QUICK).start())
+    ready(daemon)
+    with Client(daemon.client_address) as client:
+        client.put("kept", "1", T)
+    assert daemon.stop() == 0
+    for words in (
+        ("backup", daemon.data, tmp_path / "backup", "--machine", "actors:KeyValue"),
+        ("restore", tmp_path / "backup", tmp_path / "new", "--members", given),
+    ):
+        process = quorate(*words, stderr=-1)
+        until(lambda process=process: process.poll() is not None)
+        assert process.returncode == 0, process.communicate()
+
+    restored = trio(tmp_path / "new", QUICK)
+    for each in restored:
+        (tmp_path / "new" / each.id).rename(each.data)
+        closing(each.start())
+    ready(*restored)
+
+    until(lambda: set(known(restored[0]).values()) == {each.address for each in restored})
+    with Client([each.client_address for each in restored]) as client:
+        assert client.get("kept", T) == b"1"
+
+
+@pytest.mark.contract("M11")
+def test_cluster_continues_when_two_members_advertise_the_same_address(tmp_path, closing):
+    daemons = trio(tmp_path, QUICK)
+    for daemon in daemons:
+        daemon.start(options=("--advertise", daemons[0].address) if daemon.id != "n1" else ())
+        closing(daemon)
+    ready(*daemons)
+
+    leader = until(lambda: leader_of(daemons))
+    until(lambda: any("restart each with its own address" in daemon.told for daemon in daemons), leader.told)
+    assert known(leader) == {daemon.id: daemon.address for daemon in daemons}
+    assert sum(daemon.told.count("restart each with") for daemon in daemons) <= 6

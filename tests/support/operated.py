@@ -1,0 +1,205 @@
+"""Three daemons run as an operator would, with the README's command lines and replaceable disks and hosts."""
+
+import re
+import shutil
+from contextlib import contextmanager
+
+import gevent
+from click.testing import CliRunner
+
+from quorate.cli.main import cli
+from quorate.client.client import Client
+from raft.errors import RaftError
+from tests.support.daemons import Daemon, free_ports, until
+
+IDS = ("n1", "n2", "n3")
+ELECTION_TIMEOUT_S = 0.25
+QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "50", "--stop-timeout-ms", "500")
+KEY, VALUE = "greeting", "hello"
+LOOK_S = 0.1
+DISK_LOST = "another data directory"
+"""What a member says that has lost its disk, and was started as before."""
+
+
+def quorate(*arguments, code=0):
+    """What a command prints."""
+    done = CliRunner().invoke(cli, [*map(str, arguments)], env={"COLUMNS": "200"})
+    assert done.exit_code == code, f"{arguments}: {done.exit_code}, {done.output}"
+    return done.output
+
+
+class Cluster:
+    """Three members, and what was written to them.
+
+    From the first write on a guard reads it at every member that says it is ready, all the time: where it is missing,
+    an empty cluster has taken the place of the one with the data, and the scene fails.
+
+    Args:
+        folder: where data directories and logs are.
+        closing: closes what is left open.
+        programs: what runs the members, by id; today's program runs those that are not named.
+
+    Attributes:
+        members: the daemons by id, at the addresses that they have at present.
+        peers: what their command lines say of --peers.
+    """
+
+    def __init__(self, folder, closing, programs=()):
+        self.folder = folder
+        self.members = {}
+        self.peers = ""
+        self._closing = closing
+        self.programs = dict(programs)
+        self._logged = {}  # how long logs were when members started last
+        self._guard = None
+        self._missing = []
+        folder.mkdir(exist_ok=True)
+        self.move()
+        closing(self)
+
+    # Hosts and disks
+
+    def move(self, ports=()):
+        """Have the command lines of other hosts; the disks move along. Nobody may run.
+
+        Args:
+            ports: of each member: for members, clients, HTTP; free ones when not given.
+        """
+        assert not any(member.runs for member in self.members.values())
+        free = free_ports(3 * len(IDS))
+        places = dict(zip(IDS, ports or (free[:3], free[3:6], free[6:]), strict=True))
+        self.peers = ",".join(f"{id}=127.0.0.1:{place[0]}" for id, place in places.items())
+        self.members = {id: self.member(id, place, self.peers) for id, place in places.items()}
+
+    def member(self, id, ports, peers="", *options):
+        """A member at a place, with these options; its disk is the one that it had, if it had one."""
+        return self._closing(Daemon(id, self.folder, ports, peers, (*options, *QUICK)))
+
+    def ports(self, id):
+        member = self.members[id]
+        return [int(address.rpartition(":")[2]) for address in (member.address, member.client_address, member.http)]
+
+    def lose_disk(self, *ids):
+        for id in ids:
+            self.members[id].close()
+            shutil.rmtree(self.members[id].data)
+
+    # Processes
+
+    def start(self, *ids):
+        for id in ids or IDS:
+            member, program = self.members[id], self.programs.get(id)
+            self._logged[id] = member.log.stat().st_size if member.log.exists() else 0
+            member.start(**(program.place if program else {}))
+
+    def stop(self, *ids):
+        """Ask all of them to end at the same time, and wait for them."""
+        stopping = [self.members[id] for id in ids or IDS]
+        for member in stopping:
+            member.signal(15)
+        assert [member.wait() for member in stopping] == [0] * len(stopping)
+
+    def kill(self, *ids):
+        for id in ids or IDS:
+            self.members[id].kill()
+
+    def wait_to_join(self, *ids):
+        """Start members as before, with --join beside --peers; the released program takes only one of them."""
+        for id in ids:
+            self.members[id] = self.member(id, self.ports(id), "" if id in self.programs else self.peers, "--join")
+            self.start(id)
+        for id in ids:
+            self.why_not(id, "waits to be added")
+
+    def add(self, *ids):
+        for id in ids:
+            self.command("member", "add", id, "--client-endpoint", self.members[id].client_address)
+
+    def replace(self, id):
+        """Replace a member as the docs say."""
+        self.command("member", "remove", id)
+        self.lose_disk(id)
+        self.wait_to_join(id)
+        self.add(id)
+
+    def recover(self, id):
+        """Make a new cluster of the only member that has its disk, as the docs say."""
+        data, old, new = self.members[id].data, self.folder / "kept until all is well", self.folder / "recovered"
+        quorate("recover", data, new, "--yes")
+        data.rename(old)
+        (new / id).rename(data)
+
+    # What a user sees
+
+    def ready(self, *ids):
+        """Wait until these say that they are ready, and that all is there."""
+        for id in ids or IDS:
+            member = self.members[id]
+            with self.explaining(id):
+                until(lambda member=member: member.is_ready or not member.runs, "ready")
+                assert member.runs
+            assert self.read(member) == VALUE.encode(), f"{id} is ready and has not what was acknowledged"
+        self.nothing_missing()
+
+    def nobody_ready(self, *ids):
+        """See that none of these takes requests."""
+        assert [id for id in ids or IDS if self.members[id].is_ready] == []
+        self.nothing_missing()
+
+    @contextmanager
+    def explaining(self, id):
+        """Let whoever waits in vain for a member know what that says."""
+        try:
+            yield
+        except AssertionError as error:
+            raise AssertionError(f"{id}: {error}; {self.members[id].ask('/readyz')}\n{self.log(id)[-3000:]}") from None
+
+    def why_not(self, id, pattern, logged=None):
+        """Wait until a member says why it is not ready in words that match; its log does, too, in these or others."""
+        member = self.members[id]
+        with self.explaining(id):
+            until(lambda: re.search(pattern, member.ask("/readyz")[1]), f"says {pattern!r}")
+            until(lambda: re.search(logged or pattern, self.log(id)), f"logs {logged or pattern!r}")
+        self.nobody_ready(id)
+
+    def log(self, id):
+        """What a member has logged since it was started last."""
+        return self.members[id].log.read_bytes()[self._logged[id] :].decode()
+
+    def read(self, member, timeout=30):
+        with Client(member.client_address, discover=False) as client:
+            return client.get(KEY, timeout)
+
+    def command(self, *arguments, code=0, timeout=30):
+        """What a command prints that asks the cluster."""
+        return quorate(*arguments, "--endpoints", self.endpoints, "--timeout", timeout, code=code)
+
+    @property
+    def endpoints(self):
+        return ",".join(member.client_address for member in self.members.values())
+
+    def write(self):
+        """Write what must be there from now on."""
+        self.command("put", KEY, VALUE)
+        self._guard = self._guard or gevent.spawn(self._watch)
+
+    # The guard
+
+    def nothing_missing(self):
+        assert self._missing == [], "an acknowledged write is missing at members that say they are ready"
+
+    def _watch(self):
+        while True:
+            for member in [*self.members.values()]:
+                if member.runs and member.is_ready:
+                    try:
+                        found = self.read(member, 1)
+                    except RaftError:
+                        continue  # it has said in time that it cannot serve
+                    if found != VALUE.encode():
+                        self._missing.append((member.id, found))
+            gevent.sleep(LOOK_S)
+
+    def close(self):
+        if self._guard is not None:
+            self._guard.kill()
