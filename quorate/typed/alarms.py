@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import inspect
-from dataclasses import replace
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
 from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raft.features import SCHEMA_LEVEL
 
-from .annotations import annotations_of
 from .containers import PLAIN
-from .encoding import LEAN, VALUE_2, Encoding, Misfit
-from .kinds import Kind
+from .encoding import VALUE_2, Encoding, Misfit
 from .packing import pack_state, unpacker
 
 if TYPE_CHECKING:
@@ -20,7 +19,8 @@ if TYPE_CHECKING:
 
 TYPED = "()"  # ends the method's name in an alarm whose one argument holds all arguments, encoded by their annotations
 
-_LEAN = replace(LEAN, is_request=True)  # omits constant defaults, so that a new field does not change an alarm
+_STORED = replace(VALUE_2, version=1)
+_COMPARED = replace(_STORED, has_unset=False)
 
 MAX_ALARMS = 1_000_000
 SPARE = 64  # cancelled alarms allowed in the heap, beyond one per live alarm
@@ -33,23 +33,41 @@ class Alarm(NamedTuple):
     args: tuple[Any, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class Packed:
+    """The arguments of a `TYPED` alarm. Equal models may differ in which fields were set, so `key` omits that."""
+
+    key: bytes
+    data: bytes = field(compare=False)
+
+
 def alarm_of(machine: Machine, method: Any, args: tuple[Any, ...]) -> Alarm:
     """Return the identity of a call; raise `TypeError` if other members could not make it."""
     name = getattr(method, "__name__", "")
     if getattr(method, "__self__", None) is not machine or not callable(getattr(type(machine), name, None)):
         raise TypeError(f"{method!r} is not a method of this machine, so other members could not call it")
-    stored = machine._typed.calls[name].stored_name if name in machine._typed.calls else name
-    if PLAIN.issuperset(map(type, args)):
-        return Alarm(stored, args)
-    if machine._inside.level < SCHEMA_LEVEL:
+    if machine._inside.level < SCHEMA_LEVEL and not PLAIN.issuperset(map(type, args)):
         raise TypeError(
             f"below feature level 6, an alarm's arguments must be None, bool, int, float, str or bytes: {name}"
         )
+    return encode_call(machine, name, args)
+
+
+def encode_call(machine: Machine, name: str, args: tuple[Any, ...]) -> Alarm:
+    """Return the identity of a call under the schema in force."""
+    stored = machine._typed.stored_name(name)
+    if PLAIN.issuperset(map(type, args)):
+        return Alarm(stored, args)
+    typed = list(zip(machine._inside.schema.view.kinds_of_alarm(name, len(args)), args, strict=True))
     try:
-        encoded = [kind.encode(each, _LEAN) for kind, each in zip(_kinds(machine, name, len(args)), args, strict=True)]
+        key, data = ([kind.encode(each, encoding) for kind, each in typed] for encoding in (_COMPARED, _STORED))
     except Misfit as misfit:
         raise TypeError(f"{misfit.describe(f'an argument of the alarm {name}')}; annotate it with its type") from None
-    return Alarm(stored + TYPED, (pack_state(encoded),))
+    if all(isinstance(each, tuple(PLAIN)) for each in args):  # a restored member has a str where others have a StrEnum
+        args = tuple([kind.read(each, VALUE_2) for (kind, _), each in zip(typed, data, strict=True)])
+        if PLAIN.issuperset(map(type, args)):
+            return Alarm(stored, args)
+    return Alarm(stored + TYPED, (Packed(pack_state(key), pack_state(data)),))
 
 
 def method_of(machine: Machine, alarm: Alarm) -> str:
@@ -64,37 +82,45 @@ def call_of(machine: Machine, alarm: Alarm, encoding: Encoding = VALUE_2) -> tup
     name = method_of(machine, alarm)
     if not alarm.method.endswith(TYPED):
         return name, alarm.args
-    encoded = next(unpacker(alarm.args))
-    kinds = _kinds(machine, name, len(encoded))
+    encoded = next(unpacker(_saved(alarm)))
+    kinds = machine._inside.schema.view.kinds_of_alarm(name, len(encoded))
     return name, tuple([kind.read(each, encoding) for kind, each in zip(kinds, encoded, strict=True)])
 
 
-def _kinds(machine: Machine, name: str, count: int) -> list[Kind]:
-    view = machine._inside.schema.view
-    if (name, count) not in view.alarm_kinds:
-        function = getattr(view.machine, name)
-        annotations = annotations_of(function, function.__module__)
-        names = [*list(inspect.signature(function).parameters)[1:], *[""] * count][:count]
-        view.alarm_kinds[name, count] = [view.kinds.of(annotations.get(each, Any)) for each in names]
-        view.kinds.finish()
-    return view.alarm_kinds[name, count]
+def _saved(alarm: Alarm) -> tuple[Any, ...]:
+    return (alarm.args[0].data,) if alarm.args and type(alarm.args[0]) is Packed else alarm.args
+
+
+def _duplicate(alarm: Alarm, number: int) -> Alarm:
+    return Alarm(alarm.method, (*alarm.args, number)) if number and alarm.method.endswith(TYPED) else alarm
 
 
 class Alarms:
     """A machine's pending alarms (timers in log time).
 
+    Alarms that differed only in a field that has been removed all fire, and are cancelled together. Such duplicates
+    are numbered from the last one due, so that firing leaves no gap.
+
     Attributes:
         due_ms: the log time of the next alarm, or None.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, pending: Sequence[tuple[int, Alarm]] = ()) -> None:
         self.due_ms: int | None = None
         self._set: dict[Alarm, tuple[int, int]] = {}  # due time and sequence number
         self._heap: list[tuple[int, int, Alarm]] = []  # includes cancelled and rescheduled alarms
         self._number = 0
+        later = Counter(alarm for _, alarm in pending)
+        for due_ms, alarm in pending:
+            later[alarm] -= 1
+            self.set(_duplicate(alarm, later[alarm]), due_ms)
 
     def __len__(self) -> int:
         return len(self._set)
+
+    def has_typed(self) -> bool:
+        """Whether any alarm is `TYPED`."""
+        return any(alarm.method.endswith(TYPED) for alarm in self._set)
 
     def set(self, alarm: Alarm, due_ms: int) -> None:
         """Set or reschedule an alarm."""
@@ -108,9 +134,11 @@ class Alarms:
 
     def cancel(self, alarm: Alarm) -> bool:
         """Cancel an alarm; return whether it was set."""
-        was_set = self._set.pop(alarm, None) is not None
+        count = 0
+        while self._set.pop(_duplicate(alarm, count), None):
+            count += 1
         self._look()
-        return was_set
+        return count > 0
 
     def take(self) -> Alarm:
         """Pop the next alarm, which must exist. Ties fire in the order in which they were set."""
@@ -121,7 +149,7 @@ class Alarms:
     def saved(self) -> list[tuple[int, str, tuple[Any, ...]]]:
         """Return (due time, method, arguments) for every alarm, in firing order."""
         ordered = sorted((due_ms, number, alarm) for alarm, (due_ms, number) in self._set.items())
-        return [(due_ms, alarm.method, alarm.args) for due_ms, _, alarm in ordered]
+        return [(due_ms, alarm.method, _saved(alarm)) for due_ms, _, alarm in ordered]
 
     def _look(self) -> None:
         heap = self._heap

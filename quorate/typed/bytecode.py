@@ -33,10 +33,8 @@ _ACCESSES = ("LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR", "STORE_ATTR", "DELET
 def names_by_method(cls: type) -> dict[str, set[str]]:
     """Return, for each method, the attribute names in its code and in that of the methods that it mentions."""
     direct: dict[str, set[str]] = {}
-    for base in filter(_is_users, cls.__mro__):
-        for name, value in vars(base).items():
-            for function in _functions(value):
-                direct.setdefault(name, set()).update(_names(function.__code__))
+    for name, code in _methods(cls):
+        direct.setdefault(name, set()).update(_names(code))
     closed = {}
     for method in direct:
         names: set[str] = set()
@@ -47,6 +45,22 @@ def names_by_method(cls: type) -> dict[str, set[str]]:
             pending += found
         closed[method] = names
     return closed
+
+
+@lru_cache(maxsize=16)
+def alarm_methods(cls: type) -> list[str]:
+    """Return the methods that code which sets alarms refers to without calling them."""
+    names = names_by_method(cls)
+    codes = [code for name, method in _methods(cls) if "alarm" in names[name] for code in _nested(method)]
+    loads = [step for code in codes for step in dis.get_instructions(code) if step.opname == "LOAD_ATTR"]
+    # A call uses LOAD_METHOD in Python 3.11, and later a flag, which `argrepr` adds to the name.
+    return sorted(names.keys() & {step.argrepr for step in loads})
+
+
+def _methods(cls: type) -> Iterator[tuple[str, CodeType]]:
+    for base in filter(_is_users, cls.__mro__):
+        for name, value in vars(base).items():
+            yield from ((name, function.__code__) for function in _functions(value))
 
 
 def _names(method: CodeType) -> Iterator[str]:

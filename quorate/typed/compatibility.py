@@ -42,8 +42,9 @@ class Compatibility:
             if before == owner
         }
         self.problems = [*self._removals(), *self._changes(), *self._additions()]
+        alarms_differ = schema.parts[FIELDS].keys() != own.schema.parts[FIELDS].keys()
         self.is_exact = (schema.version, schema.oldest) == (own.schema.version, own.schema.oldest) and not (
-            self.pending or self.missing or self.defaults or found.changed
+            self.pending or self.missing or self.defaults or found.changed or alarms_differ
         )
 
     def _old(self, key: Key) -> Part:

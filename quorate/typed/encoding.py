@@ -97,6 +97,7 @@ class Encoding:
             spelling of annotations or the Python version.
         is_strict: whether to reject an instance of a subclass, such as a `StrEnum` member where a str belongs.
         is_lean: whether to omit every field that equals its default.
+        has_unset: whether a pydantic model lists the fields that were not set explicitly.
         rows, objects: the shared objects of the snapshot being written or read, respectively.
         removed: checks snapshot fields that the class no longer has.
         choices: the alternatives chosen so far by recursive unions within one value.
@@ -111,6 +112,7 @@ class Encoding:
     version: int = 0
     is_strict: bool = False
     is_lean: bool = False
+    has_unset: bool = True
     rows: Rows | None = None
     objects: Objects | None = None
     removed: RemovedFields | None = None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from binascii import crc32
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
@@ -15,6 +16,7 @@ from .encoding import LEVEL, Unacceptable
 from .errors import WrongState
 from .packing import pack_state, unpack_request, unpacker
 from .replica import HELPERS, Replica
+from .schema import COMMANDS
 
 if TYPE_CHECKING:
     from .in_force import SchemaInForce
@@ -121,8 +123,10 @@ class Hooks:
 
     @property
     def layout(self) -> int:
-        """A checksum of the names of the fields in force."""
-        return self.schema.view.layout(self._replica.version)
+        """A checksum of the names of the fields in force, and of those that the class lacks, which alarms may hold."""
+        missing = self.schema.fit.missing if self.schema.fit else ()
+        lacked = sorted(f"{owner}.{name}" for owner, name in missing if owner != COMMANDS and not owner.endswith("()"))
+        return crc32(" ".join(lacked).encode(), self.schema.view.layout(self._replica.version))
 
     def _canonical(self) -> Iterator[bytes]:
         with self._machine._typed.defaultdicts.lock:

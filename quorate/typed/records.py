@@ -135,7 +135,7 @@ class Named(Composite):
         if encoding.is_request and any(self.ignored.get(name) != pack_state(plain[name]) for name in unknown):
             raise Misfit(self.text, plain)
         if encoding.removed is not None:
-            for name in sorted(unknown - set(self.pending)):  # a pending alarm may hold a field that is out of force
+            for name in sorted(unknown - {*self.pending, *self.ignored}):  # the schema accounts for those
                 encoding.removed.check(f".{name}", plain[name], missing)
 
 
@@ -218,6 +218,7 @@ class Record(Named):
             encoding.version,
             encoding.is_strict,
             encoding.is_lean,
+            encoding.has_unset,
         )
         if style not in self._omitted:
             omitted = self._omitted[style] = []  # set first: a default may be an instance of this class
@@ -288,7 +289,7 @@ class Models(Record):
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
         written = super().write_inline(taken[0], encoding)
-        if unset := sorted(written.keys() - map(self._attributes.get, taken[1])):
+        if encoding.has_unset and (unset := sorted(written.keys() - map(self._attributes.get, taken[1]))):
             written[UNSET] = unset
         return written
 

@@ -17,7 +17,7 @@ from actors.log import logger
 from raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
 
 from . import answers, snapshots
-from .alarms import TYPED, Alarm, Alarms, call_of, method_of
+from .alarms import TYPED, Alarm, Alarms, call_of, encode_call, method_of
 from .checksums import Checksums
 from .determinism import Watchdog
 from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit
@@ -175,6 +175,10 @@ class Replica:
             return False
         if before.fit and after.fit:
             self._activate(machine, before.fit.pending - after.fit.pending, after)
+        if after.view is not before.view and self.alarms.has_typed():  # their identities depend on the fields in force
+            calls = [(due_ms, call_of(machine, Alarm(method, args))) for due_ms, method, args in self.alarms.saved()]
+            self.schema = after
+            self.alarms = Alarms([(due_ms, encode_call(machine, *call)) for due_ms, call in calls])
         self.schema = after
         is_first = before.schema is None and after.schema is not None
         if not (is_first or after.has_removed_from(before)):
@@ -232,10 +236,8 @@ class Replica:
         found, schema, heading = self._read(machine, chunks, None)
         before, self.schema = self.schema, schema
         try:
-            alarms = Alarms()
-            for due_ms, method, args in found.values.get(snapshots.ALARMS, ()):
-                if _can_ring(machine, Alarm(method, args)):
-                    alarms.set(Alarm(method, args), due_ms)
+            saved = found.values.get(snapshots.ALARMS, ())
+            alarms = Alarms([(due_ms, each) for due_ms, *call in saved if (each := _restored(machine, Alarm(*call)))])
         except ValueError:
             self.schema = before
             raise
@@ -291,20 +293,21 @@ def _set_fields(machine: Machine, values: dict[str, Any]) -> None:
         vars(machine)[field.attribute] = values[name] if name in values else initial(field)
 
 
-def _can_ring(machine: Machine, alarm: Alarm) -> bool:
-    """Whether the class can make a pending call; if not, raise `ValueError`, unless losing it is accepted."""
+def _restored(machine: Machine, alarm: Alarm) -> Alarm | None:
+    """Return a saved alarm as this class would set it. If it cannot, raise `ValueError`, unless that is accepted."""
     name, cls = method_of(machine, alarm), machine._typed.machine
     problem = f"which {cls.__name__} does not define; keep the method"
     try:
         if hasattr(cls, name):
             problem = "whose arguments have changed; keep them until the alarm has fired, and add a new method"
             strict = replace(VALUE_2, removed=RemovedFields(machine.oldest, 0, {}))
-            machine._typed.check_call(name, len(call_of(machine, alarm, strict)[1]))
-            return True
+            _, args = call_of(machine, alarm, strict)
+            machine._typed.check_call(name, len(args))
+            return encode_call(machine, name, args)
     except (Misfit, AttributeError, LookupError, TypeError, ValueError):
         pass
     if machine._inside.schema.accepts_any:
-        return False
+        return None
     raise _AlarmDiffers(cls.name, [f"an alarm in the snapshot calls {name}, {problem}"])
 
 

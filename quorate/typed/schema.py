@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from .specification import Specification
 
 FIELDS, COMMANDS = "fields", "commands"
+ALARM = "alarm "  # begins the name of an alarm's argument, which is state, and so is listed in `FIELDS`
 RESULT = "return"  # no argument can have this name
 OPTIONAL = b""  # the default of a part that may be absent, but has no fixed value
 VARYING = b"\xc1"  # likewise, if the value depends on when or where it is computed; no packed value begins like this
@@ -114,7 +115,7 @@ def label(key: Key) -> str:
     """Name a part in a message."""
     owner, name = key
     if owner in (FIELDS, COMMANDS):
-        return f"the {owner[:-1]} {name}"
+        return f"the {name}," if name.startswith(ALARM) else f"the {owner[:-1]} {name}"
     if owner.endswith("()"):
         return f"the result of {owner[:-2]}" if name == RESULT else f"the argument {name} of {owner[:-2]}"
     return f"{owner}.{name}"
@@ -143,6 +144,8 @@ class Extraction:
             for one in declared.parameters:
                 default = None if one.is_required else self._default(one.kind, partial(getattr, one, "default"))
                 own[one.name] = self.part(one.kind, default, one.since)
+        for name, (_, kind) in specification.alarm_arguments.items():
+            self._parts[FIELDS][name] = self.part(kind, OPTIONAL)
         parts = {owner: dict(sorted(own.items())) for owner, own in sorted(self._parts.items())}
         self.schema = Schema(machine.version, machine.oldest, parts)
 
@@ -251,8 +254,10 @@ def difference(earlier: Schema, own: Schema, version: int) -> Difference:
     pairs = found.owners = [(FIELDS, FIELDS), (COMMANDS, COMMANDS)]
     for before, after in pairs:  # grows as it is read
         old, new = earlier.parts[before], own.parts[after]
-        found.added |= {(after, name) for name in new.keys() - old.keys()}
-        found.missing |= {(before, name) for name in old.keys() - new.keys()}
+        # An alarm's method may come and go: a restore checks those of the pending alarms.
+        alarms = {name for name in old | new if before == FIELDS and name.startswith(ALARM)}
+        found.added |= {(after, name) for name in new.keys() - old.keys() - alarms}
+        found.missing |= {(before, name) for name in old.keys() - new.keys() - alarms}
         for name in sorted(old.keys() & new.keys()):
             was, now, keys = old[name], new[name], ((before, name), (after, name))
             if was.type != now.type or max(was.since, version) != max(now.since, version):

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import binascii
 import inspect
+from contextlib import suppress
 from functools import cache, cached_property, partial
 from typing import TYPE_CHECKING, Any, ClassVar, Final, get_origin
 
 from .annotations import Kinds, annotations_of, check_unique
-from .bytecode import ANYTHING, names_by_method
+from .bytecode import ANYTHING, alarm_methods, names_by_method
 from .constants import check_constants
 from .containers import Mapping
 from .declarations import mark_of
@@ -19,7 +20,7 @@ from .kinds import Kind, reachable
 from .packing import unpacker
 from .records import Field, Named, Record
 from .requests import Declared, Requests
-from .schema import COMMANDS, FIELDS, OPTIONAL, VARYING, Extraction
+from .schema import ALARM, COMMANDS, FIELDS, OPTIONAL, VARYING, Extraction
 from .snapshots import ALARMS
 from .strangers import UnknownCommandLog
 from .type_names import written
@@ -117,14 +118,52 @@ class Specification:
     def field_users(self) -> dict[str, list[str]]:
         """For each field, the commands and other methods that may refer to it."""
         methods = {
-            self.calls[name].stored_name if name in self.calls else name: names
+            self.stored_name(name): names
             for name, names in names_by_method(self.machine).items()
             if name not in self.calls or self.calls[name].mark.is_command
         }
+        attributes = {name: field.attribute for name, field in self.fields.items()}
+        attributes |= {name: method for name, (method, _) in self.alarm_arguments.items()}
         return {
-            name: sorted(method for method, names in methods.items() if names & {field.attribute, ANYTHING})
-            for name, field in self.fields.items()
+            name: sorted(method for method, names in methods.items() if names & {attribute, ANYTHING})
+            for name, attribute in attributes.items()
         }
+
+    def stored_name(self, method: str) -> str:
+        """Return the name that the log and snapshots use for a method."""
+        return self.calls[method].stored_name if method in self.calls else method
+
+    @cached_property
+    def alarm_arguments(self) -> dict[str, tuple[str, Kind]]:
+        """The method and kind of each alarm argument that can hold a record, by its name in the schema."""
+        found = {}
+        for method in alarm_methods(self.machine):
+            with suppress(InvalidMachine, AttributeError, TypeError):  # plain arguments need no usable annotation
+                for at, annotation in enumerate(self._parameters(method), 1):
+                    trial = Kinds()  # a failure must leave no incomplete kind behind
+                    if _records_in([trial.of(annotation)]):
+                        trial.finish()
+                        found[f"{ALARM}{self.stored_name(method)}, argument {at}"] = method, self.kinds.of(annotation)
+                        self.kinds.finish()
+        return found
+
+    def kinds_of_alarm(self, method: str, count: int) -> list[Kind]:
+        """Return the kinds of a method's first arguments; raise `TypeError` if the schema lacks a record in them."""
+        if (method, count) in self.alarm_kinds:
+            return self.alarm_kinds[method, count]
+        kinds = [self.kinds.of(each) for each in [*self._parameters(method), *[Any] * count][:count]]
+        self.kinds.finish()
+        if _records_in(kinds).difference(*self.extraction.kinds.values()):
+            raise TypeError(
+                f"the schema lacks a class that the alarm {method} takes; set it in a method of the machine, as "
+                f"self.alarm(…, self.{method}, …)"
+            )
+        return self.alarm_kinds.setdefault((method, count), kinds)
+
+    def _parameters(self, method: str) -> list[Any]:
+        function = getattr(self.machine, method)
+        annotations = annotations_of(function, function.__module__)
+        return [annotations.get(each, Any) for each in inspect.signature(function).parameters][1:]
 
     @cache  # noqa: B019 (classes live as long as the process)
     def check_call(self, method: str, count: int) -> None:
@@ -177,6 +216,10 @@ class Specification:
         inside = [kind for kind in reachable((field.kind for field in own), version) if isinstance(kind, Named)]
         names = [(f".{field.name}", field.since) for kind in inside for field in kind.fields if field.since <= version]
         return sorted(names + [(field.name, field.since) for field in own])
+
+
+def _records_in(kinds: list[Kind]) -> set[Kind]:
+    return {kind for kind in reachable(kinds) if isinstance(kind, Named)}
 
 
 def _as_in_force(field: Field, fit: Compatibility, owner: str) -> Field:

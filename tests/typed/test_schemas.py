@@ -121,7 +121,7 @@ def test_renamed_field_of_a_pending_alarm_is_refused():
     old, _ = release(ALARMS, name="Bank")
     old.apply(request(old, "owe", 5))
 
-    with pytest.raises(SchemaDiffers, match="collect, whose arguments have changed"):
+    with pytest.raises(SchemaDiffers, match="Debt.cents is missing"):
         release(ALARMS.replace("cents: int = 0", "amount: int = 0"), old, "Bank")
 
 

@@ -1,0 +1,173 @@
+"""A pending alarm keeps its values and its identity when the class of its argument is edited."""
+
+import pytest
+
+from quorate import CommandFailed, SchemaDiffers
+
+pytestmark = pytest.mark.contract("T4")
+
+SOURCE = """
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Annotated
+from pydantic import BaseModel
+from quorate import Machine, Was, command
+
+{heading}
+    {fields}
+
+class Bank(Machine):
+    version, oldest = 2, {oldest}
+    paid: list[int]
+    {more}
+
+    @command
+    def owe(self, tag: int = 7) -> None:
+        self.alarm(10 + tag, self.collect, {debt})
+
+    @command
+    def forgive(self, tag: int = 7) -> bool:
+        return self.cancel_alarm(self.collect, {debt})
+
+    def collect(self, debt: Debt) -> None:
+        self.paid.append(debt.cents)
+"""
+FIRST = {"fields": "cents: int = 5; tag: int = 0", "debt": "Debt(cents=5, tag=tag)", "oldest": 1, "more": ""}
+FORMS = {
+    "only in alarms": {"heading": "@dataclass\nclass Debt:"},
+    "also in a field": {"heading": "@dataclass\nclass Debt:", "more": "debts: list[Debt]"},
+    "model": {"heading": "class Debt(BaseModel):"},
+}
+EDITS = {
+    "reordered": {"fields": "tag: int = 0; cents: int = 5"},
+    "renamed": {"fields": "cents: int = 5; a: Annotated[int, Was('tag')] = 0", "debt": "Debt(cents=5, a=tag)"},
+    "added": {"fields": "cents: int = 5; tag: int = 0; fee: int = 1", "debt": "Debt(cents=5, tag=tag, fee=1)"},
+    "removed": {"fields": "cents: int = 5", "debt": "Debt(cents=5)", "oldest": 2},
+    "other default": {"fields": "cents: int = 6; tag: int = 7", "oldest": 2},
+}
+
+
+def release(form, edit=None, after=None, source=SOURCE):
+    names = {"__name__": "bank"}
+    exec(source.format(**FIRST | FORMS[form] | (edit or {})), names)
+    machine = names["Bank"]()
+    if after is None:
+        agree(machine)
+    else:
+        machine.restore(after.snapshot())
+    return machine
+
+
+def agree(*machines):
+    """Apply the schema entry that these members call for, if any."""
+    leader, *others = (each.__quorate__.schema for each in machines)
+    if entry := leader.decide([each.wish() for each in others], is_complete=True, may_wait=False):
+        for each in machines:
+            each.__quorate__.change_schema(entry[0])
+
+
+def call(machine, name, *args):
+    declared = machine._typed.calls[name]
+    return declared.answer(machine.apply(declared.encode(args, {})))
+
+
+@pytest.mark.parametrize("stage", ["started", "mixed", "complete"])
+@pytest.mark.parametrize("edit", EDITS)
+@pytest.mark.parametrize("form", FORMS)
+def test_pending_alarm_fires_and_matches_throughout_a_rolling_deploy(form, edit, stage):
+    for then, result, paid in [(None, None, [5]), ("owe", None, [5]), ("forgive", True, [])]:
+        one = release(form)
+        call(one, "owe")
+        other = release(form, EDITS[edit], one)
+        if stage != "started":
+            agree(one, other)
+        if stage == "complete":
+            one = release(form, EDITS[edit], one)
+            agree(one, other)
+
+        if stage != "started" or one.__quorate__.layout == other.__quorate__.layout:
+            assert one.__quorate__.by_field() == other.__quorate__.by_field()
+        for machine in (one, other):
+            assert (then and call(machine, then)) == result
+            machine.pass_time(100)
+            assert machine.paid == paid
+
+
+@pytest.mark.parametrize("fired", range(4))
+def test_alarms_that_differed_in_a_removed_field_all_fire_until_cancelled(fired):
+    old = release("only in alarms")
+    for tag in (2, 1, 3):
+        call(old, "owe", tag)
+    new = release("only in alarms", EDITS["removed"], old)
+    agree(old, new)
+
+    for machine in (old, new, release("only in alarms", after=new)):
+        machine.pass_time(10 + fired)
+        assert call(machine, "forgive") == (fired < 3)
+        machine.pass_time(100)
+        assert machine.paid == [5] * fired
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_undeclared_default_is_refused(form):
+    with pytest.raises(SchemaDiffers, match=r"the default of Debt\.cents was 5 and is now 6"):
+        release(form, {"fields": "cents: int = 6; tag: int = 0"}, release(form))
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_new_field_can_be_rolled_back_until_an_alarm_has_used_it(form):
+    old = release(form)
+    call(old, "owe")
+    new = release(form, EDITS["added"], old)
+    agree(new)
+
+    old = release(form, after=new)
+    agree(old)
+    assert call(old, "forgive")
+    call(new, "owe")
+    with pytest.raises(SchemaDiffers, match=r"Debt\.fee is missing"):
+        release(form, after=new)
+
+
+def test_method_without_pending_alarms_can_be_renamed_and_its_types_stay_guarded():
+    renamed = SOURCE.replace("collect", "charge")
+    new = release("model", after=release("model"), source=renamed)
+    agree(new)
+
+    with pytest.raises(SchemaDiffers, match="the default of"):
+        release("model", {"fields": "cents: int = 6; tag: int = 0"}, new, renamed)
+
+
+def test_class_that_only_a_helper_takes_is_not_in_the_schema():
+    source = SOURCE.replace("self.collect, {debt}", "self.owe, self.collect({debt})")
+    old = release("model", source=source)
+
+    assert release("model", {"fields": "other: str"}, old, source).__quorate__.schema.is_settled
+
+
+def test_alarm_cannot_hold_a_class_that_the_schema_lacks():
+    machine = release("model", source=SOURCE.replace("self.collect", "getattr(self, 'collect')"))
+
+    with pytest.raises(CommandFailed):
+        call(machine, "owe")
+    assert "the schema lacks a class" in machine.__quorate__.last_failure
+
+
+def test_model_keeps_the_fields_that_were_set():
+    source = SOURCE.replace("debt.cents", "debt.model_dump(exclude_unset=True)")
+    machine = release("model", {"debt": "Debt(tag=0)"}, source=source)
+    call(machine, "owe")
+
+    machine.pass_time(100)
+    assert machine.paid == [{"tag": 0}]
+
+
+@pytest.mark.contract("T1")
+def test_enum_member_in_a_str_field_matches_its_alarm_after_a_restore():
+    edit, source = {"more": "stage: str", "debt": "self.stage"}, SOURCE.replace("debt: Debt", "debt: str")
+    source = source.replace("self.alarm(", "self.stage = StrEnum('Stage', ['due']).due; self.alarm(")
+    machine = release("model", edit, source=source)
+    call(machine, "owe")
+
+    for each in (machine, release("model", edit, machine, source)):
+        assert call(each, "forgive")
