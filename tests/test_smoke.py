@@ -3,7 +3,8 @@
 from contextlib import ExitStack, closing
 
 from quorate import Client
-from tests.support.daemons import T, leader_of, trio, until
+from tests.support.daemons import leader_of, trio
+from tests.support.waiting import T, until
 
 
 def test_three_daemons_keep_a_write_when_the_leader_is_killed(tmp_path):

@@ -27,8 +27,8 @@ from raft.events.observer import Committed, ConfigurationChanged, MessageReceive
 from raft.membership import Configuration
 from raft.messages import Append, SnapshotChunk
 from raft.snapshot import Snapshot
-from tests.support.local_clusters import wait_until
 from tests.support.patience import Patience
+from tests.support.waiting import until
 
 SECRET = b"secret"
 MEMBERS = Configuration(("n1", "n2"))
@@ -105,7 +105,7 @@ def test_blocked_event_loop_is_reported_with_its_stack(logged, monkeypatch):
     for _ in range(2):
         gevent.spawn(holds_up).join()
         gevent.sleep(0.001)
-    wait_until(lambda: not watch._unjudged and any("holds_up" in line for line in logged))
+    until(lambda: not watch._unjudged and any("holds_up" in line for line in logged))
     watch.close()
 
     first, second = [block for block in watch.blocks() if "holds_up" in block["stack"]]

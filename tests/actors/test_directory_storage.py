@@ -20,6 +20,7 @@ from raft.storage.errors import WrongOwner
 from raft.storage.fingerprint import EMPTY, extended
 from raft.storage.snapshots import PIECE_BYTES
 from tests.support.descriptors import open_descriptors
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.real_time  # its disks take their time in threads
 
@@ -54,14 +55,6 @@ def storage(tmp_path):
 def append(number, first, count=3):
     entries = tuple(Entry(index, 1, COMMAND, b"x" * 50, 0) for index in range(first, first + count))
     return Write(number, 1 if number == 1 else None, None, entries)
-
-
-def until(condition, seconds=5.0):
-    for _ in range(int(seconds / 0.01)):
-        if condition():
-            return
-        gevent.sleep(0.01)
-    raise AssertionError("it has not come about in time")
 
 
 @pytest.mark.contract("M6")

@@ -25,7 +25,8 @@ from raft.driver.requests import STALE, Backup, Propose, ProposeAll, Read, ReadA
 from raft.errors import NotLeader, OutcomeUnknown
 from raft.events.observer import CampaignLost, RoleChanged, TransferEnded
 from raft.members.eligibility import _MAY_HAVE_LOST
-from tests.support.local_clusters import T, raft_status, wait_until
+from tests.support.local_clusters import raft_status
+from tests.support.waiting import T, until
 
 STRANGE = 'a"b\\c{d="e"}\nf,g|h:i#é'
 
@@ -92,7 +93,7 @@ def test_cluster_activity_is_reflected_in_metrics(tmp_path):
         leader = cluster.wait_for_leader(T)
         for number in range(5):
             cluster.put(f"k{number}", "v", T)
-        wait_until(lambda: raft_status(cluster, leader).applied_index == raft_status(cluster, leader).last_index)
+        until(lambda: raft_status(cluster, leader).applied_index == raft_status(cluster, leader).last_index)
         text = metrics.text()
         status = raft_status(cluster, leader)
         assert value(text, "server_is_leader", node=leader) == 1
@@ -113,14 +114,14 @@ def test_cluster_activity_is_reflected_in_metrics(tmp_path):
         follower = next(node for node in cluster.members if node != leader)
         cluster.kill(follower)
         cluster.put("k", "v", T)
-        wait_until(lambda: value(metrics.text(), "cluster_failure_tolerance", node=leader) == 0)
+        until(lambda: value(metrics.text(), "cluster_failure_tolerance", node=leader) == 0)
         text = metrics.text()
         assert value(text, "raft_follower_lag_entries", node=leader, follower=follower) > 0
         assert ("raft_term", frozenset({("node", follower)})) not in parsed(text), "a node that is down has no state"
         assert value(text, "raft_elections_won_total", node=follower) == 0, "what it has counted remains"
 
         cluster.restart(follower)
-        wait_until(lambda: value(metrics.text(), "cluster_failure_tolerance", node=leader) == 1)
+        until(lambda: value(metrics.text(), "cluster_failure_tolerance", node=leader) == 1)
         cluster.remove(follower, T)
         assert f'node="{follower}"' not in metrics.text()
 
@@ -449,7 +450,7 @@ def test_invalid_name_or_failing_source_does_not_stop_statsd_export(logged, monk
     monkeypatch.setattr("actors.metrics.statsd.EVERY_S", 0.001)
     sink = StatsdSink(Registry(), "a..b", 8125)
     sink.begin()
-    wait_until(lambda: logged)
+    until(lambda: logged)
     gevent.sleep(0.01)
     assert not sink._sending.ready()
     sink.close()
@@ -467,7 +468,7 @@ def test_unresolvable_host_is_reported_once(logged, monkeypatch):
     monkeypatch.setattr("actors.metrics.statsd.socket.getaddrinfo", unknown)
     sink = StatsdSink(Registry(), "statsd.invalid", 8125)
     sink.begin()
-    wait_until(lambda: len(tries) > 2)
+    until(lambda: len(tries) > 2)
     sink.close()
     assert [line for line in logged if "statsd.invalid:8125" in line] == [
         "WARNING cannot send metrics to statsd at statsd.invalid:8125: no such name\n"

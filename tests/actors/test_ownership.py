@@ -23,8 +23,8 @@ from raft.storage.disk import SYNC, perform
 from raft.storage.errors import DamagedStorage, WrongOwner
 from raft.storage.identity import Identity
 from raft.storage.store import create_from
-from tests.support.local_clusters import T
 from tests.support.logs import captured_log
+from tests.support.waiting import T
 
 pytestmark = pytest.mark.contract("A1")
 

@@ -8,7 +8,8 @@ import pytest
 from actors import Config, KeyValue, LocalCluster
 from actors.supervision.restorer import SLICE_S, SMALL_BYTES, GeventRestorer
 from raft.events.observer import RestoreProgress
-from tests.support.local_clusters import T, contents, level, others, wait_until
+from tests.support.local_clusters import contents, level, others
+from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.real_time  # machines that compute block the thread
 
@@ -50,7 +51,7 @@ def test_restore_yields_to_the_loop_between_chunks():
     assert not GeventRestorer(told.append).restore(machine, iter(CHUNKS), None)
 
     assert others_turns(machine) >= len(CHUNKS) - 1
-    wait_until(lambda: told)
+    until(lambda: told)
 
     assert machine.taken == CHUNKS
     assert [message.error for message in told] == [None]
@@ -65,7 +66,7 @@ def test_small_snapshot_is_restored_in_one_step():
 def test_machine_error_during_restore_is_reported():
     error, told = ValueError("no state"), []
     GeventRestorer(told.append).restore(Plain(error), iter(CHUNKS), None)
-    wait_until(lambda: told)
+    until(lambda: told)
     assert [message.error for message in told] == [error]
 
 
@@ -73,9 +74,9 @@ def test_cancelled_restore_is_fed_no_more_chunks():
     machine, told = Plain(), []
     restorer = GeventRestorer(told.append)
     restorer.restore(machine, iter(CHUNKS), None)
-    wait_until(lambda: machine.taken)
+    until(lambda: machine.taken)
     restorer.close()
-    wait_until(lambda: machine.left is not None)
+    until(lambda: machine.left is not None)
     assert isinstance(machine.left, gevent.GreenletExit)
     assert len(machine.taken) < len(CHUNKS)
     assert not told
@@ -108,7 +109,7 @@ def test_member_reports_restore_progress_and_completes(on_disk, tmp_path):
         for _ in ("it is sent a snapshot", "it starts from its own"):
             events.clear()
             cluster.restart(away)
-            wait_until(lambda: level(cluster))
+            until(lambda: level(cluster))
 
             told = [event for event in events if isinstance(event, RestoreProgress) and event.node == away]
             shares = [event.taken_bytes / event.size_bytes for event in told]

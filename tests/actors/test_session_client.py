@@ -25,7 +25,8 @@ from quorate.cluster.local_cluster import LOCAL_CONFIG
 from raft.driver.requests import Propose
 from raft.machines.session_commands import in_session, register
 from raft.machines.session_table import AHEAD, APPLIED, EXPIRED, FULL, NARROWED, REGISTERED, Reply
-from tests.support.local_clusters import Counter, T, level, others, raft_status, wait_until
+from tests.support.local_clusters import Counter, level, others, raft_status
+from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("C1")
 
@@ -58,7 +59,7 @@ def cluster():
 
 
 def totals(cluster):
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     return [(cluster.machine(node).total, cluster.machine(node).times) for node in cluster.members]
 
 
@@ -70,14 +71,12 @@ def ask(cluster, data):
 def take_without_an_answer(cluster, command):
     """Lets the followers store a command whose acknowledgements never reach the leader; returns leader and greenlet."""
     leader = cluster.wait_for_leader(T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     last_index = raft_status(cluster, leader).last_index
     for follower in others(cluster, leader):
         cluster.cut(follower, leader)
     asked = gevent.spawn(cluster.propose, command, T)
-    wait_until(
-        lambda: all(raft_status(cluster, follower).last_index > last_index for follower in others(cluster, leader))
-    )
+    until(lambda: all(raft_status(cluster, follower).last_index > last_index for follower in others(cluster, leader)))
     return leader, asked
 
 
@@ -98,7 +97,7 @@ def test_command_is_retried_after_a_leader_crash_and_applied_once(cluster):
 def test_command_logged_twice_is_applied_once(cluster):
     leader, asked = take_without_an_answer(cluster, b"10")
 
-    wait_until(lambda: raft_status(cluster, leader).role != "leader")  # it hears no echo; the command is in doubt
+    until(lambda: raft_status(cluster, leader).role != "leader")  # it hears no echo; the command is in doubt
     cluster.heal()
 
     assert asked.get(timeout=T) == 11
@@ -112,7 +111,7 @@ def test_unreplicated_command_is_completed_by_the_next_leader(cluster):
     last_index = raft_status(cluster, leader).last_index
     cluster.partition([leader])
     asked = gevent.spawn(cluster.propose, b"10", T)
-    wait_until(lambda: raft_status(cluster, leader).last_index > last_index)
+    until(lambda: raft_status(cluster, leader).last_index > last_index)
 
     assert asked.get(timeout=T) == 11
 
@@ -163,7 +162,7 @@ def test_sessions_survive_snapshots_restarts_and_installation():
             cluster.propose(b"1", T, session=False)
 
         cluster.restart(away)  # its log is gone elsewhere: it gets a snapshot
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert cluster._nodes[away].storage.load().base[0] > session
         for node in cluster.members:
             cluster.kill(node)

@@ -28,7 +28,7 @@ from raft.machines.kv_commands import put
 from raft.machines.session_commands import StoreBytes, in_session, plain, register
 from raft.messages import Append
 from tests.support.collector import Collector
-from tests.support.local_clusters import wait_until
+from tests.support.waiting import until
 
 CLIENT = TraceContext(0xA1 << 100, 0xB1)
 LEADER = TraceContext(0xA2 << 100, 0xB2)
@@ -349,16 +349,16 @@ def test_failing_collector_blocks_neither_shutdown_nor_the_log(collector, caplog
     sender = Sender(f"{collector.url}/v1/traces")
     spans = Spans("n1", sender)
     spans.begin("first").end()
-    wait_until(lambda: sender._reporting.fails)
+    until(lambda: sender._reporting.fails)
     collector.status = 503  # the library tries again after `Retry-After`
     spans.begin("second").end()
-    wait_until(lambda: collector.requests == 2)
+    until(lambda: collector.requests == 2)
     for _ in range(5):
         spans.begin("more than the queue takes").end()
 
     spans.close()
 
-    wait_until(lambda: not sending_threads())
+    until(lambda: not sending_threads())
     assert collector.requests == 2
     assert {record.name for record in caplog.records} == {"quorate"}  # OpenTelemetry itself logs nothing
 
@@ -379,4 +379,4 @@ def test_shutdown_does_not_wait_for_a_failing_collectors_reply(monkeypatch, send
 
         assert sending_threads(), "it waits still"
         connection.close()
-    wait_until(lambda: not sending_threads())
+    until(lambda: not sending_threads())

@@ -16,7 +16,7 @@ from actors.storage.space import SMALL_BYTES
 from raft.driver.actor import Persisted, StorageBroke
 from raft.entries import COMMAND, Entry
 from raft.ready import Write
-from tests.actors.test_directory_storage import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.real_time  # its disks take their time in threads
 

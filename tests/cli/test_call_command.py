@@ -11,7 +11,7 @@ from examples.scheduler import Scheduler
 from quorate import LocalCluster, Machine, Member, Refused, command, query
 from tests.cli.test_client_commands import Shell
 from tests.support.daemons import free_ports
-from tests.support.local_clusters import wait_until
+from tests.support.waiting import until
 from tests.typed.test_json import Divider
 
 
@@ -110,7 +110,7 @@ def test_command_with_validators_can_be_the_first_of_a_cluster(serve):
     _, shell = serve(machine=Divider)
 
     # It is refused until the new cluster has raised its feature level, which needs no command from a client.
-    wait_until(lambda: shell.run("call", "divide", '[{"parts": 2}]').stdout == "0.5\n")
+    until(lambda: shell.run("call", "divide", '[{"parts": 2}]').stdout == "0.5\n")
 
 
 def test_closed_standard_input_is_a_usage_error():

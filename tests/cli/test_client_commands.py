@@ -19,8 +19,8 @@ from quorate.cli.commands import status as status_module
 from quorate.cli.main import cli
 from tests.support.children import PIPE, Child
 from tests.support.keyring import Keyring
-from tests.support.nodes import wait_until
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
+from tests.support.waiting import until
 from transport_zmq import Client
 
 
@@ -101,7 +101,7 @@ def test_key_with_a_ttl_expires(shell):
     assert shell.json("put", "long", "1", "--ttl", "3600") == {"ok": True, "key": "long", "revision": 2, "lease": 1}
     assert shell.json("get", "--prefix", "long")["items"][0]["lease"] == 1
     assert shell.json("put", "k", "1", "--ttl", "1")["lease"] == 2
-    wait_until(lambda: shell.json("get", "--prefix", "k", code=None)["items"] == [], 20)
+    until(lambda: shell.json("get", "--prefix", "k", code=None)["items"] == [], timeout=20)
     assert "it must be 0.1 to 31536000 seconds" in shell("put", "k", "1", "--ttl", "-1", code=2)
 
 
@@ -277,7 +277,7 @@ def test_watch_prints_changes(shell, nodes):
                 process.wait(20)
                 process.stdout.close()
                 process.stderr.close()
-    wait_until(lambda: sum(len(node.port._watches) for node in nodes) == 0, 20)
+    until(lambda: sum(len(node.port._watches) for node in nodes) == 0, timeout=20)
 
 
 def test_invalid_or_compacted_watch_is_reported(shell, nodes):
@@ -304,8 +304,8 @@ def test_errors_name_the_cause_and_the_remedy(shell, nodes):
     assert nowhere.json("put", "k", "1", code=3)["error"] == "Unavailable"
     assert "it is already leader" in shell("transfer", leading(nodes).id, code=5)
     leader = leading(nodes)
-    wait_until(lambda: all(len(node.status.configuration.incarnations) == 3 for node in nodes))
-    wait_until(lambda: {node.status.commit_index for node in nodes} == {leader.status.last_index})  # no change goes on
+    until(lambda: all(len(node.status.configuration.incarnations) == 3 for node in nodes))
+    until(lambda: {node.status.commit_index for node in nodes} == {leader.status.last_index})  # no change goes on
     for node in nodes:
         if node is not leader:
             node.stop()
@@ -337,7 +337,7 @@ def test_status_names_members_whose_client_address_is_not_known_yet(shell, nodes
 
 def test_status_can_require_that_every_member_is_ready(shell, nodes, monkeypatch):
     leading(nodes)
-    wait_until(lambda: shell.json("status", "--require-ready", code=None)["ok"])
+    until(lambda: shell.json("status", "--require-ready", code=None)["ok"])
     ask = Client.status
 
     def status(*some, **more):
@@ -399,12 +399,12 @@ def test_status_and_member_commands_show_and_change_the_cluster(shell, nodes, tm
 
 def test_status_shows_followers_unreachable_from_the_leader(shell, nodes):
     silent = next(node for node in nodes if node is not leading(nodes))
-    wait_until(lambda: not _remark(shell, "no contact with"))
+    until(lambda: not _remark(shell, "no contact with"))
     silent.stop()
 
-    wait_until(lambda: (_remark(shell, f"no contact with {silent.id} for ") or "").startswith(leading(nodes).id))
+    until(lambda: (_remark(shell, f"no contact with {silent.id} for ") or "").startswith(leading(nodes).id))
     shell("put", "k", "1")
-    wait_until(lambda: _remark(shell, "makes no progress"))
+    until(lambda: _remark(shell, "makes no progress"))
     assert _remark(shell, "makes no progress").startswith(f"{silent.id}: ")
     (follower,) = [each for each in leading(nodes).status.followers if each.id == silent.id]
     assert (follower.heard, follower.silent_ms > 0) == (False, True)
@@ -436,7 +436,7 @@ def test_status_watch_refreshes_until_interrupted(shell, nodes, monkeypatch):
             lambda arguments=arguments, result=result: result.append(CliRunner().invoke(cli, arguments))
         )
         seen.clear()
-        wait_until(lambda times=times: sum(seen) > times)
+        until(lambda times=times: sum(seen) > times)
         watching.kill(KeyboardInterrupt)
         assert result[0].exit_code != 0
         assert result[0].stdout.count('"role": "leader"' if more else "leader") >= times

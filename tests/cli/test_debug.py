@@ -5,7 +5,8 @@ import os
 
 from quorate.client.client import Client
 from tests.daemon.test_one_daemon import T, bootstrapper, ready
-from tests.support.daemons import quorate, until
+from tests.support.daemons import quorate
+from tests.support.waiting import until
 
 
 def debug(daemon, *arguments):

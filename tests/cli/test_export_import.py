@@ -10,7 +10,7 @@ from quorate import Client, OutcomeUnknown
 from quorate.client.transactions import Transaction
 from raft.machines.kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES
 from tests.cli.test_client_commands import Shell
-from tests.support.nodes import T
+from tests.support.waiting import T
 
 GOOD = '{"key": "a", "value": "1"}\n'
 TEXT = GOOD + '\n  \n{"key": "gr\u00fc\u00df", "value": "one\u2028line \U0001f600"}'

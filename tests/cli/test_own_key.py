@@ -3,7 +3,8 @@
 import json
 import subprocess
 
-from tests.support.daemons import CHECKOUT, Daemon, free_ports, quorate, until
+from tests.support.daemons import CHECKOUT, Daemon, free_ports, quorate
+from tests.support.waiting import until
 from transport_zmq.security.allow_list_file import allow
 from transport_zmq.security.keys import KeyPair
 

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.daemons import quorate, until
+from tests.support.daemons import quorate
+from tests.support.waiting import until
 
 
 def test_demo_loses_no_write_when_the_leader_is_killed(tmp_path):

@@ -8,8 +8,8 @@ from quorate import Client, KeyValue
 from tests.cli.test_client_commands import Shell
 from tests.support.keyring import Keyring
 from tests.support.machines import Sums
-from tests.support.nodes import T
 from tests.support.served import cluster
+from tests.support.waiting import T
 from tests.typed.machines import Stock
 
 STOCK = ("--machine", "tests.typed.machines:Stock")

@@ -6,9 +6,10 @@ import pytest
 
 from actors.text import one_line
 from tests.support.children import PIPE, Child
-from tests.support.nodes import configuration_of, wait_until
+from tests.support.nodes import configuration_of
 from tests.support.served import ALONE, ServedNode, leading
 from tests.support.terminal import on_terminal
+from tests.support.waiting import until
 from transport_zmq import Client
 
 pytestmark = pytest.mark.contract("A4")
@@ -64,7 +65,7 @@ def test_member_id_with_control_characters_can_be_removed_by_its_escaped_form(no
     assert "\x1b" not in listed
     assert SHOWN in listed
     assert one_line(EVIL_ADDRESS) in listed
-    wait_until(lambda: any(not follower.heard for follower in node.status.followers))
+    until(lambda: any(not follower.heard for follower in node.status.followers))
     table, _ = on_terminal(*at(node, "status"))
     assert "\x1b" not in table
 

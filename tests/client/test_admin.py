@@ -8,9 +8,9 @@ from actors.client import in_time
 from actors.storage.backup_file import BackupWriter
 from quorate import LEARNER, Change, Client, Config, InvalidChange, LocalCluster, UnknownNode
 from tests.support.front_ends import InAsyncio
-from tests.support.nodes import T
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
 from tests.support.threads import in_a_thread
+from tests.support.waiting import T
 
 STEADY = Config(election_timeout_ms=3000, heartbeat_interval_ms=50)  # a transfer fails after one election timeout
 

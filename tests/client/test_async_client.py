@@ -14,8 +14,8 @@ from raft.machines.session_table import SessionLimits
 from tests.support.front_ends import InAsyncio
 from tests.support.keyring import Keyring
 from tests.support.machines import CountingStore
-from tests.support.nodes import T, wait_until
 from tests.support.served import cluster, endpoints_of, leading
+from tests.support.waiting import T, until
 from transport_zmq import AsyncClient, ClientClosed, Unauthorized, WrongLoop
 from transport_zmq.errors import NotAdmitted
 
@@ -114,7 +114,7 @@ def test_cancelled_calls_free_their_window_slots_and_apply_at_most_once(nodes, f
 
 
 def test_cancellation_during_session_open_or_leader_search_blocks_no_other_call(nodes, front):
-    wait_until(lambda: front.status()[0].node is not None)
+    until(lambda: front.status()[0].node is not None)
     for node in nodes:
         node.port.close()  # nobody can be asked
 

@@ -26,8 +26,8 @@ from quorate.recipes import (
 )
 from raft.errors import InvalidConfig, OutcomeUnknown
 from tests.support.front_ends import InAsyncio
-from tests.support.nodes import T, wait_until
 from tests.support.served import cluster, endpoints_of
+from tests.support.waiting import T, until
 from transport_zmq import Client
 
 Event = monkey.get_original("threading", "Event")
@@ -126,12 +126,12 @@ def test_blocking_and_async_clients_share_a_lock_and_an_election(front, client):
                 return
 
     observing = gevent.spawn(front.run, observe())
-    wait_until(lambda: seen == [None])
+    until(lambda: seen == [None])
     candidate = AsyncElection(front.client, "e")
     with Lock(client, "l"):
         other = AsyncLock(front.client, "l")
         waiting = gevent.spawn(front.run, other.acquire())
-        wait_until(lambda: len(client.prefix("l/").items) == 2)
+        until(lambda: len(client.prefix("l/").items) == 2)
         assert not waiting.ready()
         assert front.run(candidate.campaign("asyncio"))
     assert waiting.get(timeout=T)
@@ -142,7 +142,7 @@ def test_blocking_and_async_clients_share_a_lock_and_an_election(front, client):
     assert candidate.leads
     assert (elected.leader(), front.run(candidate.leader())) == (first, first)
     campaign = gevent.spawn(elected.campaign, "gevent")
-    wait_until(lambda: len(client.prefix("e/").items) == 2)
+    until(lambda: len(client.prefix("e/").items) == 2)
     front.run(candidate.resign())
     assert campaign.get(timeout=T)
     second = Leader(b"gevent", elected.token)
@@ -223,8 +223,8 @@ def test_lock_stays_held_while_its_thread_is_blocked(front):
         lock.check()
 
     working = gevent.spawn(front.run, work())
-    wait_until(blocked.is_set)
-    wait_until(lambda: lock._queue.keepalive._until_s > begun_s)
+    until(blocked.is_set)
+    until(lambda: lock._queue.keepalive._until_s > begun_s)
     over.set()
     working.get(timeout=T)
     front.run(lock.release())
@@ -275,7 +275,7 @@ def test_holder_notices_a_deleted_key_while_its_loop_is_blocked(front, client):
         return lock.lost
 
     working = gevent.spawn(front.run, work())
-    wait_until(blocked.is_set)
+    until(blocked.is_set)
     client.delete(client.prefix("l/", timeout=T).items[0].key, T)
     assert working.get(timeout=2 * T)
     front.run(lock.release())

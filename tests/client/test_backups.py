@@ -18,8 +18,9 @@ from raft.membership import Configuration
 from raft.snapshot import Snapshot
 from tests.support.front_ends import FRONT_ENDS
 from tests.support.machines import Sums
-from tests.support.nodes import leader_of, wait_until
+from tests.support.nodes import leader_of
 from tests.support.served import cluster, endpoints_of, leading
+from tests.support.waiting import until
 from transport_zmq import BackupCutOff, Client, NotAnswerable, NotUnderstood, PortOverloaded
 from transport_zmq.server import backups, client_port
 from transport_zmq.wire import client_codec
@@ -44,7 +45,7 @@ class Failing(KeyValue):
 
 def one_node(tmp_path, closing, **settings):
     (node,) = cluster(closing, tmp_path, ids=("n1",), **settings)
-    wait_until(lambda: leader_of([node]) is not None and node.actor.cluster)
+    until(lambda: leader_of([node]) is not None and node.actor.cluster)
     return node
 
 
@@ -71,10 +72,10 @@ def test_backup_is_consistent_under_concurrent_writes(kind, tmp_path, closing, m
             written[0] = number
 
     writer = gevent.spawn(write)
-    wait_until(lambda: written[0] >= 30)
+    until(lambda: written[0] >= 30)
     before = written[0]
     made = client.backup(tmp_path / "backup")
-    wait_until(lambda: written[0] > before + 1)
+    until(lambda: written[0] > before + 1)
     writer.kill()
 
     machine = KeyValue()
@@ -162,7 +163,7 @@ def test_stream_is_cut_off_rather_than_continued_by_another_member(tmp_path, clo
 def test_download_stays_on_its_connection_when_another_one_becomes_preferable(tmp_path, closing, monkeypatch):
     node = one_node(tmp_path, closing, machine=Large)
     client = closing(Client([node.port.address, node.port.address.replace("127.0.0.1", "localhost")], machine=Large))
-    wait_until(lambda: all(each.node for each in client.status(30)))
+    until(lambda: all(each.node for each in client.status(30)))
     read = backups.Backups.read
 
     def prefer_the_idle_connection(copies, connection, reply):

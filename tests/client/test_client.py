@@ -27,9 +27,10 @@ from raft.machines.result_codec import UnsupportedResult
 from raft.machines.session_table import SessionLimits
 from tests.support.front_ends import FRONT_ENDS
 from tests.support.machines import Sums
-from tests.support.nodes import CONFIG, T, configuration_of, leader_of, wait_until
+from tests.support.nodes import CONFIG, configuration_of, leader_of
 from tests.support.patience import Stopwatch
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
+from tests.support.waiting import T, until
 from transport_zmq import (
     AnotherCluster,
     Client,
@@ -67,7 +68,7 @@ def blocking(nodes, closing):
 
 
 def followers_of(nodes):
-    wait_until(lambda: leader_of(nodes) is not None and all(node.status.leader for node in nodes))
+    until(lambda: leader_of(nodes) is not None and all(node.status.leader for node in nodes))
     return [node for node in nodes if node is not leading(nodes)]
 
 
@@ -90,7 +91,7 @@ def test_put_get_cas_and_delete_work(client):
 def test_key_with_a_ttl_expires(client):
     client.put("k", "1", T, ttl=1)
     client.put("long", "1", T, ttl=3600)
-    wait_until(lambda: client.get("k") is None)
+    until(lambda: client.get("k") is None)
     assert client.get("long") == b"1"
     for invalid in ({"ttl": 0}, {"ttl": 10, "lease": 2}):
         with pytest.raises(OutOfBounds, match="the ttl is"):
@@ -113,13 +114,13 @@ def test_read_on_any_node_sees_earlier_acknowledged_writes(nodes, blocking):
 def test_stale_read_reports_its_age(nodes, client):
     client.put("k", "1")
     (node, *_) = followers_of(nodes)
-    wait_until(lambda: client.get_stale("k", node=node.id).value == b"1")
-    wait_until(lambda: client.get_stale("k", node=node.id).staleness_s is not None)
+    until(lambda: client.get_stale("k", node=node.id).value == b"1")
+    until(lambda: client.get_stale("k", node=node.id).staleness_s is not None)
     assert client.get_stale("k", node=node.id).staleness_s < 5
     for other in nodes:
         if other is not node:
             other.stop()
-    wait_until(lambda: client.get_stale("k", node=node.id).staleness_s > 0.5)
+    until(lambda: client.get_stale("k", node=node.id).staleness_s > 0.5)
 
     with pytest.raises(Unavailable, match="no node served the read within"):
         client.get("k", 0.3)
@@ -142,7 +143,7 @@ def test_client_finds_a_leader_whose_address_is_announced_late(nodes, connect):
     address = known.pop(leader.id)
     client = connect(followers_of(nodes)[0].port.address)
     putting = gevent.spawn(client.put, "k", "v", T)
-    wait_until(lambda: client._core.links.leader() == leader.id)
+    until(lambda: client._core.links.leader() == leader.id)
     gevent.sleep(0.2)
     assert not putting.ready()
 
@@ -259,7 +260,7 @@ def test_single_endpoint_client_finds_a_newly_elected_leader(nodes, connect):
     for node in others:
         node.stop()
     behind.start(None)
-    wait_until(lambda: behind.status.leader is None)
+    until(lambda: behind.status.leader is None)
     client = connect(behind.port.address)
 
     gevent.spawn_later(0.5, lambda: [node.start(None) for node in others])
@@ -274,7 +275,7 @@ def test_client_notices_when_a_node_regains_its_former_leader(nodes, blocking):
     links = blocking._core.links
     follower = next(node for node in nodes if node is not leading(nodes))
     link = links._node(follower.id)
-    wait_until(lambda: link.greet() or (link.about is not None and link.about.leader is not None))
+    until(lambda: link.greet() or (link.about is not None and link.about.leader is not None))
     follows = link.about
     seen = links.version
     links._on_change(link)
@@ -304,7 +305,7 @@ def test_follow_up_request_is_sent_although_another_reply_callback_raises(nodes,
     link.ask(Read(kv_commands.get(b"k"), LINEARIZABLE, again))
     link.ask(Read(kv_commands.get(b"k"), LINEARIZABLE, fail))
 
-    wait_until(lambda: told, 1)
+    until(lambda: told, timeout=1)
     assert [str(error) for error in reported] == ["this is told by the event loop"]
 
 
@@ -336,7 +337,7 @@ def test_calls_fail_without_a_quorum_and_succeed_after_recovery(nodes, client):
     with pytest.raises(OutcomeUnknown):  # the leader has taken it
         client.put("k", "1", 0.3)
     assert stopwatch.seconds < 1
-    wait_until(lambda: leader.status.role != "leader")
+    until(lambda: leader.status.role != "leader")
     with pytest.raises(Unavailable, match="n1: .*n2: .*n3: ") as caught:
         client.put("k", "2", 0.3)
     assert set(caught.value.attempts) == set(IDS)
@@ -354,7 +355,7 @@ def test_unresponsive_node_is_skipped(nodes, client, monkeypatch):
     client.put("k", "0")
     deaf = leading(nodes)
     monkeypatch.setattr(deaf.port._listener, "_on_request", lambda connection, frame: None)  # the connection stays
-    wait_until(lambda: deaf.ask(partial(TransferLeadership, None))[0] is None)
+    until(lambda: deaf.ask(partial(TransferLeadership, None))[0] is None)
 
     client.put("k", "1")
     assert client.get("k") == b"1"
@@ -407,7 +408,7 @@ def test_a_member_is_added_and_removed(nodes, client, tmp_path, closing):
     found = client.status_of(joining.port.address)
     assert found.node["configuration"]["voters"] == []
     client.add("n4", joining.transport.address, int(found.node["incarnation"], 16))
-    wait_until(lambda: dict(joining.machine.items()).get(b"k") == b"1")
+    until(lambda: dict(joining.machine.items()).get(b"k") == b"1")
     client.demote("n4")
     client.promote("n4")
     client.change(Change("n4", LEARNER, priority=5))  # a voter would soon lead
@@ -427,18 +428,18 @@ def test_endpoint_taken_over_by_another_cluster_is_not_used(nodes, blocking, tmp
     addresses = {}
     stranger = closing(ServedNode("n7", tmp_path / "other", addresses, listen_to_clients=place))
     stranger.start(configuration_of([stranger]))
-    wait_until(lambda: stranger.actor.cluster)
-    wait_until(lambda: stranger.statistics.handshakes)
+    until(lambda: stranger.actor.cluster)
+    until(lambda: stranger.statistics.handshakes)
 
     for number in range(20):
         blocking.put("k", str(number))
-    wait_until(lambda: any("different cluster" in (found.problem or "") for found in blocking.status()))
+    until(lambda: any("different cluster" in (found.problem or "") for found in blocking.status()))
     assert (dict(stranger.machine.items()), stranger.actor.sessions) == ({}, 0), "there is nothing of the client"
 
 
 def test_endpoints_of_two_clusters_are_never_mixed_up(tmp_path, closing):
     one, other = (cluster(closing, tmp_path, ids=(id,))[0] for id in ("n1", "n2"))
-    wait_until(lambda: one.actor.cluster and other.actor.cluster)
+    until(lambda: one.actor.cluster and other.actor.cluster)
     client = closing(Client(endpoints_of([one, other])))
     for number in range(20):
         client.put(str(number), "1")

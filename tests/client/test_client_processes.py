@@ -15,7 +15,7 @@ from actors.errors import Unavailable
 from raft.errors import OutcomeUnknown
 from tests.support.children import DEVNULL, PIPE, Child
 from tests.support.machines import CountingStore
-from tests.support.nodes import wait_until
+from tests.support.waiting import until
 from tests.transport_zmq.test_processes import CHECKOUT
 from transport_sim.histories import CAS, DELETE, GET, KV, PUT, Recorder, check
 from transport_zmq import AsyncClient, Client
@@ -142,7 +142,7 @@ def leader_of(client, members):
         found = [status for status in client.status(1) if status.node is not None and status.node["role"] == "leader"]
         return max(found, key=lambda status: status.node["term"], default=None)
 
-    wait_until(lambda: leading() is not None)
+    until(lambda: leading() is not None)
     endpoint = leading().endpoint
     return next(member for member in members if member.endpoint == endpoint)
 
@@ -168,7 +168,7 @@ def test_history_is_linearizable_with_one_leader_killed_and_one_frozen(members, 
     gevent.sleep(0.3)
     frozen.process.send_signal(signal.SIGCONT)
     gevent.sleep(0.7)
-    wait_until(lambda: sum(len(worker.counted) for worker in workers) > 60)
+    until(lambda: sum(len(worker.counted) for worker in workers) > 60)
     for worker in workers:
         worker.close()
 

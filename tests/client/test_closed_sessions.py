@@ -9,9 +9,10 @@ from raft.errors import ProposalRefused
 from raft.machines.session_commands import set_limits
 from raft.machines.session_table import SessionLimits
 from tests.support.front_ends import FRONT_ENDS
-from tests.support.nodes import CONFIG, wait_until
+from tests.support.nodes import CONFIG
 from tests.support.patience import Stopwatch
 from tests.support.served import cluster, endpoints_of
+from tests.support.waiting import until
 from transport_zmq import Client
 from transport_zmq.refusal import MALFORMED, Refusal
 from transport_zmq.server.translation import farewell
@@ -34,9 +35,9 @@ def program(level):
 
 def served(closing, folder, level, **limits):
     nodes = cluster(closing, folder, config=program(level), session_limits=SessionLimits(**limits))
-    wait_until(lambda: all(node.actor.feature_level == level for node in nodes))
+    until(lambda: all(node.actor.feature_level == level for node in nodes))
     if level > 1:  # the limits follow the level
-        wait_until(lambda: all(node.actor._sessions._table.is_agreed for node in nodes))
+        until(lambda: all(node.actor._sessions._table.is_agreed for node in nodes))
     return nodes
 
 
@@ -52,11 +53,11 @@ def test_closing_a_client_closes_its_session(tmp_path, closing, connect):
     for number in range(5):
         client = connect(endpoints_of(nodes))
         client.put("k", str(number))
-        wait_until(lambda: [node.actor.sessions for node in nodes] == [2] * 3)
+        until(lambda: [node.actor.sessions for node in nodes] == [2] * 3)
 
         client.close()
 
-        wait_until(lambda: [node.actor.sessions for node in nodes] == [1] * 3)
+        until(lambda: [node.actor.sessions for node in nodes] == [1] * 3)
     stays.put("k", "5")
     assert stays.get("k") == b"5"
 
@@ -109,7 +110,7 @@ def test_clients_cannot_set_limits(tmp_path, closing):
 
     client._core.links.start([Propose(limits, lambda error, reply: told.append(error))])
 
-    wait_until(lambda: told)
+    until(lambda: told)
     assert isinstance(told[0], ProposalRefused)
     assert "only members may set" in str(told[0])
 

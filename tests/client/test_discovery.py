@@ -10,9 +10,10 @@ from quorate import Client, InvalidConfig, Lock, Unavailable, UnknownNode
 from quorate.client import cluster_connections
 from tests.support.front_ends import FRONT_ENDS, InAsyncio
 from tests.support.keyring import Keyring
-from tests.support.nodes import T, configuration_of, wait_until
+from tests.support.nodes import configuration_of
 from tests.support.served import TRIO, ServedNode, cluster, endpoints_of, leading
 from tests.support.slow_link import SlowLink
+from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("C9")
 
@@ -25,7 +26,7 @@ def frequent_refreshes(monkeypatch):
 @pytest.fixture
 def nodes(tmp_path, closing):
     nodes = cluster(closing, tmp_path)
-    wait_until(lambda: all(node.actor.cluster and node.actor.leader for node in nodes))
+    until(lambda: all(node.actor.cluster and node.actor.leader for node in nodes))
     return nodes
 
 
@@ -43,7 +44,7 @@ def replace(old, id, folder, closing, **settings):
     """Add a member to a cluster of one, then remove the old member, which keeps running. Return the new member."""
     new = closing(ServedNode(id, folder, old.port._addresses, advertise="127.0.0.1:0", config=TRIO, **settings))
     new.start(None)
-    wait_until(lambda: new.actor.incarnation)
+    until(lambda: new.actor.incarnation)
     security = old.network.security
     keys = {} if security is None else {"keys": security.keys, "server_keys": security.keys.public}
     with Client(old.port.address, **keys) as admin:
@@ -58,14 +59,14 @@ def other_cluster(address, id, folder, closing):
     folder.mkdir()
     node = closing(ServedNode(id, folder, {}, listen_to_clients=address, seed=1000))
     node.start(configuration_of([node]))
-    wait_until(lambda: node.actor.cluster)
+    until(lambda: node.actor.cluster)
     return node
 
 
 def in_pool(pool, function):
     """Run a function in another thread, while this thread serves the nodes."""
     future = pool.submit(function)
-    wait_until(future.done, 2 * T)
+    until(future.done, timeout=2 * T)
     return future.result()
 
 
@@ -98,7 +99,7 @@ def test_idle_clients_locks_and_watches_survive_the_replacement_of_all_members(t
             for id in ("n2", "n3"):
                 old, node = node, replace(node, id, tmp_path, closing)
                 for client in (holder, unused, on_asyncio, sleeper):
-                    wait_until(lambda client=client, id=id: id in known(client))
+                    until(lambda client=client, id=id: id in known(client))
                 old.close()
 
             in_pool(pool, lambda: sleeper.put("k", "1", T))
@@ -113,7 +114,7 @@ def test_idle_clients_locks_and_watches_survive_the_replacement_of_all_members(t
     assert on_asyncio.get("k", T) == b"1"
     assert lock.txn().put("k", "2").commit(T).succeeded
     lock.release(T)
-    wait_until(lambda: known(holder) == {"n3"} and dialed(holder) == [first, node.port.address])
+    until(lambda: known(holder) == {"n3"} and dialed(holder) == [first, node.port.address])
 
 
 def test_client_learns_the_key_of_a_new_member_at_its_endpoint(tmp_path, closing):
@@ -128,10 +129,10 @@ def test_client_learns_the_key_of_a_new_member_at_its_endpoint(tmp_path, closing
     client.put("k", "1", T)
 
     n2 = replace(n1, "n2", tmp_path, closing, security=ring.security("n2"))
-    wait_until(lambda: "n2" in known(client))
+    until(lambda: "n2" in known(client))
     n1.close()
     replace(n2, "n3", tmp_path, closing, security=ring.security("n3"), listen_to_clients=endpoint)
-    wait_until(lambda: "n3" in known(client))
+    until(lambda: "n3" in known(client))
     n2.close()
 
     assert client.get("k", T) == b"1"
@@ -141,7 +142,7 @@ def test_unreachable_announced_addresses_do_not_displace_the_endpoints(tmp_path,
     """The client reaches the members only through forwarded ports."""
     monkeypatch.setattr(cluster_connections, "UNREACHABLE_S", 0.2)
     nodes = cluster(closing, tmp_path, ids=("n1", "n2"))
-    wait_until(lambda: all(node.actor.cluster and node.actor.leader for node in nodes))
+    until(lambda: all(node.actor.cluster and node.actor.leader for node in nodes))
     endpoints = [closing(SlowLink(address, 10**9)).address for address in endpoints_of(nodes)]
     for node in nodes:
         closed = closing(socket.socket())
@@ -151,9 +152,9 @@ def test_unreachable_announced_addresses_do_not_displace_the_endpoints(tmp_path,
     client.put("k", "1", T)
 
     assert known(client) == {"n1", "n2"}
-    wait_until(lambda: [status.endpoint for status in client.status(T, cluster=True)] == endpoints)
+    until(lambda: [status.endpoint for status in client.status(T, cluster=True)] == endpoints)
     assert client._core.links.members()[:2] == ("n1", "n2")  # what `node=0` and `node=1` refer to
-    wait_until(lambda: dialed(client) == endpoints)
+    until(lambda: dialed(client) == endpoints)
 
 
 def test_served_client_connects_to_a_discovered_member_only_when_asked_to(tmp_path, closing, monkeypatch):
@@ -161,14 +162,14 @@ def test_served_client_connects_to_a_discovered_member_only_when_asked_to(tmp_pa
     (leader,) = cluster(closing, tmp_path, ids=("n1",))
     learner = closing(ServedNode("n2", tmp_path, leader.port._addresses, advertise="127.0.0.1:0"))
     learner.start(None)
-    wait_until(lambda: leader.actor.cluster and learner.actor.incarnation)
+    until(lambda: leader.actor.cluster and learner.actor.incarnation)
     client = closing(Client(leader.port.address))
     client.put("k", "1", T)
     client.cluster.add_member("n2", learner.transport.address, learner.actor.incarnation, learner=True, timeout=T)
-    wait_until(lambda: known(client) == {"n1", "n2"})
+    until(lambda: known(client) == {"n1", "n2"})
 
     assert dialed(client) == [leader.port.address]
-    wait_until(lambda: client.get_stale("k", T, node="n2").value == b"1")
+    until(lambda: client.get_stale("k", T, node="n2").value == b"1")
     assert learner.port.address in dialed(client)
     assert client._core.links.members()[0] == leader.id
 
@@ -176,7 +177,7 @@ def test_served_client_connects_to_a_discovered_member_only_when_asked_to(tmp_pa
 @pytest.mark.parametrize("has_id", [True, False], ids=["running", "waiting-to-join"])
 def test_announced_address_of_another_cluster_gets_no_requests(has_id, tmp_path, closing):
     (own,) = cluster(closing, tmp_path, ids=("n1",))
-    wait_until(lambda: own.actor.cluster)
+    until(lambda: own.actor.cluster)
     if has_id:
         other = other_cluster("127.0.0.1:0", "n1", tmp_path, closing)
     else:
@@ -188,7 +189,7 @@ def test_announced_address_of_another_cluster_gets_no_requests(has_id, tmp_path,
     own.port._addresses["n1"] = other.port.address
     own.port.drain(0)  # it reports no leader, so the client dials the address before it has adopted a cluster
     client = closing(Client(own.port.address))
-    wait_until(lambda: other.statistics.client_requests)
+    until(lambda: other.statistics.client_requests)
     own.close()
 
     for call in (client.get, client.get_stale, lambda key, timeout: client.put(key, "1", timeout)):
@@ -219,12 +220,12 @@ def test_leaderless_cluster_is_not_reported_as_replaced_when_the_endpoints_were_
     client.put("k", "1", T)
     new = replace(old, "n2", tmp_path, closing)
     client.put("k", "2", T)
-    wait_until(lambda: known(client) == {"n2"})
+    until(lambda: known(client) == {"n2"})
     old.close()
     new.port.drain(0)  # it reports no leader, as during an election
     other_cluster(endpoint, "n1", tmp_path, closing)
     links = client._core.links
-    wait_until(lambda: not links._is_served and all(node.is_elsewhere for node in links._endpoints))
+    until(lambda: not links._is_served and all(node.is_elsewhere for node in links._endpoints))
 
     with pytest.raises(Unavailable):
         client.get("k", 0.2)  # a write could time out in flight, with an unknown outcome
@@ -235,7 +236,7 @@ def test_client_without_discovery_stays_on_its_endpoints(tmp_path, closing):
     client = closing(Client(old.port.address, discover=False))
     client.put("k", "1", T)
     replace(old, "n2", tmp_path, closing)
-    wait_until(lambda: old.status.role != "leader")
+    until(lambda: old.status.role != "leader")
 
     with pytest.raises(Unavailable):
         client.get("k", 0.3)

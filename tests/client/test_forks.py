@@ -4,8 +4,8 @@ import gevent
 
 from quorate.recipes import Lock
 from tests.support.forked import in_a_fork
-from tests.support.nodes import wait_until
 from tests.support.threads import in_a_thread
+from tests.support.waiting import until
 from transport_zmq import Client
 
 T = 20
@@ -63,7 +63,7 @@ def test_forked_child_does_not_inherit_the_parents_lock_waiters(client):
     first = Lock(client, "lock")
     first.acquire()
     second = gevent.spawn(waits)
-    wait_until(lambda: len(client.prefix("lock/").items) == 2)
+    until(lambda: len(client.prefix("lock/").items) == 2)
     gevent.spawn_later(0.1, first.release)
     assert in_a_fork(lambda: Lock(client, "lock").acquire(T / 4)) == "True"
     second.get()

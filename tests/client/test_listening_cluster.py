@@ -7,8 +7,9 @@ import sys
 import pytest
 
 from quorate import AsyncClient, Client, ClusterClosed, InvalidConfig, LocalCluster, UsageError
-from tests.support.daemons import CALM, CHECKOUT, until
+from tests.support.daemons import CALM, CHECKOUT
 from tests.support.patience import run
+from tests.support.waiting import until
 
 T = 60
 

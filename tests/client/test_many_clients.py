@@ -8,8 +8,9 @@ import pytest
 from actors.errors import Unavailable
 from quorate.client.client import Client
 from quorate.daemon.local_daemons import free_ports
-from tests.support.nodes import configuration_of, put, wait_until
+from tests.support.nodes import configuration_of, put
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
+from tests.support.waiting import until
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.client_connection import ClientConnection
 from transport_zmq.sockets.connection import RECONNECT_MS, Route
@@ -41,7 +42,7 @@ def test_many_concurrent_clients_are_served_over_one_connection_each(closing, tm
     asked = [gevent.spawn(client.get, "k", 30.0) for client in clients]
     assert [each.get() for each in asked] == [b"v"] * CLIENTS
 
-    wait_until(lambda: leader.port.connections == CLIENTS)
+    until(lambda: leader.port.connections == CLIENTS)
     assert leader.statistics.connections <= CLIENTS + 2 * members
 
 

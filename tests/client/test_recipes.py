@@ -8,8 +8,8 @@ import pytest
 from quorate.client import lease_keepalive
 from quorate.recipes import Election, Lock, wait_queue
 from tests.support.children import PIPE, Child
-from tests.support.nodes import T, wait_until
 from tests.support.served import cluster, endpoints_of, leading
+from tests.support.waiting import T, until
 from tests.transport_zmq.test_processes import CHECKOUT
 from transport_zmq import Client, PortOverloaded
 from transport_zmq.wire.limits import ClientLimits
@@ -41,7 +41,7 @@ def test_waiter_gets_the_lock_after_the_holder_and_the_leader_are_killed(nodes, 
         token = int(holder.stdout.readline())
         lock = Lock(client, "l", ttl=T)
         waiting = gevent.spawn(lock.acquire)
-        wait_until(lambda: len(client.prefix("l/").items) == 2)
+        until(lambda: len(client.prefix("l/").items) == 2)
         gevent.sleep(TTL + 1)
         assert not waiting.ready(), "the holder keeps it alive"
 
@@ -68,16 +68,16 @@ def test_watch_limit_rejects_only_new_waiters(tmp_path, closing, monkeypatch):
     first.acquire()
     waiting = [gevent.spawn(second.acquire)]
     reader = closing(Client(endpoints))
-    wait_until(lambda: len(nodes[0].port._watches) == 1)
+    until(lambda: len(nodes[0].port._watches) == 1)
 
     with pytest.raises(PortOverloaded, match="2 watches are pending at this node, and the limit is 1"):
         third.acquire()
-    wait_until(lambda: len(reader.prefix("l/").items) == 2)
+    until(lambda: len(reader.prefix("l/").items) == 2)
 
     monkeypatch.setattr(wait_queue, "NEWCOMER_S", 0.0)
     monkeypatch.setattr(wait_queue, "FALLBACK_POLL_S", 0.01)
     waiting.append(gevent.spawn(third.acquire))
-    wait_until(lambda: len(reader.prefix("l/").items) == 3)
+    until(lambda: len(reader.prefix("l/").items) == 3)
     for held, next_one in zip((first, second), waiting, strict=True):
         assert not next_one.ready()
         held.release()
@@ -97,7 +97,7 @@ def test_election_winner_stays_leader_when_its_connections_are_lost(nodes, closi
             seen.append(leader)
 
     observing = gevent.spawn(observe)
-    wait_until(lambda: seen)
+    until(lambda: seen)
     for number in range(3):
         for one in (client, other):
             for link in one._core.links._nodes:
@@ -108,6 +108,6 @@ def test_election_winner_stays_leader_when_its_connections_are_lost(nodes, closi
     assert elected.leads
     assert elected.txn().put("k", "3").commit(T).succeeded
     elected.resign(T)
-    wait_until(lambda: seen[-1] is None)
+    until(lambda: seen[-1] is None)
     observing.kill()
     assert [leader and (leader.value, leader.token) for leader in seen] == [(b"me", token), None]

@@ -8,11 +8,11 @@ import pytest
 from actors.errors import Unavailable
 from raft.errors import InvalidConfig, OutcomeUnknown
 from tests.support.children import PIPE, Child
-from tests.support.daemons import CALM, CHECKOUT, T, free_ports
+from tests.support.daemons import CALM, CHECKOUT, free_ports
 from tests.support.keyring import Keyring
-from tests.support.nodes import wait_until
 from tests.support.patience import Stopwatch
 from tests.support.served import cluster, endpoints_of
+from tests.support.waiting import T, until
 from transport_zmq import Client, Unauthorized
 from transport_zmq.errors import NotAdmitted
 from transport_zmq.security.keys import KeyPair
@@ -108,7 +108,7 @@ def test_client_recovers_when_its_revoked_key_is_allowed_again(node, ring, closi
         except Unauthorized:
             return False
 
-    wait_until(is_good_again)
+    until(is_good_again)
 
 
 def test_rejection_is_raised_if_no_other_node_is_reachable(node, ring, closing):

@@ -4,8 +4,9 @@ import socket
 
 import pytest
 
-from tests.support.nodes import configuration_of, wait_until
+from tests.support.nodes import configuration_of
 from tests.support.served import ServedNode, cluster
+from tests.support.waiting import until
 from transport_zmq import AnotherCluster, Client
 
 
@@ -36,7 +37,7 @@ def test_client_reports_that_its_cluster_was_replaced(tmp_path, closing, monkeyp
 @pytest.mark.contract("M14")
 def test_leftover_member_does_not_pin_a_new_client_to_the_old_cluster(tmp_path, closing):
     lost = cluster(closing, tmp_path, ids=("n1", "n2"))
-    wait_until(lambda: all(node.actor.cluster for node in lost))
+    until(lambda: all(node.actor.cluster for node in lost))
     (tmp_path / "restored").mkdir()
     restored = closing(ServedNode("n2", tmp_path / "restored", {}, advertise="127.0.0.1:0"))
     place, members = restored.port.address, configuration_of(lost)
@@ -45,7 +46,7 @@ def test_leftover_member_does_not_pin_a_new_client_to_the_old_cluster(tmp_path, 
     behind = closing(ServedNode("n1", tmp_path, {}, advertise="127.0.0.1:0"))
     behind.start(members)
     client = closing(Client([str(behind.port.address), str(place)]))
-    wait_until(lambda: client._core.links._ready)
+    until(lambda: client._core.links._ready)
 
     restored = closing(ServedNode("n2", tmp_path / "restored", {}, advertise="127.0.0.1:0", listen_to_clients=place))
     restored.start(configuration_of([restored]))

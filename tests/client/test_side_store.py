@@ -10,8 +10,8 @@ from tests.cli.test_client_commands import Shell
 from tests.support.front_ends import FRONT_ENDS
 from tests.support.keyring import Keyring
 from tests.support.machines import Sums
-from tests.support.nodes import T
 from tests.support.served import cluster, endpoints_of
+from tests.support.waiting import T
 from tests.typed.machines import Stock
 
 ALONE = ("n1",)

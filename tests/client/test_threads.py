@@ -14,8 +14,8 @@ from quorate.client import client as client_module
 from quorate.client.client_core import ClientCore
 from quorate.recipes import Barrier, Election, Lock
 from tests.support.descriptors import no_descriptor_leaked, open_descriptors
-from tests.support.nodes import wait_until
 from tests.support.threads import directly, in_a_thread, in_threads
+from tests.support.waiting import until
 from transport_zmq import Client, ClientClosed, InvalidAddress
 
 T = 20
@@ -80,7 +80,7 @@ def test_lock_loss_immediately_wakes_a_waiter_in_another_thread(client):
     lock = Lock(client, "lock", ttl=3)
     assert lock.acquire(T)
     hears = gevent.spawn(in_a_thread, lambda: lock.wait_lost(T))
-    wait_until(lambda: lock._queue.keepalive._waiting)
+    until(lambda: lock._queue.keepalive._waiting)
     client.revoke(lock._queue.keepalive.lease)
     assert hears.get(timeout=2) is True
     lock.release()
@@ -120,7 +120,7 @@ def test_a_pipeline_works_in_every_thread(client):
 def test_completed_future_immediately_wakes_a_waiter_in_another_thread():
     future = GeventFuture()
     hears = gevent.spawn(in_a_thread, lambda: future.get(timeout=10 * T))
-    wait_until(lambda: future._waiting)
+    until(lambda: future._waiting)
 
     future.set(7)
 
@@ -139,11 +139,11 @@ def test_interrupted_call_on_shared_connections_is_cancelled(client, monkeypatch
     monkeypatch.setattr(shared.core._client, "_submit", lose)
     monkeypatch.setattr(client._dispatcher, "here", lambda: shared)
     putting = gevent.spawn(client.put, "key", "value", 10 * T)
-    wait_until(lambda: asked)
+    until(lambda: asked)
 
     putting.kill()
 
-    wait_until(lambda: not shared.core._session._session._pending)
+    until(lambda: not shared.core._session._session._pending)
 
 
 def test_watch_can_be_passed_between_threads(client):
@@ -170,11 +170,11 @@ def test_any_thread_can_close_a_watch(client, taker):
 
     if taker == "here":
         taking = gevent.spawn(take)
-        wait_until(begun.is_set)
+        until(begun.is_set)
         in_a_thread(watch.close)
     else:
         taking = gevent.spawn(in_a_thread, take)
-        wait_until(begun.is_set)
+        until(begun.is_set)
         watch.close()
     assert taking.get(timeout=T) == []
 

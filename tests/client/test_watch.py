@@ -13,9 +13,10 @@ from raft.machines import kv_history, result_codec
 from raft.machines.kv_commands import OutOfBounds
 from tests.support.front_ends import InAsyncio
 from tests.support.machines import Sums
-from tests.support.nodes import configuration_of, leader_of, wait_until
+from tests.support.nodes import configuration_of, leader_of
 from tests.support.patience import Stopwatch
 from tests.support.served import cluster, endpoints_of, leading
+from tests.support.waiting import until
 from tests.transport_zmq.test_client_port import RawClient, one_node
 from transport_zmq import Client, ClientClosed, ClientLimits, PortOverloaded
 from transport_zmq.server import client_port as port_module
@@ -71,7 +72,7 @@ def test_watch_delivers_every_change_in_order_alongside_other_calls(client, clos
     with client.batch() as batch:
         batch.put("b", "2")
         batch.put("c", "3")
-    wait_until(lambda: len(everything.events) == 4 and one.events, NEXT_S)
+    until(lambda: len(everything.events) == 4 and one.events, timeout=NEXT_S)
 
     assert [(event.key, event.value) for event in everything.events] == [
         (b"a", b"1"),
@@ -112,7 +113,7 @@ def test_next_returns_none_on_timeout_and_the_watch_stays_usable(client, closing
 def test_idle_watch_sends_no_requests(nodes, closing):
     client = closing(Client(endpoints_of(nodes), discover=False))  # or it would refresh the member list
     collector = closing(Collector(client.watch("a")))
-    wait_until(lambda: sum(waiting_at(node)[0] for node in nodes) == 1, NEXT_S)
+    until(lambda: sum(waiting_at(node)[0] for node in nodes) == 1, timeout=NEXT_S)
     gevent.sleep(0.1)
 
     asked = sum(link._last for link in client._core.links._nodes)
@@ -120,19 +121,19 @@ def test_idle_watch_sends_no_requests(nodes, closing):
     assert sum(link._last for link in client._core.links._nodes) == asked
 
     client.put("a", "1")
-    wait_until(lambda: collector.events, NEXT_S)
+    until(lambda: collector.events, timeout=NEXT_S)
 
 
 def test_closed_watch_is_removed_from_all_nodes(nodes, client):
     watch = client.watch("a")
     collector = Collector(watch)
-    wait_until(lambda: (1, 1) in [waiting_at(node) for node in nodes], NEXT_S)
+    until(lambda: (1, 1) in [waiting_at(node) for node in nodes], timeout=NEXT_S)
 
     watch.close()
     watch.close()
 
-    wait_until(lambda: collector.ended, NEXT_S)
-    wait_until(lambda: {waiting_at(node) for node in nodes} == {(0, 0)}, NEXT_S)
+    until(lambda: collector.ended, timeout=NEXT_S)
+    until(lambda: {waiting_at(node) for node in nodes} == {(0, 0)}, timeout=NEXT_S)
     assert list(watch) == []
     assert watch.next() is None
 
@@ -153,19 +154,19 @@ def test_dropped_watch_frees_its_slot(owner, tmp_path, closing):
         gevent.get_hub().threadpool.apply(start)
     else:
         start()
-    wait_until(lambda: waiting_at(node) == (1, 1), NEXT_S)
+    until(lambda: waiting_at(node) == (1, 1), timeout=NEXT_S)
 
     watches.append(watches)  # only the garbage collector can free a cycle
     watches = None
     gc.collect()
 
-    wait_until(lambda: waiting_at(node) == (0, 0), NEXT_S)
+    until(lambda: waiting_at(node) == (0, 0), timeout=NEXT_S)
 
 
 @pytest.mark.contract("C7")
 def test_events_carry_previous_values_and_mark_the_end_of_a_transaction(client, closing):
     client.put("a", "1", NEXT_S)
-    wait_until(lambda: all(each.node["feature_level"] >= 5 for each in client.status(NEXT_S)), NEXT_S)
+    until(lambda: all(each.node["feature_level"] >= 5 for each in client.status(NEXT_S)), timeout=NEXT_S)
     plain, detailed = closing(client.watch(prefix="")), closing(client.watch("a", previous=True))
 
     revision = client.txn().put("a", "2").put("b", "").commit(NEXT_S).revision
@@ -191,7 +192,7 @@ def test_watch_survives_rolling_restarts_and_leader_changes(nodes, client, closi
         client.put("k", str(acknowledged), 20)
         acknowledged += 1
 
-    wait_until(lambda: len(collector.events) >= acknowledged, NEXT_S)
+    until(lambda: len(collector.events) >= acknowledged, timeout=NEXT_S)
     gevent.sleep(0.05)
     assert [event.value for event in collector.events] == [b"%d" % number for number in range(acknowledged)]
     revisions = [event.revision for event in collector.events]
@@ -217,7 +218,7 @@ def test_watch_from_a_compacted_revision_reports_compaction(client, closing):
     assert str(first) in str(caught.value)
 
     client.put("never", "at last")
-    wait_until(lambda: other.events, NEXT_S)  # who waits for what does not change does not fall behind
+    until(lambda: other.events, timeout=NEXT_S)  # who waits for what does not change does not fall behind
     last = client.txn().commit().revision
     with client.watch(prefix="", from_revision=first) as watch:
         told = [watch.next(NEXT_S).revision for _ in range(first, last + 1)]
@@ -233,7 +234,7 @@ def test_watch_continues_after_its_long_poll_times_out(nodes, client, closing, m
 
     client.put("a", "1")
     client.put("a", "2")
-    wait_until(lambda: len(collector.events) == 2, NEXT_S)
+    until(lambda: len(collector.events) == 2, timeout=NEXT_S)
     assert [event.value for event in collector.events] == [b"1", b"2"]
 
 
@@ -331,21 +332,21 @@ def test_malformed_watch_is_rejected_and_expired_watches_are_dropped(tmp_path, c
     assert len(other.answers(1)) == 1
     assert waiting_at(node) == (1, 1), "nobody ends the watch of another"
     raw.ask((UNWATCH, 4), (UNWATCH, 4), (UNWATCH, 1))
-    wait_until(lambda: waiting_at(node) == (0, 0), 5)
+    until(lambda: waiting_at(node) == (0, 0), timeout=5)
 
     raw.ask((WATCH, query()), grace_ms=100)
     stopwatch = Stopwatch()
     (told,) = raw.answers(1)
     assert (told.code, told.value) == (DONE, None)
     assert stopwatch.seconds < 5
-    wait_until(lambda: waiting_at(node) == (0, 0), 5)
+    until(lambda: waiting_at(node) == (0, 0), timeout=5)
 
 
 def test_draining_node_redirects_its_watches(tmp_path, closing):
     node = one_node(tmp_path, closing)
     raw = closing(RawClient(node.port.address))
     raw.ask((WATCH, query()))
-    wait_until(lambda: waiting_at(node) == (1, 1), 5)
+    until(lambda: waiting_at(node) == (1, 1), timeout=5)
 
     assert node.port.drain(5)
 
@@ -358,16 +359,16 @@ def test_leaderless_node_redirects_its_watches(tmp_path, closing):
     leader = leading(nodes)
     client = closing(Client([leader.port.address]))
     watch = closing(Collector(client.watch("k")))
-    wait_until(lambda: waiting_at(leader) == (1, 1), NEXT_S)
+    until(lambda: waiting_at(leader) == (1, 1), timeout=NEXT_S)
     others = [node for node in nodes if node is not leader]
     for node in others:
         node.stop()
 
-    wait_until(lambda: waiting_at(leader) == (0, 0), NEXT_S)  # a leader whom nobody hears steps down
+    until(lambda: waiting_at(leader) == (0, 0), timeout=NEXT_S)  # a leader whom nobody hears steps down
 
     everybody = configuration_of(nodes)
     for node in others:
         node.start(everybody)
-    wait_until(lambda: leader_of(nodes) is not None, NEXT_S)
+    until(lambda: leader_of(nodes) is not None, timeout=NEXT_S)
     client.put("k", "1", 20)
-    wait_until(lambda: watch.events, NEXT_S)
+    until(lambda: watch.events, timeout=NEXT_S)

@@ -6,7 +6,7 @@ import pytest
 from raft.errors import OutcomeUnknown
 from tests.client.test_client_processes import connect, leader_of, members  # noqa: F401
 from tests.client.test_watch import Collector
-from tests.support.nodes import wait_until
+from tests.support.waiting import until
 
 PATIENT_S = 20
 
@@ -46,14 +46,14 @@ def test_watch_survives_kills_of_leaders_and_of_the_serving_node(members, connec
         killed = leader_of(client, members)
         killed.kill()
         reached = len(writer.acknowledged) + 20
-        wait_until(lambda reached=reached: len(writer.acknowledged) > reached, PATIENT_S)  # another one leads
+        until(lambda reached=reached: len(writer.acknowledged) > reached, timeout=PATIENT_S)  # another one leads
         killed.run()
     writer.close()
     lease = client.grant(0.5, PATIENT_S)
     client.put("k9", "last", PATIENT_S, lease=lease)  # it vanishes by itself
 
-    wait_until(lambda: collector.events and collector.events[-1].key == b"k9", PATIENT_S)
-    wait_until(lambda: collector.events[-1].value is None, PATIENT_S)
+    until(lambda: collector.events and collector.events[-1].key == b"k9", timeout=PATIENT_S)
+    until(lambda: collector.events[-1].value is None, timeout=PATIENT_S)
     revisions = [event.revision for event in collector.events]
     values = [event.value for event in collector.events[:-2]]
     assert revisions == list(range(begin, begin + len(revisions))), "none is lost, none told twice"
@@ -62,5 +62,5 @@ def test_watch_survives_kills_of_leaders_and_of_the_serving_node(members, connec
     # The one that the writer was killed in is neither acknowledged nor in doubt.
     assert len(set(values) - set(writer.acknowledged) - set(writer.in_doubt)) <= 1
     again = closing(Collector(connect().watch(prefix="k", from_revision=begin, timeout=PATIENT_S)))
-    wait_until(lambda: len(again.events) >= len(collector.events), PATIENT_S)
+    until(lambda: len(again.events) >= len(collector.events), timeout=PATIENT_S)
     assert again.events == collector.events, "whoever comes later is told the same"

@@ -10,9 +10,9 @@ from actors import ClusterClosed, InvalidConfig, LocalCluster, OutcomeUnknown, U
 from actors.client import in_time
 from quorate.recipes import Lock
 from tests.support.forked import in_a_fork
-from tests.support.local_clusters import T
 from tests.support.patience import Patience
 from tests.support.threads import in_a_thread, in_threads
+from tests.support.waiting import T
 
 pytestmark = pytest.mark.real_time  # the time of tests is that of one thread
 

@@ -30,7 +30,8 @@ from raft.machines.session_commands import in_session, register
 from raft.members.recovery import SKIPPED
 from raft.storage.errors import WrongOwner
 from raft.storage.snapshots import PIECE_BYTES
-from tests.support.local_clusters import T, leader_status, level, others, raft_status, wait_until
+from tests.support.local_clusters import leader_status, level, others, raft_status
+from tests.support.waiting import T, until
 
 SOON_SNAPSHOTS = Config(election_timeout_ms=300, heartbeat_interval_ms=50, snapshot_entries=30, snapshot_tail_entries=2)
 THREE = {"n1": "", "n2": "", "n3": ""}
@@ -71,7 +72,7 @@ def test_backup_contains_all_acknowledged_writes_despite_concurrent_writes(tmp_p
             for name, count in before.items():
                 assert int(restored.get(name, T)) >= count
             restored.put("and", "on", T)
-            wait_until(lambda restored=restored: level(restored))
+            until(lambda restored=restored: level(restored))
 
 
 @pytest.mark.contract("L1")
@@ -138,7 +139,7 @@ def test_index_and_term_never_decrease_across_a_restore(tmp_path):
 def test_members_of_the_old_cluster_are_refused(tmp_path):
     with LocalCluster(4, directory=tmp_path / "old") as cluster:
         cluster.put("key", "old", T)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         written = cluster.backup(tmp_path / "backup")
         cluster.put("key", "lost", T)
     restore(written.file, tmp_path / "new", THREE)
@@ -253,7 +254,7 @@ def test_member_seeded_from_a_snapshot_is_sent_the_remaining_log(tmp_path):
         cluster.put("later", "value", T)
         taken = import_snapshot(tmp_path / "backup", tmp_path / "data" / "n4", "n4")
         cluster.add("n4", timeout=T)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
 
         assert cluster.machine("n4").items() == cluster.machine("n1").items()
         assert raft_status(cluster, "n4").first_index > taken.index

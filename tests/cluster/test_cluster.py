@@ -17,7 +17,8 @@ from actors import (
 )
 from raft.config import Config
 from raft.errors import EntryTooLarge, InvalidCommand, InvalidConfig
-from tests.support.local_clusters import Counter, T, contents, level, others, wait_until
+from tests.support.local_clusters import Counter, contents, level, others
+from tests.support.waiting import T, until
 
 # Use
 
@@ -28,7 +29,7 @@ def test_clusters_of_every_size_elect_and_replicate(nodes):
         assert cluster.wait_for_leader(T) in cluster.members
         cluster.put("key", "value", T)
 
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert contents(cluster) == [[(b"key", b"value")]] * nodes
 
 
@@ -81,7 +82,7 @@ def test_many_greenlets_share_one_cluster(cluster):
 
     gevent.joinall(writers, timeout=T, raise_error=True)
 
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     assert [len(content) for content in contents(cluster)] == [64] * 3
 
 
@@ -90,7 +91,7 @@ def test_cluster_runs_a_custom_machine():
         assert cluster.propose(b"5", T) == 5
         assert cluster.propose(b"-2", T) == 3
 
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert [cluster.machine(node).total for node in range(3)] == [3, 3, 3]
 
 
@@ -264,7 +265,7 @@ def test_write_in_flight_at_close_has_an_unknown_outcome(tmp_path):
         last_index = next(status for status in cluster.status() if status.id == leader).raft.last_index
         cluster.partition([leader], others(cluster, leader))
         waiting = gevent.spawn(caught, cluster.put, "key", "1", T)
-        wait_until(lambda: any(status.raft.last_index > last_index for status in cluster.status()))
+        until(lambda: any(status.raft.last_index > last_index for status in cluster.status()))
 
     assert isinstance(waiting.get(timeout=T), OutcomeUnknown)
 

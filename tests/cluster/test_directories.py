@@ -13,7 +13,8 @@ from raft.errors import InvalidConfig
 from raft.events.observer import AcknowledgedLost
 from raft.storage.errors import DamagedStorage, WrongOwner
 from raft.storage.identity import read_identity
-from tests.support.local_clusters import T, leader_status, level, raft_status, voters, wait_until
+from tests.support.local_clusters import leader_status, level, raft_status, voters
+from tests.support.waiting import T, until
 
 
 @pytest.mark.long
@@ -69,7 +70,7 @@ def test_failed_node_leaves_no_clean_shutdown_marker(tmp_path):
         cluster.put("key", "value")
         cluster._nodes["n1"].storage._unless_failed = fail
         cluster.put("key", "value")
-        wait_until(lambda: not cluster.status()[0].running)
+        until(lambda: not cluster.status()[0].running)
 
     assert closed_in_good_order(tmp_path) == ({"n2", "n3"}, {"n2", "n3"})
 
@@ -170,20 +171,20 @@ def test_restarted_no_sync_node_is_rejected_until_re_added(tmp_path):
     with LocalCluster(3, directory=tmp_path, sync="never") as cluster:
         cluster.put("key", "value", T)
         # Before that it may come back with another directory: nothing that it has promised counts yet.
-        wait_until(lambda: "n2" in raft_status(cluster, "n1").configuration.incarnations)
+        until(lambda: "n2" in raft_status(cluster, "n1").configuration.incarnations)
         before = incarnation(tmp_path / "n2")
         cluster.kill("n2")
         cluster.restart("n2")
         assert incarnation(tmp_path / "n2") != before
         assert raft_status(cluster, "n2").configuration.members == (), "it knows nobody, and founds nothing"
-        wait_until(lambda: cluster.status()[1].refused is not None)
+        until(lambda: cluster.status()[1].refused is not None)
         assert cluster.status()[1].state.startswith("refused by n")
         assert cluster.get("key", timeout=T) == b"value"
         assert raft_status(cluster, "n2").last_index == 0
 
         cluster.remove("n2", T)
         cluster.add("n2", timeout=T)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert "n2" in voters(cluster)
         assert cluster.machine("n2").items() == cluster.machine("n1").items()
 
@@ -217,23 +218,23 @@ def test_no_sync_cluster_starts_empty_in_an_existing_directory(tmp_path):
 def lose_the_newest_entries(cluster, directory, losses):
     """Writes ten entries that everybody acknowledges, and brings back what n2's directory held before them."""
     cluster.put("key", "first", T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     leader = cluster.wait_for_leader(T)
     if leader == "n2":
         cluster.transfer("n1", T)
     cluster.put("key", "second", T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     gevent.sleep(1.5)  # who is idle writes down how far it is durable
     before = {path: path.read_bytes() for path in (directory / "n2").iterdir()}
     for number in range(10):
         cluster.put(str(number), "lost", T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     cluster.kill("n2")
     for path, content in before.items():
         path.write_bytes(content)
     cluster.restart("n2")
     cluster.put("key", "third", T)
-    wait_until(lambda: losses)
+    until(lambda: losses)
 
 
 def watching(losses):
@@ -250,7 +251,7 @@ def test_interval_sync_node_catches_up_after_losing_entries(tmp_path, own):
             cluster.restart(node, own)
         lose_the_newest_entries(cluster, tmp_path, losses)
 
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert [(loss.follower, loss.replace) for loss in losses] == [("n2", False)]
         assert losses[0].kept < losses[0].acknowledged
         assert cluster.machine("n2").items() == cluster.machine("n1").items()
@@ -263,12 +264,12 @@ def test_node_that_lost_synced_entries_must_be_replaced(tmp_path):
         lose_the_newest_entries(cluster, tmp_path, losses)
 
         assert [(loss.follower, loss.replace) for loss in losses] == [("n2", True)]
-        wait_until(lambda: cluster.status()[1].refused is not None)
+        until(lambda: cluster.status()[1].refused is not None)
         (status,) = [each for each in leader_status(cluster).followers if each.id == "n2"]
         assert status.has_lost
         cluster.remove("n2", T)
         cluster.add("n2", timeout=T)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert cluster.machine("n2").items() == cluster.machine("n1").items()
 
 

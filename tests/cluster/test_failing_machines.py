@@ -11,7 +11,7 @@ from actors.machine_trial import try_snapshots
 from actors.storage.bootstrap import MachineFailed, restore
 from quorate import KeyValue, LocalCluster, Metrics, OutcomeUnknown, Unavailable
 from raft.config import Config
-from tests.support.local_clusters import T, wait_until
+from tests.support.waiting import T, until
 
 CONFIG = Config(election_timeout_ms=200, heartbeat_interval_ms=20, snapshot_entries=20, snapshot_tail_entries=5)
 
@@ -53,10 +53,10 @@ def test_snapshot_method_may_return_bytes(on_disk, tmp_path, logged):
     with LocalCluster(3, machine=Jobs, config=CONFIG, directory=directory) as cluster:
         for number in range(60):
             cluster.propose(b"add %d" % number, T)
-        wait_until(lambda: all(status.raft.first_index > 1 for status in cluster.status()))
+        until(lambda: all(status.raft.first_index > 1 for status in cluster.status()))
         cluster.kill("n2")
         cluster.restart("n2")
-        wait_until(lambda: len(cluster.machine("n2").jobs) == 60)
+        until(lambda: len(cluster.machine("n2").jobs) == 60)
     assert logged == []
 
 
@@ -80,7 +80,7 @@ def test_members_survive_snapshot_errors_and_log_the_source_location(on_disk, tm
     with LocalCluster(3, machine=Growing, config=CONFIG, directory=directory, metrics=metrics) as cluster:
         for number in range(40):
             cluster.propose(b"add %d" % number, T)
-        wait_until(lambda: all(status.snapshot_failure is not None for status in cluster.status()))
+        until(lambda: all(status.snapshot_failure is not None for status in cluster.status()))
 
         assert all(status.running for status in cluster.status())
         assert [type(status.snapshot_failure) for status in cluster.status()] == [RuntimeError] * 3
@@ -90,7 +90,7 @@ def test_members_survive_snapshot_errors_and_log_the_source_location(on_disk, tm
         assert re.search(r"RuntimeError: dictionary changed size .*test_failing_machines.py:\d+ in snapshot\)", told[0])
 
         monkeypatch.setattr(Growing, "fails", False)
-        wait_until(lambda: all(status.raft.first_index > 1 for status in cluster.status()))
+        until(lambda: all(status.raft.first_index > 1 for status in cluster.status()))
         assert [status.snapshot_failure for status in cluster.status()] == [None] * 3
 
 
@@ -216,7 +216,7 @@ def test_failing_command_is_applied_after_the_machine_is_fixed(tmp_path, logged)
         with pytest.raises(OutcomeUnknown, match=r"KeyError: 'secret' \(command take, entry \d+: "):
             cluster.propose(b"take secret", T, session=False)
         # The last one may never hear that the command is committed.
-        wait_until(lambda: sum(status.running for status in cluster.status()) <= 1)
+        until(lambda: sum(status.running for status in cluster.status()) <= 1)
         assert {type(status.failure) for status in cluster.status() if not status.running} == {KeyError}
     assert len(logged) in (2, 3)
     for line in logged:
@@ -226,7 +226,7 @@ def test_failing_command_is_applied_after_the_machine_is_fixed(tmp_path, logged)
 
     with LocalCluster(machine=Mended, config=CONFIG, directory=tmp_path) as cluster:
         assert cluster.propose(b"add drying", T) == 2
-        wait_until(lambda: [sorted(cluster.machine(id).jobs) for id in cluster.members] == [["drying", "washing"]] * 3)
+        until(lambda: [sorted(cluster.machine(id).jobs) for id in cluster.members] == [["drying", "washing"]] * 3)
     assert logged == []
 
 
@@ -269,10 +269,10 @@ def test_error_shows_the_user_code_traceback_for_each_method(machine, told, logg
             for number in range(60):
                 cluster.propose(b"add %d" % number, timeout=2.0)
         if cluster.status()[0].running:
-            wait_until(lambda: cluster.status()[0].raft.first_index > 1)
+            until(lambda: cluster.status()[0].raft.first_index > 1)
             cluster.kill("n1")
             cluster.restart("n1")
-            wait_until(lambda: not cluster.status()[0].running)
+            until(lambda: not cluster.status()[0].running)
         assert re.search(told, cluster.status()[0].state)
     assert re.search(told, logged[-1])
 
@@ -310,7 +310,7 @@ def test_a_slow_snapshot_is_logged(logged):
     with LocalCluster(1, machine=Large, config=CONFIG) as cluster:
         for number in range(30):
             cluster.propose(b"add %d" % number, T)
-        wait_until(lambda: any("Large of node n1 was slow: snapshot took " in line for line in logged))
+        until(lambda: any("Large of node n1 was slow: snapshot took " in line for line in logged))
 
 
 def test_machine_is_logged_by_name_even_if_command_name_raises(logged):

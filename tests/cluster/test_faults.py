@@ -11,7 +11,8 @@ from actors import Config, KeyValue, LocalCluster, Unavailable
 from actors.supervision.leadership import Leadership
 from raft.errors import OutcomeUnknown
 from raft.events.observer import RoleChanged
-from tests.support.local_clusters import T, level, wait_until
+from tests.support.local_clusters import level
+from tests.support.waiting import T, until
 
 SABOTAGE_S = 6.0
 
@@ -132,7 +133,7 @@ def test_no_acknowledged_write_is_lost_under_faults(nodes, config, monkeypatch):
 
         for writer in writers:
             assert int(cluster.get(writer.key, T) or 0) >= writer.certain
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert [member.failure for member in cluster.status()] == [None] * nodes
         logs = [cluster.machine(node).applied for node in range(nodes)]
         assert all(log == logs[0] for log in logs)

@@ -8,7 +8,7 @@ import pytest
 from actors import LocalCluster
 from quorate.recipes import Lock
 from tests.support.forked import in_a_fork
-from tests.support.local_clusters import T
+from tests.support.waiting import T
 
 pytestmark = pytest.mark.real_time  # the time of tests runs on the loop that a fork leaves
 

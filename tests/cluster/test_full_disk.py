@@ -19,7 +19,7 @@ from raft.snapshot import Snapshot
 from raft.storage.files import BALLAST
 from raft.storage.fingerprint import EMPTY, extended
 from raft.storage.log import SPARE
-from tests.actors.test_directory_storage import until
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.contract("D2"), pytest.mark.real_time]
 REQUIRED = "QUORATE_REQUIRE_NAMESPACES"
@@ -247,7 +247,7 @@ def test_write_beyond_the_reserve_waits_for_space_or_shutdown(small):
     far = tuple(Entry(small.last + 1 + i, 1, COMMAND, b"y" * 5_000) for i in range(8))
     small.hand_on(Write(small.number, None, None, far))
     with pytest.raises(AssertionError, match="in time"):
-        until(lambda: small.persisted == small.number, seconds=0.3)
+        until(lambda: small.persisted == small.number, timeout=0.3)
     small.is_full = False
     until(lambda: small.persisted == small.number)
 

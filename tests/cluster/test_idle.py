@@ -2,7 +2,8 @@
 
 import gevent
 
-from tests.support.local_clusters import T, level, wait_until
+from tests.support.local_clusters import level
+from tests.support.waiting import T, until
 
 
 def leader_of(cluster):
@@ -11,7 +12,7 @@ def leader_of(cluster):
 
 def test_idle_leader_runs_one_batch_per_heartbeat_round(cluster):
     cluster.put("key", "1", T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     leader = leader_of(cluster)
     turns = []
     leader.on_turn = lambda: turns.append(leader._node.leading.round)
@@ -21,7 +22,7 @@ def test_idle_leader_runs_one_batch_per_heartbeat_round(cluster):
         gevent.sleep(0.5)
         return len(turns) <= 1.2 * (turns[-1] - turns[0] + 1)
 
-    wait_until(is_idle)
+    until(is_idle)
     assert leader._node.leading.hears(leader._node.other_voters[0], leader._clock.now_ms())
 
 

@@ -11,8 +11,8 @@ import gevent
 import pytest
 
 from actors import LocalCluster
-from tests.support.local_clusters import T
 from tests.support.patience import Patience
+from tests.support.waiting import T
 
 pytestmark = pytest.mark.system
 

@@ -18,7 +18,7 @@ from actors import (
 from quorate.cluster.local_cluster import LOCAL_CONFIG
 from raft.errors import InvalidConfig
 from raft.machines import kv_history, kv_leases
-from tests.support.patience import Patience
+from tests.support.waiting import until
 
 
 @pytest.fixture
@@ -26,13 +26,6 @@ def cluster():
     with LocalCluster(3, seed=7) as cluster:
         cluster.wait_for_leader(20)
         yield cluster
-
-
-def until(cluster, condition, seconds=20):
-    patience = Patience(seconds)
-    while not condition():
-        assert not patience.is_over, "it did not come about"
-        cluster.sleep(0.01)
 
 
 @pytest.mark.contract("C1")
@@ -43,7 +36,7 @@ def test_lease_expiry_deletes_keys_on_every_member_without_a_client_command(clus
     cluster.put("other", "1", 20)
 
     machines = [cluster.machine(id) for id in cluster.members]
-    until(cluster, lambda: all([key for key, _ in machine.items()] == [b"other"] for machine in machines))
+    until(lambda: all([key for key, _ in machine.items()] == [b"other"] for machine in machines), timeout=20)
     assert time.monotonic() - begun > 0.4
     assert len({machine.revision for machine in machines}) == 1
     with pytest.raises(LeaseExpired, match="there is no lease 1"):
@@ -63,7 +56,7 @@ def test_lease_expiry_is_proposed_once_and_only_when_due(cluster):
         return max(status.last_index for status in statuses)
 
     begin = last_index()
-    until(cluster, lambda: (indexes.add(last_index()), not len(cluster.machine(0)._leases))[1])
+    until(lambda: (indexes.add(last_index()), not len(cluster.machine(0)._leases))[1], timeout=20)
     cluster.sleep(0.3)
     indexes.add(last_index())
     assert indexes <= {begin, begin + 1}, "one stamp"
@@ -90,7 +83,7 @@ def test_lease_expires_after_a_leader_change(cluster):
     cluster.kill(cluster.leader())
     assert watch.next(20).value is None
     left = [cluster.machine(status.id) for status in cluster.status() if status.running]
-    until(cluster, lambda: [machine.items() for machine in left] == [[], []])
+    until(lambda: [machine.items() for machine in left] == [[], []], timeout=20)
 
 
 def test_leases_survive_snapshots_and_restarts(tmp_path):
@@ -121,7 +114,7 @@ def test_watch_survives_a_kill_partition_or_leader_change(cluster):
     cluster.transfer(timeout=20)
     cluster.put("3", "", 20)
 
-    until(cluster, lambda: watch.revision >= 6)
+    until(lambda: watch.revision >= 6, timeout=20)
     watch.close()
     greenlet.join(5)
     assert [(event.revision, event.key) for event in events] == [(2, b"0"), (3, b"1"), (4, b"2"), (5, b"3")]
@@ -137,7 +130,7 @@ def test_member_that_installed_a_snapshot_serves_watches_from_earlier_revisions(
                 for _ in range(10):
                     batch.put("k", str(number))
         added = cluster.add(timeout=20)
-        until(cluster, lambda: cluster.machine(added).revision == begin + 590)
+        until(lambda: cluster.machine(added).revision == begin + 590, timeout=20)
 
         assert "SnapshotInstalled" in installed
         told = cluster.machine(added).watcher(kv_history.changes(b"k", False, begin))()

@@ -22,7 +22,8 @@ from actors import (
     WitnessMajority,
 )
 from raft.events.observer import ConfigurationChanged
-from tests.support.local_clusters import T, contents, leader_status, level, others, raft_status, voters, wait_until
+from tests.support.local_clusters import contents, leader_status, level, others, raft_status, voters
+from tests.support.waiting import T, until
 
 QUICK = Config(election_timeout_ms=100, heartbeat_interval_ms=20)
 
@@ -37,12 +38,12 @@ def test_a_cluster_grows_under_writes():
             assert cluster.add(timeout=T) == expected
             cluster.put("key", str(number), T)
 
-        wait_until(lambda: voters(cluster) == ("n1", "n2", "n3"))
+        until(lambda: voters(cluster) == ("n1", "n2", "n3"))
         cluster.kill("n1")
         cluster.put("key", "without the first", T)
         assert cluster.get("key", T) == b"without the first"
         cluster.restart("n1")
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert contents(cluster) == [[(b"key", b"without the first")]] * 3
 
 
@@ -67,7 +68,7 @@ def test_learner_does_not_count_for_quorum_until_promoted():
     with LocalCluster(1) as cluster:
         assert cluster.add(learner=True, timeout=T) == "n2"
         cluster.put("key", "1", T)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert [raft_status(cluster, node).learner for node in ("n1", "n2")] == [False, True]
         assert contents(cluster) == [[(b"key", b"1")]] * 2
 
@@ -76,7 +77,7 @@ def test_learner_does_not_count_for_quorum_until_promoted():
         cluster.restart("n2")
         cluster.promote("n2", T)
 
-        wait_until(lambda: voters(cluster) == ("n1", "n2"))
+        until(lambda: voters(cluster) == ("n1", "n2"))
         cluster.kill("n2")
         with pytest.raises(OutcomeUnknown):
             cluster.put("key", "3", 0.1)
@@ -93,16 +94,16 @@ def test_lagging_member_stays_a_learner_and_can_be_promoted_later():
 
         assert leader_status(cluster).configuration.learners == ("n2",)
         cluster.heal()
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         cluster.promote("n2", T)
-        wait_until(lambda: voters(cluster) == ("n1", "n2"))
+        until(lambda: voters(cluster) == ("n1", "n2"))
 
 
 def test_node_can_be_added_with_an_explicit_id_and_priority():
     with LocalCluster(1) as cluster:
         assert cluster.add("spare", priority=5, timeout=T) == "spare"
-        wait_until(lambda: voters(cluster) == ("n1", "spare"))
-        wait_until(lambda: cluster.leader() == "spare")  # wanted more, so it is handed leadership
+        until(lambda: voters(cluster) == ("n1", "spare"))
+        until(lambda: cluster.leader() == "spare")  # wanted more, so it is handed leadership
         assert cluster.members == ("n1", "spare")
         with pytest.raises(
             InvalidChange, match="a node with this id already exists; omit the id, or remove that node first"
@@ -114,7 +115,7 @@ def test_joined_node_restarts_with_its_stored_state():
     with LocalCluster(1) as cluster:
         cluster.put("key", "1", T)
         cluster.add(timeout=T)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         cluster.kill("n2")
         cluster.kill("n1")
 
@@ -140,8 +141,8 @@ def test_removed_leader_transfers_leadership_and_leaves_the_cluster(cluster):
         cluster.machine(leader)
     assert cluster.wait_for_leader(T) in cluster.members
     cluster.put("key", "2", T)
-    wait_until(lambda: voters(cluster) == cluster.members)
-    wait_until(lambda: level(cluster))
+    until(lambda: voters(cluster) == cluster.members)
+    until(lambda: level(cluster))
     assert contents(cluster) == [[(b"key", b"2")]] * 2
 
 
@@ -177,7 +178,7 @@ def test_a_voter_can_be_demoted_and_promoted_again(cluster):
     assert leader_status(cluster).configuration.learners == (other,)
     cluster.promote(other, T)
 
-    wait_until(lambda: voters(cluster) == ("n1", "n2", "n3"))
+    until(lambda: voters(cluster) == ("n1", "n2", "n3"))
 
 
 def test_ids_are_not_reused(cluster):
@@ -208,7 +209,7 @@ def test_joint_consensus_replaces_most_members_at_once():
         assert [(set(c.voters), c.outgoing) for c in joint] == [({leader, "n4", "n5"}, ("n1", "n2", "n3"))]
         assert at_leader[-1] == joint[0].left()
         cluster.put("key", "2", T)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert contents(cluster) == [[(b"key", b"2")]] * 3
 
 
@@ -228,7 +229,7 @@ def test_concurrent_membership_changes_are_serialized():
         gevent.joinall(adding, timeout=T, raise_error=True)
 
         assert sorted(greenlet.value for greenlet in adding) == ["n2", "n3", "n4", "n5"]
-        wait_until(lambda: voters(cluster) == ("n1", "n2", "n3", "n4", "n5"))
+        until(lambda: voters(cluster) == ("n1", "n2", "n3", "n4", "n5"))
 
 
 def test_change_completes_despite_a_leader_crash(cluster):
@@ -237,13 +238,13 @@ def test_change_completes_despite_a_leader_crash(cluster):
     for other in others(cluster, leader):
         cluster.cut(other, leader)  # the change reaches the leader's log, and what it is told comes to nothing
     adding = gevent.spawn(cluster.add, timeout=T)
-    wait_until(lambda: raft_status(cluster, leader).configuration.learners == ("n4",))
+    until(lambda: raft_status(cluster, leader).configuration.learners == ("n4",))
 
     cluster.kill(leader)
     cluster.heal()
 
     assert adding.get(timeout=T) == "n4"
-    wait_until(lambda: voters(cluster) == ("n1", "n2", "n3", "n4"))
+    until(lambda: voters(cluster) == ("n1", "n2", "n3", "n4"))
 
 
 # What cannot be
@@ -271,7 +272,7 @@ def test_in_doubt_add_raises_outcome_unknown_and_keeps_the_new_node_running(clus
     cluster.heal()
     cluster.promote("n4", T)  # asks for the same again; what is in effect already changes nothing
 
-    wait_until(lambda: voters(cluster) == ("n1", "n2", "n3", "n4"))
+    until(lambda: voters(cluster) == ("n1", "n2", "n3", "n4"))
 
 
 def test_number_of_nodes_is_limited():
@@ -314,8 +315,8 @@ def test_invalid_changes_raise_specific_errors_and_have_no_effect(cluster):
 @pytest.mark.contract("M6")
 def test_wiped_node_is_rejected_until_re_added(cluster):
     cluster.put("key", "1", T)
-    wait_until(lambda: level(cluster))
-    wait_until(lambda: len(leader_status(cluster).configuration.incarnations) == 3)
+    until(lambda: level(cluster))
+    until(lambda: len(leader_status(cluster).configuration.incarnations) == 3)
     empty = others(cluster, cluster.wait_for_leader(T))[0]
     cluster.kill(empty)
     cluster.erase(empty)
@@ -324,7 +325,7 @@ def test_wiped_node_is_rejected_until_re_added(cluster):
     def status():
         return cluster.status()[cluster.members.index(empty)]
 
-    wait_until(lambda: status().refused is not None)
+    until(lambda: status().refused is not None)
     assert status().state.startswith("refused by n")
     assert len(cluster.machine(empty)) == 0
     with pytest.raises(InvalidChange, match="its id is bound to incarnation"):
@@ -334,8 +335,8 @@ def test_wiped_node_is_rejected_until_re_added(cluster):
     cluster.remove(empty, T)
     cluster.add(empty, timeout=T)
 
-    wait_until(lambda: voters(cluster) == ("n1", "n2", "n3"))
-    wait_until(lambda: level(cluster))
+    until(lambda: voters(cluster) == ("n1", "n2", "n3"))
+    until(lambda: level(cluster))
     assert (status().refused, status().state) == (None, "follower")
     assert contents(cluster) == [[(b"key", b"2")]] * 3
 
@@ -344,8 +345,8 @@ def test_wiped_node_is_rejected_until_re_added(cluster):
 def test_wiped_node_cannot_vote_twice(cluster):
     """Of three, one is cut off and one has forgotten all: what is left is no majority."""
     cluster.put("key", "1", T)
-    wait_until(lambda: len(leader_status(cluster).configuration.incarnations) == 3)
-    wait_until(lambda: level(cluster))
+    until(lambda: len(leader_status(cluster).configuration.incarnations) == 3)
+    until(lambda: level(cluster))
     empty, cut_off = others(cluster, cluster.wait_for_leader(T))
     cluster.kill(cut_off)
     cluster.kill(empty)

@@ -13,17 +13,8 @@ from raft.driver.requests import Propose
 from raft.entries import COMMAND
 from raft.errors import OutcomeUnknown
 from raft.machines import kv_commands
-from tests.support.local_clusters import (
-    Counter,
-    T,
-    contents,
-    level,
-    others,
-    outcome,
-    outcome_without_session,
-    raft_status,
-    wait_until,
-)
+from tests.support.local_clusters import Counter, contents, level, others, outcome, outcome_without_session, raft_status
+from tests.support.waiting import T, until
 
 # Nodes die and return
 
@@ -44,7 +35,7 @@ def test_old_leader_catches_up_on_writes_made_during_its_outage(cluster):
     assert cluster.get("before", T) == b"1"
 
     cluster.restart(leader)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     assert contents(cluster) == [[(b"before", b"1"), (b"meanwhile", b"2")]] * 3
 
 
@@ -60,7 +51,7 @@ def test_cluster_keeps_its_data_after_a_full_outage(cluster):
     for node in range(3):
         cluster.restart(node)
     assert cluster.get("lost", T) is None
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
 
     expected = [(f"key {number:02}".encode(), f"{number}".encode()) for number in range(20)]
     assert contents(cluster) == [expected] * 3
@@ -89,7 +80,7 @@ def test_leader_crash_gives_a_sessionless_caller_outcome_unknown(cluster):
     last_index = raft_status(cluster, leader).last_index
     cluster.partition([leader])
     write = gevent.spawn(outcome_without_session, cluster, kv_commands.put(b"key", b"2"))
-    wait_until(lambda: raft_status(cluster, leader).last_index > last_index)
+    until(lambda: raft_status(cluster, leader).last_index > last_index)
 
     cluster.kill(leader)
 
@@ -137,12 +128,12 @@ def test_isolated_leaders_writes_end_as_unknown_and_are_discarded(cluster):
 
     with pytest.raises(OutcomeUnknown):
         cluster.propose(kv_commands.put(b"key", b"2"), T, session=False)
-    wait_until(lambda: raft_status(cluster, leader).role != "leader")
+    until(lambda: raft_status(cluster, leader).role != "leader")
     cluster.put("other", "3", T)
     assert cluster.leader() != leader
 
     cluster.heal()
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     assert contents(cluster) == [[(b"key", b"1"), (b"other", b"3")]] * 3
 
 
@@ -150,7 +141,7 @@ def test_partitioned_node_does_not_raise_its_term(cluster):
     cluster.put("key", "1", T)
     follower = others(cluster, cluster.wait_for_leader(T))[0]
     cluster.partition([follower])
-    wait_until(lambda: raft_status(cluster, follower).role == "pre-candidate")
+    until(lambda: raft_status(cluster, follower).role == "pre-candidate")
     term = raft_status(cluster, follower).term
 
     cluster.sleep(1.0)  # several election timeouts
@@ -158,7 +149,7 @@ def test_partitioned_node_does_not_raise_its_term(cluster):
     cluster.put("key", "2", T)
 
     cluster.heal()
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     assert contents(cluster) == [[(b"key", b"2")]] * 3
 
 
@@ -172,7 +163,7 @@ def test_follower_catches_up_after_inbound_message_loss(cluster):
     assert cluster.machine(deaf).items() != [(b"key", b"2")]
 
     cluster.heal()
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     assert contents(cluster) == [[(b"key", b"2")]] * 3
 
 
@@ -181,12 +172,12 @@ def test_leader_that_cannot_send_is_replaced(cluster):
     for follower in others(cluster, leader):
         cluster.cut(leader, follower)
 
-    wait_until(lambda: cluster.leader() not in (None, leader))
-    wait_until(lambda: raft_status(cluster, leader).role != "leader")
+    until(lambda: cluster.leader() not in (None, leader))
+    until(lambda: raft_status(cluster, leader).role != "leader")
     cluster.put("key", "1", T)
 
     cluster.heal()
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     assert contents(cluster) == [[(b"key", b"1")]] * 3
 
 
@@ -231,7 +222,7 @@ def test_machine_exception_stops_its_node_and_is_logged_once(logged):
 
         cluster.put("key", "3", T)  # the others carry on
         cluster.restart(leader)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert contents(cluster) == [[(b"key", b"3")]] * 3
         assert cluster.status()[cluster.members.index(leader)].failure is None
 
@@ -259,7 +250,7 @@ def test_machine_exception_on_every_node_stops_the_cluster_without_hanging(logge
         cluster.propose(b"1", T)
         with pytest.raises(OutcomeUnknown, match="invalid literal for int"):
             cluster.propose(b"no number", T, session=False)
-        wait_until(lambda: not any(member.running for member in cluster.status()))
+        until(lambda: not any(member.running for member in cluster.status()))
 
         for use in (lambda: cluster.propose(b"1", timeout=0.05), lambda: cluster.wait_for_leader(timeout=0.05)):
             with pytest.raises(Unavailable, match=r"n1: down: ValueError: invalid literal .*\.py:\d+ in apply\)"):
@@ -274,7 +265,7 @@ def test_crashing_command_stops_the_node_again_after_a_restart(logged):
 
         cluster.restart("n1")
 
-        wait_until(lambda: not cluster.status()[0].running)
+        until(lambda: not cluster.status()[0].running)
         assert len(logged) == 2
 
 

@@ -9,7 +9,8 @@ import pytest
 from actors import Config, InvalidConfig, LocalCluster, NodeStopped, NotReadable, StaleRead, Unavailable, UnknownNode
 from raft.driver.requests import LINEARIZABLE, Read
 from raft.machines import kv_commands
-from tests.support.local_clusters import Counter, ReadableCounter, T, level, others, raft_status, wait_until
+from tests.support.local_clusters import Counter, ReadableCounter, level, others, raft_status
+from tests.support.waiting import T, until
 
 LEASES = Config(election_timeout_ms=300, heartbeat_interval_ms=50, lease_promise_ms=300)
 
@@ -21,7 +22,7 @@ def lengths(cluster):
 @pytest.mark.contract("L1")
 def test_read_on_any_member_sees_acknowledged_writes_without_appending(cluster):
     cluster.put("key", "0", T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     before = lengths(cluster)[0]
     for number in range(1, 31):
         cluster.put("key", str(number), T)
@@ -29,14 +30,14 @@ def test_read_on_any_member_sees_acknowledged_writes_without_appending(cluster):
             assert cluster.read(kv_commands.get(b"key"), T, node=node).value == b"%d" % number
     assert cluster.get("key", T) == b"30"
 
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     assert lengths(cluster) == [before + 30] * 3
 
 
 @pytest.mark.contract("L1")
 def test_partitioned_member_serves_no_fresh_read(cluster):
     cluster.put("key", "old", T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     old = cluster.wait_for_leader(T)
     cluster.partition([old])
     cluster.put("key", "new", T)
@@ -49,14 +50,14 @@ def test_partitioned_member_serves_no_fresh_read(cluster):
 
 def test_stale_read_reports_its_maximum_age(cluster):
     cluster.put("key", "old", T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     away = others(cluster, cluster.wait_for_leader(T))[0]
-    wait_until(lambda: cluster.get_stale("key", T, node=away).staleness_s is not None)
+    until(lambda: cluster.get_stale("key", T, node=away).staleness_s is not None)
     cluster.partition([away])
     cut_off_s = time.monotonic()
     cluster.put("key", "new", T)
 
-    wait_until(lambda: cluster.get_stale("key", T, node=away).staleness_s > 0.2)
+    until(lambda: cluster.get_stale("key", T, node=away).staleness_s > 0.2)
     assert cluster.get_stale("key", T, node=away).value == b"old"
     assert time.monotonic() - cut_off_s > 0.1  # the last heartbeat came at most so long before
 
@@ -82,12 +83,12 @@ def test_no_read_is_lost_when_leaders_crash(cluster):
     for _ in range(2):
         leader = cluster.wait_for_leader(T)
         goal = written[-1] + 5
-        wait_until(lambda goal=goal: written[-1] >= goal)
+        until(lambda goal=goal: written[-1] >= goal)
         cluster.kill(leader)
         cluster.wait_for_leader(T)
         cluster.restart(leader)
     goal = written[-1] + 50
-    wait_until(lambda: written[-1] >= goal)
+    until(lambda: written[-1] >= goal)
     done.append(True)
     gevent.joinall([writer, *readers], timeout=T, raise_error=True)
 
@@ -101,7 +102,7 @@ def test_lease_read_needs_no_quorum_round_trip(cluster_with_leases):
     leader = cluster.wait_for_leader(T)
     reads = cluster._nodes[leader].supervisor._actor._node.reads
 
-    wait_until(lambda: cluster.get("key", T, consistency="lease") == b"1" and reads.served_by_lease > 0)
+    until(lambda: cluster.get("key", T, consistency="lease") == b"1" and reads.served_by_lease > 0)
     served = reads.served
     for number in range(20):
         cluster.put("key", str(number), T)
@@ -125,12 +126,12 @@ def test_lease_read_falls_back_to_a_quorum_without_leases(cluster):
 def test_stale_reads_are_recent_on_the_leader_and_connected_followers(cluster):
     cluster.put("key", "1", T)
     leader = cluster.wait_for_leader(T)
-    wait_until(lambda: cluster.get_stale("key", T, node=leader).staleness_s is not None)  # its first heartbeats
+    until(lambda: cluster.get_stale("key", T, node=leader).staleness_s is not None)  # its first heartbeats
 
     fresh = cluster.get_stale("key", T, node=leader)
     assert fresh.value == b"1"
     assert 0.0 <= fresh.staleness_s < 1.0  # counted from when a majority was last heard
-    wait_until(lambda: cluster.get_stale("key", T, node=others(cluster, leader)[0]).staleness_s is not None)
+    until(lambda: cluster.get_stale("key", T, node=others(cluster, leader)[0]).staleness_s is not None)
     assert cluster.get_stale("key", T).value in (None, b"1")
 
 

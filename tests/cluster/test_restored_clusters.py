@@ -17,7 +17,7 @@ from quorate.client import watches
 from quorate.client.watches import RestoreDetector, Watch
 from quorate.recipes import Lock
 from raft.members.recovery import SKIPPED
-from tests.support.local_clusters import T
+from tests.support.waiting import T
 
 ONE = {"n1": ""}
 

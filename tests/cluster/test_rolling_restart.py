@@ -5,7 +5,8 @@ import pytest
 
 from actors import LocalCluster
 from raft.events.observer import RoleChanged
-from tests.support.local_clusters import T, leader_status, level, raft_status, wait_until
+from tests.support.local_clusters import leader_status, level, raft_status
+from tests.support.waiting import T, until
 
 
 @pytest.mark.contract("L3")
@@ -16,7 +17,7 @@ def test_rolling_restart_causes_no_election_timeout(nodes, witnesses):
     handed_over = 0
     with LocalCluster(nodes, witnesses=witnesses, watch=events.append) as cluster:
         cluster.put("key", "0", T)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         first_term = leader_status(cluster).term
         events.clear()
 
@@ -33,8 +34,8 @@ def test_rolling_restart_causes_no_election_timeout(nodes, witnesses):
             cluster.stop(node, T)
             cluster.restart(node)
             goal = len(written) + 10
-            wait_until(lambda node=node: raft_status(cluster, node).leader is not None)
-            wait_until(lambda goal=goal: len(written) >= goal)
+            until(lambda node=node: raft_status(cluster, node).leader is not None)
+            until(lambda goal=goal: len(written) >= goal)
         done.append(True)
         writer.get(timeout=T)
 
@@ -42,6 +43,6 @@ def test_rolling_restart_causes_no_election_timeout(nodes, witnesses):
         assert roles.count("pre-candidate") == 0
         assert roles.count("candidate") == handed_over > 0
         assert leader_status(cluster).term == first_term + handed_over
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         full = [node for node in cluster.members if cluster.machine(node) is not None]
         assert [cluster.machine(node).items() for node in full] == [[(b"key", b"%d" % written[-1])]] * len(full)

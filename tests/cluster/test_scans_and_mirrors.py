@@ -7,7 +7,7 @@ from actors.errors import ClusterClosed, Compacted, Unavailable
 from quorate import Event, LocalCluster, OutOfBounds
 from quorate.client import mirrors
 from raft.machines import kv_history
-from tests.support.local_clusters import T
+from tests.support.waiting import T
 
 pytestmark = pytest.mark.contract("C8")
 

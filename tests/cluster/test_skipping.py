@@ -11,7 +11,8 @@ from quorate import LocalCluster, OutcomeUnknown, Unavailable
 from quorate.cli.commands import wal
 from raft.storage.errors import DamagedStorage
 from tests.cluster.test_failing_machines import CONFIG, Jobs
-from tests.support.local_clusters import T, level, wait_until
+from tests.support.local_clusters import level
+from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("T3")
 
@@ -32,7 +33,7 @@ def receipts(tmp_path, logged):
                     cluster.restart(status.id)  # the others need a majority to learn of the commit
             return sorted(set(re.findall(r"receipt (\S+)", "\n".join(map(str, logged)))))
 
-        wait_until(lambda: len(found()) == 3)
+        until(lambda: len(found()) == 3)
         return found()
 
 
@@ -47,9 +48,9 @@ def test_members_resume_after_skipping_a_command_and_its_retries(receipts, tmp_p
     for number in (2, 3):
         with LocalCluster(machine=Jobs, directory=tmp_path, config=CONFIG) as cluster:
             assert cluster.propose(b"add job%d" % number, T) == number
-            wait_until(lambda: level(cluster))
+            until(lambda: level(cluster))
             index = int(receipts[0].split(":")[1])
-            wait_until(lambda index=index: all(status.raft.first_index > index for status in cluster.status()))
+            until(lambda index=index: all(status.raft.first_index > index for status in cluster.status()))
 
     assert "too late to skip" in skip(tmp_path / "n1", *receipts).output
 

@@ -11,7 +11,8 @@ from raft.machines.kv_commands import delete, put
 from raft.machines.session_commands import in_session, register
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SnapshotSessionMachine
-from tests.support.local_clusters import Counter, T, contents, level, others, raft_status, wait_until
+from tests.support.local_clusters import Counter, contents, level, others, raft_status
+from tests.support.waiting import T, until
 
 CONFIG = Config(
     election_timeout_ms=300,
@@ -44,19 +45,19 @@ def filled(count):
 def test_lagging_member_catches_up_by_snapshot_and_logs_stay_short(cluster):
     away = others(cluster, cluster.wait_for_leader(T))[0]
     cluster.put("key 000", "before", T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     cluster.kill(away)
     fill(cluster, 500)
     assert stored(cluster, away).base == (0, 0)
 
     cluster.restart(away)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
 
     assert stored(cluster, away).base[0] > 400
     assert raft_status(cluster, away).first_index == stored(cluster, away).base[0] + 1
     assert contents(cluster) == [filled(500)] * 3
     cluster.put("key 000", "value 0", T)  # any write tells the storage where its log begins now
-    wait_until(lambda: all(len(stored(cluster, node).entries) <= 60 for node in cluster.members))
+    until(lambda: all(len(stored(cluster, node).entries) <= 60 for node in cluster.members))
 
 
 def test_cluster_wide_power_loss_loses_no_data(cluster):
@@ -70,10 +71,10 @@ def test_cluster_wide_power_loss_loses_no_data(cluster):
 
     cluster.wait_for_leader(T)
     assert cluster.get("key 229", T) == b"value 229"
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     assert contents(cluster) == [filled(230)] * 3
     cluster.put("key 230", "value 230", T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     assert contents(cluster) == [filled(231)] * 3
 
 
@@ -82,12 +83,12 @@ def test_member_restarts_from_an_installed_snapshot(cluster):
     cluster.kill(away)
     fill(cluster, 120)
     cluster.restart(away)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
 
     cluster.kill(away)
     cluster.restart(away)
 
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     assert stored(cluster, away).base[0] > 0
     assert contents(cluster) == [filled(120)] * 3
 
@@ -100,7 +101,7 @@ def test_a_machine_without_snapshots_works_and_keeps_its_whole_log():
             cluster.propose(b"1", T)
 
         cluster.restart(away)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
 
         assert [type(cluster.machine(node)) for node in cluster.members] == [Counter] * 3
         assert [cluster.machine(node).total for node in cluster.members] == [200] * 3
@@ -121,15 +122,15 @@ def test_snapshot_download_resumes_after_the_member_is_killed(on_disk, tmp_path)
         cluster.kill(away)
         for number in range(61):
             cluster.put(f"key {number}", random.Random(number).randbytes(100_000), T)
-        wait_until(lambda: snapshots(cluster, leader).newest is not None)
+        until(lambda: snapshots(cluster, leader).newest is not None)
 
         cluster.restart(away)
-        wait_until(lambda: received(cluster, away) > 3_000_000)
+        until(lambda: received(cluster, away) > 3_000_000)
         cluster.kill(away)
         kept = stored(cluster, away).download.size_bytes
         assert kept > 2_900_000, "but for the piece that was not full"
         cluster.restart(away)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
 
         told = [event for event in events if isinstance(event, (DownloadBegun, SnapshotInstalled))]
         assert [(type(event), event.node) for event in told] == [

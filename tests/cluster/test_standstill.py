@@ -6,7 +6,8 @@ import gevent
 import pytest
 
 from quorate.cluster.local_cluster import LOCAL_CONFIG
-from tests.support.local_clusters import T, raft_status
+from tests.support.local_clusters import raft_status
+from tests.support.waiting import T
 
 pytestmark = pytest.mark.real_time  # the whole thread stands still
 

@@ -23,7 +23,8 @@ from quorate.client import kv_operations
 from quorate.cluster.local_cluster import LOCAL_CONFIG
 from raft.features import FEATURE_LEVEL
 from raft.machines import kv_commands, kv_leases, kv_quota
-from tests.support.local_clusters import T, leader_status, wait_until
+from tests.support.local_clusters import leader_status
+from tests.support.waiting import T, until
 
 
 class Recording(KeyValue):
@@ -43,7 +44,7 @@ def at_level(level, **settings):
 
 
 def wait_for_default_quota(cluster):
-    wait_until(lambda: cluster.usage(T).quota == kv_quota.DEFAULT_BYTES)
+    until(lambda: cluster.usage(T).quota == kv_quota.DEFAULT_BYTES)
 
 
 @pytest.fixture
@@ -57,7 +58,7 @@ def cluster():
 def any_level(request):
     with at_level(request.param) as cluster:
         cluster.wait_for_leader(T)
-        wait_until(lambda: leader_status(cluster).feature_level == request.param)
+        until(lambda: leader_status(cluster).feature_level == request.param)
         yield cluster
 
 
@@ -141,7 +142,7 @@ def test_put_with_ttl_expires_at_any_level(any_level):
 
     assert any_level.lease_info(item.lease, T).keys == [b"a"]
     assert outcome.results == [item.revision + 1]
-    wait_until(lambda: keys_of(any_level) == [b"a"])
+    until(lambda: keys_of(any_level) == [b"a"])
 
 
 @pytest.mark.contract("C6")

@@ -18,7 +18,8 @@ from actors import (
     Unavailable,
 )
 from raft.driver.requests import Propose, TransferLeadership
-from tests.support.local_clusters import T, leader_status, level, others, raft_status, wait_until
+from tests.support.local_clusters import leader_status, level, others, raft_status
+from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("L3")
 
@@ -38,7 +39,7 @@ def test_leadership_moves_to_the_target_while_a_client_writes(cluster):
     for _ in range(6):
         target = others(cluster, cluster.wait_for_leader(T))[0]
         assert cluster.transfer(target, T) == target
-        wait_until(lambda target=target: cluster.leader() == target)
+        until(lambda target=target: cluster.leader() == target)
         moved.append(target)
     writer.get(timeout=T)
 
@@ -49,7 +50,7 @@ def test_leadership_moves_to_the_target_while_a_client_writes(cluster):
 def test_leader_picks_a_target_if_none_is_given(cluster):
     leader = cluster.wait_for_leader(T)
     cluster.put("key", "1", T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
 
     assert cluster.transfer(timeout=T) in others(cluster, leader)
 
@@ -77,7 +78,7 @@ def test_leader_stays_if_the_target_does_not_take_over(cluster):
     target = others(cluster, leader)[0]
     cluster.kill(target)
     moving = gevent.spawn(cluster.transfer, target, T)
-    wait_until(lambda: raft_status(cluster, leader).transfer == target)
+    until(lambda: raft_status(cluster, leader).transfer == target)
     waiting = gevent.spawn(cluster.put, "key", "2", T)  # refused meanwhile, and tried again
 
     with pytest.raises(TransferFailed, match=f"leadership was not transferred to {target}"):
@@ -95,7 +96,7 @@ def test_leader_crash_during_a_transfer_gives_outcome_unknown(cluster):
     target = others(cluster, leader)[0]
     cluster.kill(target)
     moving = gevent.spawn(cluster.transfer, target, T)
-    wait_until(lambda: raft_status(cluster, leader).transfer == target)
+    until(lambda: raft_status(cluster, leader).transfer == target)
 
     cluster.kill(leader)
 
@@ -132,10 +133,10 @@ def test_follower_reports_the_leader_and_its_address(cluster):
             cluster._nodes.ask(follower, partial(Propose, b"")).get(timeout=T)
         return caught.value
 
-    wait_until(lambda: raft_status(cluster, follower).leader == leader)
+    until(lambda: raft_status(cluster, follower).leader == leader)
     assert (refusal().leader, refusal().address) == (leader, None)
     cluster.change(*[Change(node, VOTER, f"{node}.example:7000") for node in cluster.members], timeout=T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
 
     assert (refusal().leader, refusal().address) == (leader, f"{leader}.example:7000")
     assert str(refusal()) == f"this node is not the leader; propose to {leader} at {leader}.example:7000"
@@ -146,7 +147,7 @@ def test_follower_reports_the_leader_and_its_address(cluster):
 
 def test_stopping_leader_transfers_leadership_first(cluster):
     cluster.put("key", "1", T)
-    wait_until(lambda: level(cluster))
+    until(lambda: level(cluster))
     leader = cluster.wait_for_leader(T)
     term = leader_status(cluster).term
 

@@ -7,7 +7,7 @@ from actors import LocalCluster, Metrics
 from actors.metrics.commands import MAX_NAMES, OTHER
 from quorate import CommandFailed, InvalidConfig, Machine, WrongMachine, command
 from tests.actors.test_metrics import parsed, value
-from tests.support.local_clusters import T, wait_until
+from tests.support.waiting import T, until
 from tests.typed.machines import Reservation, SoldOut, Stock
 from tests.typed.test_failures import Faulty
 
@@ -94,7 +94,7 @@ def test_failed_commands_are_logged_counted_and_trigger_one_snapshot(logged):
         for _ in range(20):
             with pytest.raises(CommandFailed):
                 Faulty.on(cluster).fail("KeyError", timeout=T)
-        wait_until(lambda: value(metrics.text(), "snapshot_taken_total", node="n1"))
+        until(lambda: value(metrics.text(), "snapshot_taken_total", node="n1"))
 
         assert value(metrics.text(), "machine_failures_total", node="n1") == 20
         assert "quorate_store_keys" in metrics.text(), "the store beside the machine has metrics"
@@ -115,7 +115,7 @@ def test_an_error_in_migrate_stops_the_member(tmp_path):
     with LocalCluster(1, machine=Stock, directory=tmp_path) as cluster:
         Stock.on(cluster).reserve("ann", timeout=T)
     with LocalCluster(machine=Second, directory=tmp_path) as cluster:
-        wait_until(lambda: "halfway" in cluster.status()[0].state)
+        until(lambda: "halfway" in cluster.status()[0].state)
 
 
 @pytest.mark.contract("M16")
@@ -123,7 +123,7 @@ def test_leader_reports_divergence_and_both_members_keep_running():
     metrics = Metrics()
     with LocalCluster(2, machine=Stock, metrics=metrics) as cluster:
         # A first schema after the write would bring a snapshot, which would hand the wrong state to the follower.
-        wait_until(lambda: all(cluster.machine(id).__quorate__.schema.is_settled for id in ("n1", "n2")))
+        until(lambda: all(cluster.machine(id).__quorate__.schema.is_settled for id in ("n1", "n2")))
         Stock.on(cluster).reserve("ann", timeout=T)
         leader = cluster.wait_for_leader(T)
         cluster.machine(leader).left = 1000
@@ -131,7 +131,7 @@ def test_leader_reports_divergence_and_both_members_keep_running():
         cluster.stop(follower)
         cluster.restart(follower)
 
-        wait_until(lambda: any(status.diverged == tuple({"n1", "n2"} - {status.id}) for status in cluster.status()))
+        until(lambda: any(status.diverged == tuple({"n1", "n2"} - {status.id}) for status in cluster.status()))
         assert value(metrics.text(), "machine_diverged_members", node=cluster.leader()) == 1
         assert all(status.running for status in cluster.status())
 

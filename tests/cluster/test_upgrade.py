@@ -8,7 +8,8 @@ from quorate.cluster.local_cluster import LOCAL_CONFIG
 from raft.config import Config
 from raft.errors import FatalError, InvalidConfig, ProgramTooOld
 from raft.events.observer import FeatureLevelRaised
-from tests.support.local_clusters import T, contents, leader_status, level, raft_status, wait_until
+from tests.support.local_clusters import contents, leader_status, level, raft_status
+from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("M10")
 
@@ -39,10 +40,10 @@ def test_feature_level_rises_after_the_last_member_is_upgraded(witnesses):
             cluster.stop(node, T)
             cluster.restart(node, program(2))
             cluster.put("key", node, T)
-            wait_until(lambda: level(cluster))
+            until(lambda: level(cluster))
             if done < 2:
-                wait_until(lambda done=done: len(leader_status(cluster).upgrade_waits_for) in (0, 2 - done))
-        wait_until(lambda: levels(cluster) == [2, 2, 2])
+                until(lambda done=done: len(leader_status(cluster).upgrade_waits_for) in (0, 2 - done))
+        until(lambda: levels(cluster) == [2, 2, 2])
 
         assert cluster.get("key", T) == cluster.members[-1].encode()
         raised = [event for event in events if isinstance(event, FeatureLevelRaised)]
@@ -55,7 +56,7 @@ def test_feature_level_rises_after_the_last_member_is_upgraded(witnesses):
 def test_downgrade_is_refused_and_the_member_can_rejoin():
     with LocalCluster(3, config=program(2)) as cluster:
         cluster.put("key", "value", T)
-        wait_until(lambda: levels(cluster) == [2, 2, 2])
+        until(lambda: levels(cluster) == [2, 2, 2])
         cluster.stop("n2", T)
 
         with pytest.raises(ProgramTooOld, match="level 2, but this node supports levels up to 1; upgrade"):
@@ -64,7 +65,7 @@ def test_downgrade_is_refused_and_the_member_can_rejoin():
         cluster.put("key", "without it", T)
         cluster.restart("n2", program(2))
 
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert contents(cluster) == [[(b"key", b"without it")]] * 3
 
 
@@ -74,7 +75,7 @@ def test_members_can_be_downgraded_until_the_level_rises():
             cluster.stop(node, T)
             cluster.restart(node, program(supported))
             cluster.put("key", node, T)
-            wait_until(lambda: level(cluster))
+            until(lambda: level(cluster))
 
         assert levels(cluster) == [1, 1, 1]
         assert raft_status(cluster, "n1").supported_level == 1
@@ -83,7 +84,7 @@ def test_members_can_be_downgraded_until_the_level_rises():
 def test_data_directory_downgrade_is_refused_and_leaves_the_log_unchanged(tmp_path):
     with LocalCluster(3, directory=tmp_path, config=program(2)) as cluster:
         cluster.put("key", "value", T)
-        wait_until(lambda: levels(cluster) == [2, 2, 2])
+        until(lambda: levels(cluster) == [2, 2, 2])
 
     for _ in range(2):
         with pytest.raises(ProgramTooOld) as refusal:
@@ -93,7 +94,7 @@ def test_data_directory_downgrade_is_refused_and_leaves_the_log_unchanged(tmp_pa
     assert (refusal.value.level, refusal.value.supported) == (2, 1)
     with LocalCluster(3, directory=tmp_path, config=program(3)) as cluster:
         assert cluster.get("key", T) == b"value"
-        wait_until(lambda: levels(cluster) == [3, 3, 3])
+        until(lambda: levels(cluster) == [3, 3, 3])
 
 
 def test_restart_validates_and_keeps_a_per_node_config():
@@ -104,7 +105,7 @@ def test_restart_validates_and_keeps_a_per_node_config():
         with pytest.raises(InvalidConfig, match="a Config or None"):
             cluster.restart("n1", {"feature_level": 2})
         cluster.restart("n1", program(2))
-        wait_until(lambda: levels(cluster) == [2])
+        until(lambda: levels(cluster) == [2])
         cluster.kill("n1")
         cluster.restart("n1")
         assert raft_status(cluster, "n1").supported_level == 2

@@ -3,7 +3,8 @@
 import pytest
 
 from actors import VOTER, Change, InvalidChange, InvalidConfig, LocalCluster, TransferRefused, Unavailable
-from tests.support.local_clusters import T, leader_status, raft_status, voters, wait_until
+from tests.support.local_clusters import leader_status, raft_status, voters
+from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("M8")
 
@@ -30,16 +31,16 @@ def test_witness_votes_but_stores_no_data(cluster):
 
 
 def test_leader_reports_whether_commits_depend_on_the_witness(cluster):
-    wait_until(lambda: leader_status(cluster).witness_mode == "normal")
+    until(lambda: leader_status(cluster).witness_mode == "normal")
     other = next(node for node in ("n1", "n2") if node != cluster.leader())
 
     cluster.kill(other)
-    wait_until(lambda: leader_status(cluster).witness_mode == "degraded")
+    until(lambda: leader_status(cluster).witness_mode == "degraded")
     assert raft_status(cluster, "n3").witness_mode is None
     cluster.put("key", "2", T)
     cluster.restart(other)
 
-    wait_until(lambda: leader_status(cluster).witness_mode == "normal")
+    until(lambda: leader_status(cluster).witness_mode == "normal")
 
 
 @pytest.mark.real_time
@@ -56,7 +57,7 @@ def test_added_witness_remains_a_witness():
     with LocalCluster(2) as cluster:
         cluster.put("key", "1", T)
         witness = cluster.add(witness=True, timeout=T)
-        wait_until(lambda: voters(cluster) == ("n1", "n2", witness))
+        until(lambda: voters(cluster) == ("n1", "n2", witness))
         assert leader_status(cluster).configuration.witnesses == (witness,)
 
         cluster.kill(witness)

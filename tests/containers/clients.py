@@ -11,7 +11,7 @@ from pathlib import Path
 from actors.errors import Unavailable
 from tests.faults import judge, workload
 from tests.faults.store import DIGEST, DigestStore
-from tests.support.daemons import until
+from tests.support.waiting import until
 from transport_zmq import Client
 
 FIRST = 100

@@ -6,7 +6,8 @@ import subprocess
 from contextlib import contextmanager
 
 from tests.containers.podman import attempt, podman
-from tests.support.daemons import CHECKOUT, Pages, leader_of, until
+from tests.support.daemons import CHECKOUT, Pages, leader_of
+from tests.support.waiting import until
 
 FOUNDERS = ("n1", "n2", "n3")
 HTTP_PORT = 7301

@@ -7,7 +7,8 @@ import subprocess
 from tests.containers.image import ENVIRONMENT, image
 from tests.containers.podman import program
 from tests.docs.pages import CHECKOUT, blocks
-from tests.support.daemons import Pages, free_ports, until
+from tests.support.daemons import Pages, free_ports
+from tests.support.waiting import until
 
 FILE = "ops/docker/compose.yaml"
 TYPED = f"docker compose -f {FILE} "

@@ -8,7 +8,7 @@ import pytest
 from tests.containers.cluster import HARDENED
 from tests.containers.image import BASE, image
 from tests.containers.podman import attempt, podman
-from tests.support.daemons import until
+from tests.support.waiting import until
 
 MAX_BYTES = 150_000_000
 ALONE = ("-e", "QUORATE_NAME=n1", "-e", "QUORATE_PEERS=n1=127.0.0.1:7101", "-e", "QUORATE_INSECURE_BIND=true")

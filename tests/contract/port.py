@@ -14,7 +14,7 @@ from actors.errors import SessionExpired
 from raft.changes import REMOVED, VOTER, Change
 from raft.machines.session_table import APPLIED, EXPIRED
 from raft.quorum import majority
-from tests.support.patience import Patience
+from tests.support.waiting import until
 
 T = 30.0  # seconds after which a test calls something lost; only a broken cluster takes so long
 LOOK_S = 0.02  # how often a test looks whether what it waits for has come about
@@ -95,11 +95,11 @@ class Cluster(ABC):
 
     def wait_until(self, condition, what, timeout_s=T):
         """Waits until something is so, and returns it."""
-        patience = Patience(timeout_s, self.now_s)
-        while not (result := condition()):
-            assert not patience.is_over, f"not within {timeout_s:g} s: {what}; seen: {list(self.look().values())}"
-            self.sleep(LOOK_S)
-        return result
+
+        def failure():
+            return f"{what}; seen: {list(self.look().values())}"
+
+        return until(condition, failure, timeout_s, pause_s=LOOK_S, sleep=self.sleep, clock=self.now_s)
 
     def write_until(self, condition, what):
         """Keeps writing until the logs are compacted as `condition` expects.

@@ -8,7 +8,8 @@ import pytest
 from actors.storage.real_disk import RealDisk
 from raft.storage import store
 from raft.storage.identity import Identity
-from tests.support.daemons import free_ports, quorate, until
+from tests.support.daemons import free_ports, quorate
+from tests.support.waiting import until
 
 PEERS = ("--name", "n1", "--peers", "n1=127.0.0.1:7101,n2=127.0.0.1:7102")
 CASES = {

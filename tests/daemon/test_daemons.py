@@ -6,7 +6,8 @@ import gevent
 import pytest
 
 from quorate.client.client import Client
-from tests.support.daemons import leader_of, trio, until
+from tests.support.daemons import leader_of, trio
+from tests.support.waiting import until
 
 T = 30.0
 

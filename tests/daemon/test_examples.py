@@ -4,7 +4,8 @@ import sys
 
 from examples.fifo_queue import FifoQueue
 from tests.support import patience
-from tests.support.daemons import CALM, CHECKOUT, Daemon, free_ports, until
+from tests.support.daemons import CALM, CHECKOUT, Daemon, free_ports
+from tests.support.waiting import until
 
 FAST = ("--election-timeout-ms", "150", "--heartbeat-interval-ms", "20")
 

@@ -5,7 +5,8 @@ import pytest
 from quorate import Client, StoreFull
 from tests.daemon.test_metrics import told
 from tests.daemon.test_restored import run, served
-from tests.support.daemons import Daemon, T, free_ports, trio, until
+from tests.support.daemons import Daemon, free_ports, trio
+from tests.support.waiting import T, until
 
 QUOTA = 64 * 1024
 VALUE = b"x" * 1000

@@ -2,7 +2,8 @@
 
 from tests.faults.conftest import in_namespaces
 from tests.faults.disks import Disk, build
-from tests.support.daemons import Daemon, T, free_ports, quorate, until
+from tests.support.daemons import Daemon, free_ports, quorate
+from tests.support.waiting import T, until
 
 __all__ = ["in_namespaces"]
 

@@ -14,7 +14,7 @@ from quorate.daemon.member import names_of
 from quorate.daemon.server_sent_events import Streams
 from quorate.daemon.state import State
 from tests.daemon.test_settings import settled
-from tests.support.daemons import until
+from tests.support.waiting import until
 from transport_zmq.errors import CannotListen
 from transport_zmq.sockets.address import Address
 from transport_zmq.statistics import Statistics

@@ -5,8 +5,9 @@ from pathlib import Path
 import gevent
 import pytest
 
-from tests.support.daemons import leader_of, trio, until
+from tests.support.daemons import leader_of, trio
 from tests.support.patience import Patience
+from tests.support.waiting import until
 
 SECOND = 1.0
 # Ten heartbeats cost a follower some 40 switches between threads, and a leader 60.

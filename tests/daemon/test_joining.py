@@ -6,7 +6,8 @@ import pytest
 
 from quorate.client.client import Client
 from tests.daemon.test_siege import Writer
-from tests.support.daemons import Daemon, free_ports, leader_of, quorate, trio, until
+from tests.support.daemons import Daemon, free_ports, leader_of, quorate, trio
+from tests.support.waiting import until
 
 T = 30.0
 SNAPSHOTS = ("--snapshot-entries", "50", "--snapshot-tail-entries", "5")

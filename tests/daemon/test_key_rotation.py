@@ -7,8 +7,9 @@ import pytest
 from actors import OutcomeUnknown
 from quorate.client.client import Client
 from tests.daemon.test_siege import Writer, refused
-from tests.support.daemons import trio, until
+from tests.support.daemons import trio
 from tests.support.ports import Stranger
+from tests.support.waiting import until
 from transport_zmq.errors import Unauthorized
 from transport_zmq.refusal import REVOKED, UNKNOWN_KEY
 from transport_zmq.security.allow_list_file import allow, revoke

@@ -21,7 +21,8 @@ from raft.events.observer import (
     StorageFault,
 )
 from raft.membership import Configuration
-from tests.support.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import until
 
 
 @pytest.mark.parametrize(

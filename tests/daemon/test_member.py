@@ -11,7 +11,7 @@ from quorate.daemon.member import MemberRuntime
 from raft.errors import OutcomeUnknown, RaftError
 from raft.machines.kv_commands import put
 from tests.daemon.test_settings import settled
-from tests.support.daemons import until
+from tests.support.waiting import until
 
 T = 30.0
 COMMANDS = 20

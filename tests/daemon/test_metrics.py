@@ -7,7 +7,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from actors.metrics.catalogue import METRICS, PREFIX
 from quorate.client.client import Client
 from quorate.daemon.metrics import DROP_REASONS
-from tests.support.daemons import trio, until
+from tests.support.daemons import trio
+from tests.support.waiting import until
 from transport_zmq import statistics as counters
 from transport_zmq.refusal import REASONS
 from transport_zmq.statistics import MAX_ERRORS, OTHER, Statistics

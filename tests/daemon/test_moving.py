@@ -8,7 +8,8 @@ import pytest
 
 from quorate.client.client import Client
 from tests.daemon.test_key_rotation import Keys
-from tests.support.daemons import Daemon, free_ports, leader_of, quorate, trio, until
+from tests.support.daemons import Daemon, free_ports, leader_of, quorate, trio
+from tests.support.waiting import until
 
 T = 30.0
 QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "100")

@@ -11,7 +11,8 @@ import pytest
 from actors import OutcomeUnknown, RaftError
 from quorate.client.client import Client
 from raft.errors import EntryTooLarge
-from tests.support.daemons import Daemon, free_ports, quorate, trio, until
+from tests.support.daemons import Daemon, free_ports, quorate, trio
+from tests.support.waiting import until
 from tests.typed.machines import Stock
 from transport_zmq.security.allow_list_file import allow, revoke
 from transport_zmq.security.keys import KeyPair

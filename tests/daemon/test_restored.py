@@ -9,8 +9,9 @@ import pytest
 from actors import Compacted
 from quorate.client.client import Client
 from quorate.recipes import Lock
-from tests.support.daemons import Daemon, free_ports, leader_of, quorate, trio, until
+from tests.support.daemons import Daemon, free_ports, leader_of, quorate, trio
 from tests.support.patience import Patience
+from tests.support.waiting import until
 from transport_zmq import AnotherCluster
 
 T = 30.0

@@ -5,7 +5,8 @@ import pytest
 from quorate.client.client import Client
 from raft.features import FEATURE_LEVEL
 from tests.daemon.test_siege import Writer, refused
-from tests.support.daemons import leader_of, trio, until
+from tests.support.daemons import leader_of, trio
+from tests.support.waiting import until
 from transport_zmq.refusal import VERSION
 from transport_zmq.wire.versions import version_at
 

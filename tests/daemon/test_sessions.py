@@ -8,7 +8,8 @@ from quorate.cli.commands import status as command
 from quorate.client.client import Client
 from quorate.client.client_core import EndpointStatus
 from tests.daemon.test_one_daemon import bootstrapper, ready
-from tests.support.daemons import quorate, until
+from tests.support.daemons import quorate
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.contract("C5")
 

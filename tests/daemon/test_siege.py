@@ -17,9 +17,10 @@ from raft.machines import kv_commands, result_codec
 from raft.machines.session_commands import plain as without_session
 from raft.messages import Heartbeat
 from tests.support import wire
-from tests.support.daemons import Daemon, free_ports, leader_of, trio, until
+from tests.support.daemons import Daemon, free_ports, leader_of, trio
 from tests.support.patience import Stopwatch
 from tests.support.ports import Stranger
+from tests.support.waiting import until
 from tests.transport_zmq.test_hostile import GREETING, greeted
 from transport_zmq.errors import Unauthorized
 from transport_zmq.refusal import (

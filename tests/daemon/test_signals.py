@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.faults.conftest import in_namespaces
-from tests.support.daemons import CHECKOUT, Daemon, T, free_ports, quorate, until
+from tests.support.daemons import CHECKOUT, Daemon, free_ports, quorate
+from tests.support.waiting import T, until
 
 __all__ = ["in_namespaces"]
 

@@ -9,7 +9,8 @@ import termios
 
 import pytest
 
-from tests.support.daemons import CHECKOUT, T, quorate
+from tests.support.daemons import CHECKOUT, quorate
+from tests.support.waiting import T
 
 # A process that writes more than any pipe takes, then whether it is a terminal's.
 WRITES = """

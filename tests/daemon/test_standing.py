@@ -6,7 +6,8 @@ import pytest
 
 from actors.errors import Unavailable
 from quorate.client.client import Client
-from tests.support.daemons import Daemon, free_ports, quorate, trio, until
+from tests.support.daemons import Daemon, free_ports, quorate, trio
+from tests.support.waiting import until
 
 T = 30.0
 QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "100")

@@ -20,8 +20,8 @@ from raft.membership import Configuration
 from tests.daemon.streaming import Watcher
 from tests.daemon.test_http import get
 from tests.daemon.test_settings import settled
-from tests.support.daemons import until
 from tests.support.patience import Stopwatch
+from tests.support.waiting import until
 from transport_zmq.sockets.address import Address
 from transport_zmq.statistics import Statistics
 

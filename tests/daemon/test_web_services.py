@@ -9,7 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.support.daemons import CALM, CHECKOUT, T, free_ports, leader_of, trio, until
+from tests.support.daemons import CALM, CHECKOUT, free_ports, leader_of, trio
+from tests.support.waiting import T, until
 from transport_zmq import Client
 
 FAST = ("--election-timeout-ms", "400", "--heartbeat-interval-ms", "50")

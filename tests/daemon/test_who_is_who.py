@@ -6,8 +6,8 @@ import pytest
 
 from actors.errors import Compacted
 from quorate.client.client import Client
-from tests.support.daemons import until
 from tests.support.operated import DISK_LOST, ELECTION_TIMEOUT_S, IDS, KEY, Cluster, quorate
+from tests.support.waiting import until
 
 T = 30.0
 LONG_AFTER_S = 8 * ELECTION_TIMEOUT_S

@@ -18,7 +18,8 @@ from tests.faults.conditions import LEASE_PROMISE_S, Conditions, Out, bound_s
 from tests.faults.disks import Disk, build
 from tests.faults.lan import Lan, run
 from tests.faults.store import DigestStore
-from tests.support.daemons import CALM, CHECKOUT, Daemon, until
+from tests.support.daemons import CALM, CHECKOUT, Daemon
+from tests.support.waiting import until
 from transport_zmq import Client
 
 FOUNDERS = ("n1", "n2", "n3")

@@ -10,7 +10,8 @@ import time
 from pathlib import Path
 
 from tests.faults.lan import Lan, run
-from tests.support.daemons import Daemon, until
+from tests.support.daemons import Daemon
+from tests.support.waiting import until
 from transport_zmq import Client
 
 IDS = ("n1", "n2", "n3")

@@ -6,8 +6,8 @@ Runs in a private network and prints how long frames took to arrive again after 
 import gevent
 
 from tests.faults.lan import run
-from tests.support.nodes import wait_until
 from tests.support.patience import Stopwatch
+from tests.support.waiting import until
 from transport_zmq.sockets import connection
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.connection import Connection, Route
@@ -26,11 +26,11 @@ def main():
     address = Address("127.0.0.1", 7101)
     listener = Listener(there, address, "peer", 2 * LARGE_BYTES, 10, lambda frame: frames.append(len(frame)))
     link = Connection(here, Route(address, address.endpoint, None), 2 * LARGE_BYTES, lambda: None)
-    wait_until(lambda: link.connected)
+    until(lambda: link.connected)
 
     run("nft", "-f", "-", given=CUT)
     link.send(b"x" * LARGE_BYTES)
-    wait_until(lambda: not link.connected)
+    until(lambda: not link.connected)
     gevent.sleep(2 * SILENCE_MS / 1000)
     run("nft", "delete", "table", "ip", "cut")
     healed = Stopwatch()

@@ -22,8 +22,8 @@ from tests.faults.pulse import Pulse
 from tests.faults.schedule import FIRST_ACTS, schedule
 from tests.faults.victims import NotDone
 from tests.faults.watcher import Watcher
-from tests.support.daemons import until
 from tests.support.patience import Patience, Stopwatch
+from tests.support.waiting import until
 
 CALM_S = 2.0  # with load and without faults, before the first act
 RECOVERY_S = 20 * ELECTION_TIMEOUT_S

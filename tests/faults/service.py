@@ -19,7 +19,8 @@ from tests.faults.judge import CHECK_S
 from tests.faults.lan import Lan
 from tests.faults.schedule import PAUSE_S
 from tests.faults.tenures import ELECTION_TIMEOUT_S, LATE_TICKS, Cut
-from tests.support.daemons import quorate, until
+from tests.support.daemons import quorate
+from tests.support.waiting import until
 from transport_sim.histories import COUNTER, GET, KV, Recorder, check, read_history, write_history
 
 HOSTS = {"n1": "10.77.0.1", "n2": "10.77.0.2", "n3": "10.77.0.3"}

@@ -7,7 +7,7 @@ import time
 import pytest
 
 from tests.faults.disks import PAGE_BYTES, Disk, build
-from tests.support.daemons import until
+from tests.support.waiting import until
 
 OPEN = "import os, sys; f = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT); "
 OLD, NEW, SYNC = f"os.pwrite(f, b'o' * {PAGE_BYTES}, 0); ", "os.pwrite(f, b'new', 1); ", "os.fdatasync(f); "

@@ -8,7 +8,8 @@ import sys
 import pytest
 
 from tests.faults.kinds import KINDS
-from tests.support.daemons import CHECKOUT, until
+from tests.support.daemons import CHECKOUT
+from tests.support.waiting import until
 
 SECONDS = os.environ.get("QUORATE_FAULT_SECONDS", "120")
 SEED = os.environ.get("QUORATE_FAULT_SEED", "1")

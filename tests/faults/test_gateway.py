@@ -12,8 +12,9 @@ import httpx
 import pytest
 
 from tests.gateway.served import Gateway, connect
-from tests.support.daemons import leader_of, trio, until
+from tests.support.daemons import leader_of, trio
 from tests.support.patience import Patience
+from tests.support.waiting import until
 from transport_sim.histories import ADD, CAS, COUNTER, DELETE, GET, KV, PUT, Recorder, check
 
 WRITES_PER_STEP = 60

@@ -13,7 +13,8 @@ import uvicorn
 from quorate import AsyncClient
 from quorate.client.client_core import AnyMachine
 from quorate.gateway.app import create_app
-from tests.support.daemons import Daemon, free_ports, quorate, until
+from tests.support.daemons import Daemon, free_ports, quorate
+from tests.support.waiting import until
 
 T = 60.0  # a timeout that only a hang reaches
 

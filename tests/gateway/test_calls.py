@@ -9,7 +9,8 @@ from jsonschema import Draft202012Validator
 from quorate.cli.main import cli
 from quorate.gateway import calls
 from tests.gateway.served import connect, one_member, problem, served
-from tests.support.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import until
 
 SHOP, LATER_SHOP = ("--machine", "tests.gateway.shop:Shop"), ("--machine", "tests.gateway.shop:LaterShop")
 LAMP = {"label": "lamp", "parts": [{"label": "bulb", "parts": []}]}

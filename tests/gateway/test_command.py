@@ -12,8 +12,9 @@ from click.testing import CliRunner
 from quorate import Client
 from quorate.cli.main import cli
 from tests.gateway.served import Gateway, T, connect, problem
-from tests.support.daemons import CALM, CHECKOUT, Daemon, free_ports, until
+from tests.support.daemons import CALM, CHECKOUT, Daemon, free_ports
 from tests.support.patience import run
+from tests.support.waiting import until
 
 
 def refusal(*options, prelude=""):

@@ -15,7 +15,7 @@ from quorate.client.watches import AsyncWatch
 from quorate.gateway import locks
 from quorate.recipes import timeouts
 from tests.gateway.served import T, connect, problem, served
-from tests.support.daemons import until
+from tests.support.waiting import until
 
 LONG_S = 36000  # an expiry would change the revision of the shared cluster during another test
 NO_LEASE = (404, "lease-not-found", "none")

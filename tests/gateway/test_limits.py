@@ -14,7 +14,8 @@ from hypothesis import strategies as st
 from quorate.gateway.limits import Limits
 from tests.gateway.served import Gateway, T, connect, problem
 from tests.gateway.wire import dial, head, read_response, read_to_end
-from tests.support.daemons import CHECKOUT, until
+from tests.support.daemons import CHECKOUT
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.contract("G5")
 

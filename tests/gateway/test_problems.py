@@ -9,7 +9,8 @@ import pytest
 from quorate import AsyncClient, FatalError, NoEffect, OutcomeUnknown, QuorateError, TookEffect, errors
 from quorate.gateway.problems import COMMON_STATUSES, Problem
 from tests.gateway.served import connect, one_member, problem, served
-from tests.support.daemons import free_ports, until
+from tests.support.daemons import free_ports
+from tests.support.waiting import until
 
 JSON = {"Content-Type": "application/json"}
 

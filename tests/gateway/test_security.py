@@ -19,7 +19,8 @@ from quorate.gateway.problems import Problem
 from quorate.gateway.tls import Certificate
 from tests.gateway.served import Gateway, T, connect, one_member, problem
 from tests.gateway.wire import dial, head, read_response, read_to_end
-from tests.support.daemons import free_ports, until
+from tests.support.daemons import free_ports
+from tests.support.waiting import until
 from transport_zmq.security.secret import Secrets, generate
 from transport_zmq.security.tokens import Token
 

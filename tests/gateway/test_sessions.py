@@ -8,7 +8,8 @@ import pytest
 from quorate import Client
 from quorate.client.numbered import SessionId
 from tests.gateway.served import Gateway, T, connect, one_member, problem, served
-from tests.support.daemons import Daemon, free_ports, quorate, until
+from tests.support.daemons import Daemon, free_ports, quorate
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.contract("G2")
 

@@ -11,7 +11,7 @@ import pytest
 from quorate.client.watches import AsyncWatch
 from quorate.gateway import watches
 from tests.gateway.served import T, connect, problem
-from tests.support.daemons import until
+from tests.support.waiting import until
 
 MIB = 1024 * 1024
 

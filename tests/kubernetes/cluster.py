@@ -19,7 +19,8 @@ from tests.kubernetes import cgroups
 from tests.kubernetes.layers import write_variant
 from tests.kubernetes.programs import FETCHED, program
 from tests.kubernetes.waiting import finish
-from tests.support.daemons import CHECKOUT, until
+from tests.support.daemons import CHECKOUT
+from tests.support.waiting import until
 
 # Whatever happens in there ends with the first process, which ends with who started it.
 IN_NAMESPACES = (

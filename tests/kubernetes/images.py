@@ -8,7 +8,7 @@ import tarfile
 
 from tests.faults.lan import run
 from tests.kubernetes.programs import program
-from tests.support.daemons import until
+from tests.support.waiting import until
 
 BUSYBOX = "localhost/busybox:1"  # of the pods' own infrastructure, too
 APPLETS = ("hostname", "httpd", "sh", "sleep", "wget")

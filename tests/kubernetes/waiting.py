@@ -5,18 +5,15 @@ import time
 from contextlib import suppress
 
 from tests.support.patience import Patience
+from tests.support.waiting import until
 
 MAX_WAIT_S = 240.0
 PAUSE_S = 1.0  # most conditions start kubectl, which costs a tenth of a second of CPU
 
 
 def eventually(condition, what):
-    """Poll a condition until it holds, and return its value."""
-    patience = Patience(MAX_WAIT_S)
-    while not (result := condition()):
-        assert not patience.is_over, f"not within {MAX_WAIT_S} s {what}"
-        time.sleep(PAUSE_S)
-    return result
+    """`until` at the pace of Kubernetes."""
+    return until(condition, what, MAX_WAIT_S, pause_s=PAUSE_S, sleep=time.sleep)
 
 
 def finish(process):

@@ -29,7 +29,8 @@ from raft.machines.session_table import (
     Reply,
     SessionLimits,
 )
-from tests.support.local_clusters import T, level, wait_until
+from tests.support.local_clusters import level
+from tests.support.waiting import T, until
 from transport_sim.world.machine import SnapshotMachine as Machine
 
 pytestmark = pytest.mark.contract("C5")
@@ -304,9 +305,9 @@ def test_new_limits_do_not_affect_commands_applied_earlier(tmp_path):
     missing = with_a_log_of_level_1(tmp_path, 20)
     with LocalCluster(directory=tmp_path, limits=SessionLimits(window=1, sessions=1, idle_ms=0)) as cluster:
         joined = cluster.add(timeout=T)
-        wait_until(lambda: cluster.status()[0].raft.feature_level >= 2)
+        until(lambda: cluster.status()[0].raft.feature_level >= 2)
         cluster.put("last", "", T)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
 
         assert [missing(cluster, node) for node in ("n1", "n2", joined)] == [[], [], []]
 
@@ -322,7 +323,7 @@ def test_backup_replays_the_log_with_the_initial_session_limits(tmp_path):
         cluster.put("last", "", T)
         assert missing(cluster, "n1") == []
         actor = cluster._nodes["n1"].supervisor._actor
-        wait_until(lambda: actor.session_limits.sessions == 7)  # as the leader of today says, whatever the backup has
+        until(lambda: actor.session_limits.sessions == 7)  # as the leader of today says, whatever the backup has
 
 
 # Ids that nobody can guess (contract A2)

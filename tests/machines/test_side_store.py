@@ -29,7 +29,8 @@ from raft.machines.session_commands import StoreBytes, compare, in_session, plai
 from raft.machines.session_table import APPLIED, EXPIRED, INVALID, Reply, SessionLimits
 from raft.machines.side_store import FIRST_QUOTA_BYTES, decode_query, encode_query
 from raft.machines.snapshot_reader import MalformedSnapshot, Reader
-from tests.support.local_clusters import Counter, T, level, wait_until
+from tests.support.local_clusters import Counter, level
+from tests.support.waiting import T, until
 
 PUT = kv_commands.put(b"k", b"v")
 FAST = {"election_timeout_ms": 300, "heartbeat_interval_ms": 30}
@@ -299,7 +300,7 @@ def test_store_and_recipes_work_beside_a_typed_machine(tmp_path):
             Flags.on(cluster).set(str(number), True, timeout=T)
             cluster.put(str(number), "on", T)
         cluster.restart("n3")
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         assert cluster.get_stale("19", T, node="n3").value == b"on"
         lock = Lock(cluster, "lock", ttl=T)
         assert lock.acquire(T)

@@ -19,7 +19,7 @@ import pytest
 
 from tests.docs.pages import CHECKOUT
 from tests.machines_aws.balancer import Listener
-from tests.support.daemons import until
+from tests.support.waiting import until
 from tests.terraform.tools import FETCHED as TOOLS
 from tests.terraform.tools import program
 

@@ -1,13 +1,12 @@
 """Embedded members on free loopback ports, with short timeouts."""
 
-import asyncio
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 
 from quorate import AsyncMember, Machine, Member, command, query
-from tests.support.daemons import T, free_ports, until
-from tests.support.patience import Patience
+from tests.support.daemons import free_ports
+from tests.support.waiting import T, until
 
-__all__ = ["QUICK", "Flags", "T", "async_running", "async_until", "create", "leader_of", "running", "until"]
+__all__ = ["QUICK", "Flags", "T", "async_running", "create", "leader_of", "running"]
 
 QUICK = {"election_timeout_ms": 400, "heartbeat_interval_ms": 40, "stop_timeout_ms": 1000}
 
@@ -56,15 +55,6 @@ async def async_running(members):
         for member in members:
             await member.wait_until_ready(T)
         yield members
-
-
-async def async_until(condition, what="", timeout=T):
-    """Like `until`, without blocking the asyncio loop."""
-    patience = Patience(timeout)
-    while not (result := condition()):
-        assert not patience.is_over, f"not within {timeout} s {what}"
-        await asyncio.sleep(0.02)
-    return result
 
 
 def runtime_of(member):

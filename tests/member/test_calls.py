@@ -26,7 +26,8 @@ from quorate import (
 from quorate.client import node_connection
 from raft.machines import kv_commands
 from raft.messages import Append, SnapshotChunk
-from tests.member.members import T, async_running, async_until, create, leader_of, running, runtime_of, until
+from tests.member.members import T, async_running, create, leader_of, running, runtime_of
+from tests.support.waiting import async_until, until
 from transport_zmq.wire.calls import CALLS, RESULTS
 
 FOREVER_MS = 3_600_000

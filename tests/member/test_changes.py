@@ -11,7 +11,8 @@ from actors.runtime import background
 from quorate import AsyncMember, QuorateError, UsageError, WrongArgument
 from quorate.member import changes
 from tests.member.ledger import CALLS, Ledger, pause_until
-from tests.member.members import Flags, T, async_running, async_until, create, leader_of, running, runtime_of, until
+from tests.member.members import Flags, T, async_running, create, leader_of, running, runtime_of
+from tests.support.waiting import async_until, until
 
 
 def wait_for_turns(member, count):

@@ -10,10 +10,11 @@ from prometheus_client import CollectorRegistry, generate_latest
 from actors.debugging import gil_watch
 from actors.runtime import background
 from quorate.member.settings import settings_from
-from tests.member.members import create, running, until
+from tests.member.members import create, running
 from tests.support import patience
 from tests.support.daemons import CALM, CHECKOUT, free_ports
 from tests.support.scenario import Scenario
+from tests.support.waiting import until
 
 HOST = """
 import logging

@@ -10,8 +10,9 @@ from quorate import Member, MemberNotReady
 from quorate.member.joining import Joining
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.driver.requests import ChangeMembership, Read
-from tests.member.members import QUICK, Flags, T, create, leader_of, running, runtime_of, until
+from tests.member.members import QUICK, Flags, T, create, leader_of, running, runtime_of
 from tests.support.daemons import free_ports
+from tests.support.waiting import until
 from transport_zmq.refusal import SENDER
 from transport_zmq.security.secret import generate
 

@@ -12,9 +12,10 @@ from actors.runtime import background
 from actors.runtime.native_threads import NativeEvent
 from quorate import AsyncMember, InvalidConfig, Machine, Member, QuorateError, command, recover, restore
 from raft.leader import Leader
-from tests.member.members import QUICK, Flags, T, async_running, async_until, create, running, until
+from tests.member.members import QUICK, Flags, T, async_running, create, running
 from tests.support import patience
 from tests.support.daemons import CALM, CHECKOUT, free_ports
+from tests.support.waiting import async_until, until
 
 
 @pytest.fixture

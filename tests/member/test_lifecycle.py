@@ -33,9 +33,10 @@ from quorate import (
     command,
     query,
 )
-from tests.member.members import QUICK, Flags, T, async_running, create, leader_of, running, runtime_of, until
+from tests.member.members import QUICK, Flags, T, async_running, create, leader_of, running, runtime_of
 from tests.support.daemons import free_ports
 from tests.support.forked import in_a_fork
+from tests.support.waiting import until
 
 
 class Fragile(Machine, stop_on_error=True):

@@ -21,7 +21,8 @@ from quorate import (
     WrongArgument,
 )
 from tests.member.ledger import CALLS, Ledger, pause_until
-from tests.member.members import Flags, T, create, leader_of, running, runtime_of, until
+from tests.member.members import Flags, T, create, leader_of, running, runtime_of
+from tests.support.waiting import until
 
 
 class Words:

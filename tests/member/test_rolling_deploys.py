@@ -5,8 +5,9 @@ from contextlib import ExitStack, suppress
 import pytest
 
 from quorate import Machine, Member, NeedsVersion, QuorateError, UnknownCommand, command, query
-from tests.member.members import QUICK, T, leader_of, until
+from tests.member.members import QUICK, T, leader_of
 from tests.support.daemons import free_ports
+from tests.support.waiting import until
 
 
 class Till(Machine):

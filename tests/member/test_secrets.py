@@ -7,9 +7,10 @@ import pytest
 
 from quorate import Client, InvalidConfig, Member, MemberNotReady
 from quorate.daemon import keys
-from tests.member.members import QUICK, T, runtime_of, until
+from tests.member.members import QUICK, T, runtime_of
 from tests.support.daemons import free_ports
 from tests.support.keyring import Keyring
+from tests.support.waiting import until
 from tests.transport_zmq.test_tokens import NEW, OLD, assert_is_locked_out, token
 from transport_zmq.security.secret import Secrets
 

@@ -9,7 +9,8 @@ import pytest
 
 from quorate import LocalCluster
 from tests.docs.pages import blocks
-from tests.support.daemons import CHECKOUT, free_ports, quorate, until
+from tests.support.daemons import CHECKOUT, free_ports, quorate
+from tests.support.waiting import until
 
 SOURCE = (CHECKOUT / "examples/web/service.py").read_text(encoding="utf-8")
 

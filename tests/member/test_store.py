@@ -6,7 +6,8 @@ import pytest
 
 from quorate import KeyValue, Lock, Unavailable
 from quorate.recipes import wait_queue
-from tests.member.members import Flags, T, create, running, until
+from tests.member.members import Flags, T, create, running
+from tests.support.waiting import until
 
 
 @pytest.mark.contract("C12")

@@ -5,8 +5,9 @@ import urllib.request
 from contextlib import closing
 
 from quorate import Client, Member
-from tests.member.members import QUICK, Flags, T, create, leader_of, running, runtime_of, until
+from tests.member.members import QUICK, Flags, T, create, leader_of, running, runtime_of
 from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import until
 
 
 def test_two_replicas_and_a_witness_daemon_survive_the_loss_of_a_replica(tmp_path):

@@ -9,8 +9,9 @@ import pytest
 from quorate.client.client import Client
 from raft.errors import RaftError
 from tests.micropython.interpreters import find, none_found
-from tests.support.daemons import CHECKOUT, Daemon, free_ports, leader_of, quorate, until
+from tests.support.daemons import CHECKOUT, Daemon, free_ports, leader_of, quorate
 from tests.support.operated import QUICK
+from tests.support.waiting import until
 
 TIMES = {"election_timeout_ms": 250, "heartbeat_interval_ms": 50}
 

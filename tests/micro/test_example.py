@@ -3,8 +3,9 @@
 import signal
 
 from tests.micro.mixed_cluster import interpreter, mesh_of_three  # noqa: F401
-from tests.support.daemons import CHECKOUT, until
+from tests.support.daemons import CHECKOUT
 from tests.support.socket_fixtures import closing, nothing_left_behind  # noqa: F401
+from tests.support.waiting import until
 
 EXAMPLE = CHECKOUT / "examples" / "boards" / "main.py"
 MACHINE = """

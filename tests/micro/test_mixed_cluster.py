@@ -11,8 +11,9 @@ from tests.micro.mixed_cluster import (
     leader_that_hears_the_board,
     servers,
 )
-from tests.support.daemons import free_ports, leader_of, quorate, until
+from tests.support.daemons import free_ports, leader_of, quorate
 from tests.support.socket_fixtures import closing, nothing_left_behind  # noqa: F401
+from tests.support.waiting import until
 
 
 def test_two_daemons_and_a_board_survive_the_loss_of_any_member(interpreter, tmp_path, closing):  # noqa: F811

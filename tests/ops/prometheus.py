@@ -11,7 +11,8 @@ import urllib.request
 import pytest
 
 from tests.docs.pages import CHECKOUT
-from tests.support.daemons import free_ports, until
+from tests.support.daemons import free_ports
+from tests.support.waiting import until
 
 FETCHED = CHECKOUT / ".prometheus" / "usr" / "bin"
 REQUIRED = "QUORATE_REQUIRE_PROMETHEUS"

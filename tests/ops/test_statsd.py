@@ -10,7 +10,8 @@ import pytest
 from actors import LocalCluster, Metrics
 from tests.docs.pages import CHECKOUT
 from tests.ops.prometheus import missing, program
-from tests.support.daemons import free_ports, until
+from tests.support.daemons import free_ports
+from tests.support.waiting import until
 
 SCRIPT = CHECKOUT / ".statsd" / "node_modules" / "statsd" / "stats.js"
 NEVER_MS = 3_600_000

@@ -10,8 +10,9 @@ import zmq
 from actors.errors import Unavailable
 from raft.errors import OutcomeUnknown, TransferFailed, TransferRefused
 from tests.faults.disks import Disk, build
-from tests.support.daemons import T, leader_of, trio, until
+from tests.support.daemons import leader_of, trio
 from tests.support.ports import Stranger
+from tests.support.waiting import T, until
 from transport_zmq import Client
 
 DISK_BYTES = 400 << 20

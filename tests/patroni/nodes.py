@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.daemons import free_ports
-from tests.support.patience import Patience
+from tests.support.waiting import until
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 IS_ROOT = os.geteuid() == 0
@@ -35,12 +35,8 @@ def require_patroni():
 
 
 def wait_for(what, condition):
-    """Return the first true result of `condition`."""
-    patience = Patience(90)
-    while not (result := condition()):
-        assert not patience.is_over, f"timed out waiting for {what}"
-        time.sleep(0.25)
-    return result
+    """`until` at the pace of Patroni."""
+    return until(condition, f"of waiting for {what}", 90, pause_s=0.25, sleep=time.sleep)
 
 
 def processes():

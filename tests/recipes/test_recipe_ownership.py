@@ -22,7 +22,7 @@ from quorate.client import held_keys, lease_keepalive
 from quorate.client.kv_calls import AsyncKeyValueCalls
 from quorate.recipes.barrier import AsyncBarrier
 from quorate.recipes.wait_queue import WaitQueue
-from tests.support.local_clusters import T, wait_until
+from tests.support.waiting import T, until
 
 LONG = 1000  # a ttl with which no renewal happens during a test
 
@@ -94,7 +94,7 @@ def test_lock_reports_its_state_from_before_or_after_a_concurrent_release(cluste
         if waits_again:
             assert rival.acquire(T)
             waiters.append(gevent.spawn(lock.acquire, T))
-            wait_until(lambda: lock._queue._token > rival.token)
+            until(lambda: lock._queue._token > rival.token)
 
     assert lock.acquire(T)
     for step in itertools.count():
@@ -127,13 +127,13 @@ def test_holder_notices_a_deleted_key_without_a_renewal(cluster, kind):
     recipe = acquired(kind, cluster)
     assert not recipe.lost
     cluster.delete(keys(cluster, "x")[0], T)
-    wait_until(lambda: recipe.lost)
+    until(lambda: recipe.lost)
 
 
 @pytest.mark.contract("C10")
 def test_holder_notices_an_overwritten_key(cluster, watched):
     with pytest.raises(PlaceLost, match="deleted or overwritten"), Lock(cluster, "x", ttl=LONG) as lock:
-        wait_until(lambda: watched)
+        until(lambda: watched)
         cluster.put(keys(cluster, "x")[0], "no lease", T)
         assert lock.wait_lost(T)
 
@@ -164,7 +164,7 @@ def test_many_held_locks_share_a_few_watches(cluster, monkeypatch, watched):
     locks = {name: Lock(cluster, name, ttl=LONG) for name in ("a1", "b1", "a2", "b2", "a3", "b3")}
     for lock in locks.values():
         assert lock.acquire(T)
-    wait_until(lambda: {b"a", b"b"} <= set(watched))
+    until(lambda: {b"a", b"b"} <= set(watched))
     held = held_keys.HeldKeys.of(cluster._async)
     assert len(held._watches) == 2
 
@@ -173,7 +173,7 @@ def test_many_held_locks_share_a_few_watches(cluster, monkeypatch, watched):
         cluster.delete(keys(cluster, name)[0], T)
         assert lock.wait_lost(T)
         assert all(other.held for other in locks.values())
-    wait_until(lambda: not held._watches)
+    until(lambda: not held._watches)
 
 
 def test_waiters_with_deleted_keys_rejoin_while_the_lock_is_still_held(cluster):
@@ -185,10 +185,10 @@ def test_waiters_with_deleted_keys_rejoin_while_the_lock_is_still_held(cluster):
         lock.release()
 
     waiting = [gevent.spawn(use) for _ in range(2)]  # one watches the store, the other waits behind it
-    wait_until(lambda: len(keys(cluster, "x")) == 3)
+    until(lambda: len(keys(cluster, "x")) == 3)
     for key in keys(cluster, "x")[:0:-1]:
         cluster.delete(key, T)
-        wait_until(lambda: len(keys(cluster, "x")) == 3)
+        until(lambda: len(keys(cluster, "x")) == 3)
     holder.release()
     gevent.joinall(waiting, T, raise_error=True)
     assert all(each.successful() for each in waiting)
@@ -200,7 +200,7 @@ def test_barrier_party_whose_key_is_deleted_stops_waiting(cluster):
             Barrier(cluster, "x", 2, ttl=LONG).enter()
 
     entering = gevent.spawn(enter)
-    wait_until(lambda: keys(cluster, "x"))
+    until(lambda: keys(cluster, "x"))
     cluster.delete(keys(cluster, "x")[0], T)
     entering.get(timeout=T)
 
@@ -268,13 +268,13 @@ def test_released_lock_is_dropped_silently(cluster, recwarn):
 def test_full_store_refuses_new_holders_but_lets_others_renew_release_and_take_over(cluster):
     holder, waiter = acquired(Lock, cluster, ttl=9), Lock(cluster, "x", ttl=LONG)
     waiting = gevent.spawn(waiter.acquire)
-    wait_until(lambda: len(keys(cluster, "x")) == 2)
+    until(lambda: len(keys(cluster, "x")) == 2)
     cluster.cluster.set_quota(1, T)
     with pytest.raises(StoreFull):
         Lock(cluster, "y").acquire(T)
 
     renewed_s = holder._queue.keepalive._until_s
-    wait_until(lambda: holder._queue.keepalive._until_s > renewed_s)
+    until(lambda: holder._queue.keepalive._until_s > renewed_s)
     holder.check()
     holder.release(T)
     assert waiting.get(timeout=T)
@@ -305,7 +305,7 @@ def test_self_renewing_lease_is_renewed_until_its_block_ends(cluster):
     with cluster.grant(6, T, keep_alive=True) as lease:
         cluster.put("alive", "yes", T, lease=lease)
         first_s = lease._keepalive._until_s
-        wait_until(lambda: lease._keepalive._until_s > first_s)
+        until(lambda: lease._keepalive._until_s > first_s)
         assert not lease.wait_lost(0)
     assert lease.lost
     assert cluster.get("alive", T) is None

@@ -27,7 +27,8 @@ from quorate.recipes import barrier as barrier_module
 from quorate.recipes.front_waiter import FrontWaiter
 from quorate.recipes.prefix_cache import PrefixCache
 from raft.errors import InvalidConfig, OutcomeUnknown
-from tests.support.local_clusters import T, others, wait_until
+from tests.support.local_clusters import others
+from tests.support.waiting import T, until
 
 TTL = 0.6
 
@@ -60,7 +61,7 @@ def places(cluster, name):
 
 
 def in_line(cluster, name, count):
-    wait_until(lambda: len(places(cluster, name)) == count)
+    until(lambda: len(places(cluster, name)) == count)
 
 
 # Locks
@@ -229,7 +230,7 @@ def test_mutual_exclusion_holds_while_leaders_are_killed(cluster):
     working = [gevent.spawn(work) for _ in range(4)]
     for _ in range(2):
         before = len(tokens)
-        wait_until(lambda before=before: len(tokens) >= before + 3)
+        until(lambda before=before: len(tokens) >= before + 3)
         killed = cluster.wait_for_leader(T)
         cluster.kill(killed)
         cluster.wait_for_leader(T)
@@ -292,13 +293,13 @@ def test_waiter_rereads_the_queue_after_history_is_compacted(cluster, monkeypatc
     monkeypatch.setattr(AsyncWatch, "next", next_kept)
     observing = begin(observe)
     waiting = begin(second.acquire)
-    wait_until(lambda: not kept and len(places(cluster, "l")) == 2)
+    until(lambda: not kept and len(places(cluster, "l")) == 2)
     first_token = first.token
     first.release()
     assert waiting.get(timeout=T)
-    wait_until(lambda: seen == [first_token, second.token])
+    until(lambda: seen == [first_token, second.token])
     second.release()
-    wait_until(lambda: seen[-1] is None)
+    until(lambda: seen[-1] is None)
     observing.kill()
 
 
@@ -342,7 +343,7 @@ def test_lock_times_out_without_a_leader_and_is_acquired_after_recovery(cluster)
     down = others(cluster, cluster.wait_for_leader(T))
     for node in down:
         cluster.kill(node)
-    wait_until(lambda: cluster.leader() is None)
+    until(lambda: cluster.leader() is None)
 
     with pytest.raises((Unavailable, OutcomeUnknown)):  # who led may not know yet that it does not
         lock.acquire(0.2)
@@ -417,7 +418,7 @@ def test_user_keys_are_not_treated_as_queue_entries(cluster):
             seen.append(leader and leader.value)
 
     observing = begin(observe)
-    wait_until(lambda: seen == [None])
+    until(lambda: seen == [None])
     for held in (Lock(cluster, "l"), Semaphore(cluster, "l", 1)):
         assert held.acquire(T)
         held.release()
@@ -426,7 +427,7 @@ def test_user_keys_are_not_treated_as_queue_entries(cluster):
     assert elected.leader() is None
     assert elected.campaign("me", T)
     assert elected.leader().value == b"me"
-    wait_until(lambda: seen[-1] == b"me")
+    until(lambda: seen[-1] == b"me")
     assert b"mine" not in seen
     elected.resign()
     observing.kill()
@@ -495,7 +496,7 @@ def test_election_observer_sees_successive_leaders_in_order(cluster):
             seen.append(leader)
 
     watching = begin(watch)
-    wait_until(lambda: seen == [None])
+    until(lambda: seen == [None])
     assert candidates["a"].campaign("a")
     campaigns = [begin(candidates["b"].campaign, "b")]
     in_line(cluster, "e", 2)
@@ -520,7 +521,7 @@ def test_election_observer_sees_successive_leaders_in_order(cluster):
     candidates["c"].resign()
     candidates["b"].resign()
 
-    wait_until(lambda: seen[-1] is None and len(seen) == 5)
+    until(lambda: seen[-1] is None and len(seen) == 5)
     watching.kill()
     assert seen == [None, Leader(b"a", tokens[0]), Leader(b"b", tokens[1]), Leader(b"c", tokens[2]), None]
     assert tokens == sorted(set(tokens))
@@ -543,7 +544,7 @@ def test_counter_applies_each_add_once_while_leaders_are_killed(cluster):
             counted.append(counter.add(timeout=T))
 
     counting = [gevent.spawn(count) for _ in range(4)]
-    wait_until(lambda: len(counted) > 20)
+    until(lambda: len(counted) > 20)
     cluster.kill(cluster.wait_for_leader(T))
     gevent.joinall(counting, T, raise_error=True)
 

@@ -4,7 +4,8 @@ import pytest
 
 from quorate import Client
 from tests.shell.shells import Shell, Terminal
-from tests.support.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import until
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.docs.pages import end_session
-from tests.support.daemons import CALM, CHECKOUT, until
+from tests.support.daemons import CALM, CHECKOUT
+from tests.support.waiting import until
 
 T = 60
 

@@ -13,7 +13,8 @@ from quorate import Lock
 from quorate.cli.main import cli
 from quorate.recipes import timeouts
 from tests.shell.shells import T, exit_code, state_of
-from tests.support.daemons import free_ports, until
+from tests.support.daemons import free_ports
+from tests.support.waiting import until
 
 LOCK = ("quorate", "lock", "--timeout", "60", "--ttl", "600")  # no stall of the machine outlasts these
 # A command and a grandchild that only SIGKILL stops. The file lists them and the supervisor.

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.cli.commands.watch import command
 from tests.shell.shells import T, exit_code, state_of
-from tests.support.daemons import until
+from tests.support.waiting import until
 
 WATCH = ("quorate", "watch", "--timeout", "60")
 EXISTING = (*WATCH, "--prefix", "--initial")

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from quorate import LocalCluster
 from quorate.cli.main import cli
-from tests.support.daemons import until
+from tests.support.waiting import until
 
 BANK = """
 from dataclasses import dataclass

@@ -18,8 +18,9 @@ from actors.storage.backup_file import opened_backup, write_backup
 from quorate.cli.main import cli
 from raft.snapshot import Snapshot
 from raft.storage.segment import HEADER_BYTES
-from tests.support.local_clusters import T, level, wait_until
+from tests.support.local_clusters import level
 from tests.support.patience import Patience
+from tests.support.waiting import T, until
 
 ROOT = Path(__file__).resolve().parents[2]
 STORE = ("--machine", "actors:KeyValue")
@@ -45,7 +46,7 @@ def make_stopped(folder, write_more=lambda cluster: None):
         for number in range(50):
             cluster.put(str(number), "value", T)
         write_more(cluster)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
         cluster.backup(folder / "cluster.backup", T)
 
 

@@ -23,7 +23,7 @@ from raft.membership import Configuration
 from raft.snapshot import Snapshot
 from raft.storage.snapshots import PIECE_BYTES, encode_header
 from tests.storage.test_backup_commands import ConfigurationToCome
-from tests.support.local_clusters import T
+from tests.support.waiting import T
 
 pytestmark = pytest.mark.contract("D7")
 

@@ -17,7 +17,7 @@ from examples.fifo_queue import FifoQueue
 from raft.errors import InvalidConfig
 from raft.members.recovery import SKIPPED
 from tests.storage.test_backup_commands import make_stopped, refused, run
-from tests.support.local_clusters import T
+from tests.support.waiting import T
 
 ROOT = Path(__file__).resolve().parents[2]
 EVIL = "n2\x1b[2J\n"

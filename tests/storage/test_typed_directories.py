@@ -10,7 +10,7 @@ from actors.storage.skipped import receipt
 from quorate import InvalidConfig, LocalCluster
 from raft.storage.recovery import recover
 from tests.storage.banks import BANK, DOUBLED, contents, crashed, quorate, release, running
-from tests.support.daemons import until
+from tests.support.waiting import until
 
 MACHINE = ("--machine", "app:Bank")
 RENAMED = BANK.replace("total", "held")

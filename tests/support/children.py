@@ -7,7 +7,7 @@ import subprocess
 
 from gevent.fileobject import FileObject
 
-from tests.support.nodes import wait_until
+from tests.support.waiting import until
 
 PIPE, DEVNULL = subprocess.PIPE, subprocess.DEVNULL
 
@@ -24,5 +24,5 @@ class Child:
 
     def wait(self, timeout=30):
         """Its exit code."""
-        wait_until(lambda: self._process.poll() is not None, timeout)
+        until(lambda: self._process.poll() is not None, timeout=timeout)
         return self._process.returncode

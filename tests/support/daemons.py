@@ -13,12 +13,9 @@ import urllib.request
 from contextlib import suppress
 from pathlib import Path
 
-import gevent
-
-from tests.support.patience import Patience
+from tests.support.waiting import until
 
 CHECKOUT = Path(__file__).resolve().parents[2]
-T = 30.0
 CALM = {name: text for name, text in os.environ.items() if not name.startswith("QUORATE_")}
 
 
@@ -146,15 +143,6 @@ def trio(folder, options=()):
     ports = free_ports(9)
     members = ",".join(f"n{i + 1}=127.0.0.1:{ports[3 * i]}" for i in range(3))
     return [Daemon(f"n{i + 1}", folder, ports[3 * i : 3 * i + 3], members, options) for i in range(3)]
-
-
-def until(condition, what="", timeout=T):
-    """Waits until something is so, and returns it."""
-    patience = Patience(timeout)
-    while not (result := condition()):
-        assert not patience.is_over, f"not within {timeout} s {what}"
-        gevent.sleep(0.02)
-    return result
 
 
 def leader_of(daemons):

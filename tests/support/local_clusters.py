@@ -1,20 +1,7 @@
 """What the tests of local clusters share: looking at them, and waiting for them as long as only a broken one takes."""
 
-import gevent
-
 from raft.errors import OutcomeUnknown
-from tests.support.patience import Patience
-
-# The default of 5 seconds suits people; a test on a busy machine waits longer before it calls anything lost.
-T = 30.0
-
-
-def wait_until(condition, timeout=T):
-    """Lets the cluster run until the condition holds; fails the test if it never does."""
-    patience = Patience(timeout)
-    while not condition():
-        assert not patience.is_over, f"not within {timeout} s: {condition}"
-        gevent.sleep(0.01)
+from tests.support.waiting import T
 
 
 def level(cluster):

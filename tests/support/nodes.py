@@ -18,12 +18,12 @@ from raft.machines.session_commands import plain
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
 from tests.support.patience import Patience
+from tests.support.waiting import T
 from transport_zmq.peers.transport import PeerTransport, RoutingObserver
 from transport_zmq.sockets.address import resolve
 from transport_zmq.sockets.network import Network
 from transport_zmq.wire.limits import Limits
 
-T = 30.0
 CONFIG = Config(election_timeout_ms=500, heartbeat_interval_ms=50)
 
 
@@ -123,13 +123,6 @@ class Node:
 def configuration_of(nodes, **settings):
     addresses = {node.id: node.transport.address for node in nodes}
     return Configuration(tuple(sorted(addresses)), addresses=addresses, **settings)
-
-
-def wait_until(condition, timeout=T):
-    patience = Patience(timeout)
-    while not condition():
-        assert not patience.is_over, f"not within {timeout} s"
-        gevent.sleep(0.005)
 
 
 def leader_of(nodes):

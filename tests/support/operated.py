@@ -10,7 +10,8 @@ from click.testing import CliRunner
 from quorate.cli.main import cli
 from quorate.client.client import Client
 from raft.errors import RaftError
-from tests.support.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import until
 
 IDS = ("n1", "n2", "n3")
 ELECTION_TIMEOUT_S = 0.25

@@ -4,8 +4,8 @@ import gevent
 import zmq
 
 from raft.membership import Configuration
-from tests.support.nodes import wait_until
 from tests.support.patience import Patience
+from tests.support.waiting import until
 from transport_zmq.errors import CannotListen, TransportError
 from transport_zmq.peers.transport import PeerTransport
 from transport_zmq.sockets.address import resolve
@@ -111,4 +111,4 @@ class Stranger:
 
 def refused(port, reason, count=1):
     """Waits until so much was refused for a reason."""
-    wait_until(lambda: port.statistics.refused[reason] >= count, 10)
+    until(lambda: port.statistics.refused[reason] >= count, timeout=10)

@@ -1,7 +1,8 @@
 """Real nodes with a port for clients."""
 
 from raft.config import Config
-from tests.support.nodes import CONFIG, Node, configuration_of, leader_of, wait_until
+from tests.support.nodes import CONFIG, Node, configuration_of, leader_of
+from tests.support.waiting import until
 from transport_zmq.server.client_port import ClientPort
 from transport_zmq.wire.limits import ClientLimits
 
@@ -55,7 +56,7 @@ def cluster(closing, folder, *, ids=("n1", "n2", "n3"), ring=None, **settings):
 
 def leading(nodes):
     """The node that leads, once one does."""
-    wait_until(lambda: leader_of(nodes) is not None)
+    until(lambda: leader_of(nodes) is not None)
     return leader_of(nodes)
 
 

@@ -7,9 +7,9 @@ import pykka
 import pytest
 
 from tests.support.logs import captured_log
-from tests.support.nodes import wait_until
 from tests.support.ports import Port, configuration
 from tests.support.served import cluster, endpoints_of
+from tests.support.waiting import until
 from transport_zmq import Client
 
 
@@ -61,7 +61,7 @@ def pair(closing):
     both = configuration(n1=n1.address, n2=n2.address)
     for port in (n1, n2):
         port.transport.follow(both)
-    wait_until(lambda: n1.is_connected_to("n2") and n2.is_connected_to("n1"))
+    until(lambda: n1.is_connected_to("n2") and n2.is_connected_to("n1"))
     return n1, n2
 
 

@@ -5,7 +5,8 @@ import os
 import subprocess
 from http.client import HTTPConnection
 
-from tests.support.daemons import free_ports, until
+from tests.support.daemons import free_ports
+from tests.support.waiting import until
 from tests.terraform.tools import FETCHED, HERE
 
 REGION = "eu-central-1"

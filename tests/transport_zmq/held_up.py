@@ -11,8 +11,8 @@ import time
 import gevent
 import zmq
 
-from tests.support.nodes import wait_until
 from tests.support.ports import Port
+from tests.support.waiting import until
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.client_connection import ClientConnection
 from transport_zmq.sockets.connection import Route
@@ -30,13 +30,13 @@ def node():
     port = Port("n1")
     stranger = socket.create_connection(("127.0.0.1", Address.parse(port.address).port))
     stranger.sendall(GREETING + READY)
-    wait_until(lambda: port.statistics.handshakes == 1)
+    until(lambda: port.statistics.handshakes == 1)
     stranger.sendall(FRAME * FRAMES)
     time.sleep(0.3)
     stranger.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # it goes with a reset
     stranger.close()
     time.sleep(BUSY_S)
-    wait_until(lambda: sum(port.statistics.refused.values()) > 0)
+    until(lambda: sum(port.statistics.refused.values()) > 0)
     port.close()
 
 
@@ -48,7 +48,7 @@ def client():
     address = Address("127.0.0.1", number)
     route = Route(address, address.endpoint, None)
     asking = ClientConnection(network, route, lambda: None, lambda frame: None, lambda: None, lambda refusal: None)
-    wait_until(lambda: asking.connected)
+    until(lambda: asking.connected)
     asking.send(b"x")
     gevent.sleep(0.1)
     name, _ = server.recv_multipart()
@@ -59,7 +59,7 @@ def client():
     server.close()
     context.term()
     time.sleep(BUSY_S)
-    wait_until(lambda: not asking.connected)
+    until(lambda: not asking.connected)
     asking.close()
     network.close()
 

@@ -11,8 +11,8 @@ from raft.errors import InvalidChange
 from raft.machines.result_codec import Budget
 from raft.membership import Configuration
 from raft.messages import Append, Heartbeat, HeartbeatEcho
-from tests.support.nodes import wait_until
 from tests.support.ports import Stranger
+from tests.support.waiting import until
 from tests.transport_zmq.boards import SIGNATURE, Server, TinyBoard, key_file, new_key
 from transport_zmq.refusal import CLUSTER, FORGED, NOT_OURS, SENDER, UNKNOWN_KEY
 from transport_zmq.server.translation import message_of
@@ -45,7 +45,7 @@ def board(closing, server):
     """A board that is connected to the server, which knows its address."""
     found = closing(TinyBoard("b", server.boards.address, KEY))
     server.transport.follow(configuration(found.address))
-    wait_until(lambda: server.transport.connected["b"] and found.link.connected)
+    until(lambda: server.transport.connected["b"] and found.link.connected)
     return found
 
 
@@ -53,9 +53,9 @@ def test_server_and_board_exchange_messages(server, board):
     entries = tuple(Entry(index, 1, COMMAND, b"x" * 500) for index in range(1, 9))
 
     server.transport.send([("b", signed(Heartbeat("n1", 1, 0, 5))), ("b", signed(Append("n1", 1, 0, 0, 8, entries)))])
-    wait_until(lambda: sum(len(getattr(message, "entries", ())) for message in board.messages) == 8)
+    until(lambda: sum(len(getattr(message, "entries", ())) for message in board.messages) == 8)
     board.say(HeartbeatEcho("b", 1, 5, 0, 3))
-    wait_until(lambda: server.messages)
+    until(lambda: server.messages)
 
     assert {(message.sender, message.incarnation, message.cluster) for message in board.messages} == {("n1", 1, 99)}
     (echo,) = server.messages
@@ -68,7 +68,7 @@ def test_server_initiates_contact_with_a_silent_board(closing, server):
 
     server.transport.follow(configuration(board.address))
 
-    wait_until(lambda: server.transport.connected["b"])
+    until(lambda: server.transport.connected["b"])
 
 
 def test_unresponsive_board_is_not_reported_as_connected(server, board):
@@ -79,20 +79,20 @@ def test_unresponsive_board_is_not_reported_as_connected(server, board):
     assert (server.transport.connected["b"], server.transport.reached("b")) == (False, "")
 
     board.say(HeartbeatEcho("b", 1, 5, 0, 3))
-    wait_until(lambda: server.transport.connected["b"])
+    until(lambda: server.transport.connected["b"])
 
 
 def test_board_source_address_is_learned_and_used_for_replies(server, board):
     board.say(HeartbeatEcho("b", 1, 5, 0, 3))
-    wait_until(lambda: server.transport.book.has_heard("b"))
+    until(lambda: server.transport.book.has_heard("b"))
     before = board.address
     server.transport.follow(configuration(before, incarnations={"b": 11}, cluster=99))
 
     board.move()
     board.say(HeartbeatEcho("b", 1, 6, 0, 3))
-    wait_until(lambda: server.transport.reached("b") == board.address)
+    until(lambda: server.transport.reached("b") == board.address)
     server.transport.send([("b", signed(Heartbeat("n1", 1, 0, 7)))])
-    wait_until(lambda: board.messages)
+    until(lambda: board.messages)
 
     assert board.address != before
     (change,) = server.transport.book.moved(server.transport.reached).changes
@@ -110,11 +110,11 @@ def test_board_addressed_by_host_name_keeps_that_name(closing, tmp_path):
     board = closing(TinyBoard("b", server.boards.address, KEY))
     named = board.address.replace("127.0.0.1", "b.example")
     server.transport.follow(configuration(named))
-    wait_until(lambda: server.transport.connected["b"] and board.link.connected)
+    until(lambda: server.transport.connected["b"] and board.link.connected)
 
     board.move()
     board.say(HeartbeatEcho("b", 1, 5, 0, 3))
-    wait_until(lambda: server.messages)
+    until(lambda: server.messages)
 
     assert server.transport.reached("b") == named
     assert looked_up == ["b.example"]
@@ -123,14 +123,14 @@ def test_board_addressed_by_host_name_keeps_that_name(closing, tmp_path):
 def test_board_is_authenticated_only_by_its_own_key(closing, server, board):
     with_another_key = closing(TinyBoard("b", server.boards.address, new_key()))
     unknown = closing(TinyBoard("c", server.boards.address, KEY))
-    wait_until(lambda: server.refused[FORGED] and server.refused[UNKNOWN_KEY])
+    until(lambda: server.refused[FORGED] and server.refused[UNKNOWN_KEY])
     unknown.socket.sendto(b"hello", unknown.server)
-    wait_until(lambda: server.refused[NOT_OURS])
+    until(lambda: server.refused[NOT_OURS])
 
     # Nor does a frame from the network of the servers.
     frame = Header(PEER, 99, 11, "b", "n1", "127.0.0.1:9").encode() + END
     closing(Stranger(server.transport.address)).send(frame)
-    wait_until(lambda: server.refused[SENDER])
+    until(lambda: server.refused[SENDER])
 
     assert not with_another_key.link.connected
     assert server.transport.reached("b") == board.address
@@ -141,14 +141,14 @@ def test_board_from_another_cluster_is_rejected(server, board):
     server.transport.send([("b", signed(Heartbeat("n1", 1, 0, 5)))])
 
     board.say(HeartbeatEcho("b", 1, 5, 0, 3), signature=(11, 98))
-    wait_until(lambda: server.refused[CLUSTER])
+    until(lambda: server.refused[CLUSTER])
 
     assert (server.transport.elsewhere, server.messages) == ({"b"}, [])
 
 
 def test_server_rejects_commands_from_a_board(server, board):
     board.say(Request("b", 7, b"put"))
-    wait_until(lambda: board.messages)
+    until(lambda: board.messages)
 
     (response,) = board.messages
     assert (type(response), response.number, response.result) == (Response, 7, None)
@@ -166,9 +166,9 @@ def test_added_or_removed_key_takes_effect_immediately(closing, server, board, t
     key_file(tmp_path / "board-keys", c=key)
     server.keys.reload()
     server.transport.keys_changed()
-    wait_until(lambda: server.transport.connected == {"b": False, "c": True})
+    until(lambda: server.transport.connected == {"b": False, "c": True})
     board.say(HeartbeatEcho("b", 1, 5, 0, 3))
-    wait_until(lambda: server.refused[UNKNOWN_KEY])
+    until(lambda: server.refused[UNKNOWN_KEY])
 
     assert server.messages == []
 

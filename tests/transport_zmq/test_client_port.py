@@ -16,10 +16,11 @@ from raft.errors import NotLeader
 from raft.machines import kv_commands, kv_history, kv_quota, result_codec
 from raft.machines.session_commands import in_session, plain
 from tests.support.keyring import Keyring
-from tests.support.nodes import CONFIG, leader_of, wait_until
+from tests.support.nodes import CONFIG, leader_of
 from tests.support.patience import Stopwatch
 from tests.support.ports import Stranger
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
+from tests.support.waiting import until
 from tests.transport_zmq.test_hostile import MEBIBYTE, half_open, resident_bytes
 from transport_zmq import Client, ClientLimits, PortOverloaded, Unauthorized
 from transport_zmq.errors import NotAnswerable, NotUnderstood
@@ -99,7 +100,7 @@ class RawClient(Stranger):
                 found.extend(self._reader.answers(body))
             return len(found) >= count
 
-        wait_until(enough, 10)
+        until(enough, timeout=10)
         return found
 
 
@@ -121,7 +122,7 @@ class Load:
 
     def goes_on(self, steps=20):
         wanted = self.count + steps
-        wait_until(lambda: self.count >= wanted, 15)
+        until(lambda: self.count >= wanted, timeout=15)
 
     def close(self):
         self._greenlet.kill()
@@ -157,7 +158,7 @@ def client_of(nodes, ring=None, label=None):
 
 def one_node(tmp_path, closing, **settings):
     (node,) = cluster(closing, tmp_path, ids=("n1",), **settings)
-    wait_until(lambda: leader_of([node]) is not None and node.actor.cluster)
+    until(lambda: leader_of([node]) is not None and node.actor.cluster)
     return node
 
 
@@ -234,7 +235,7 @@ def test_client_without_a_valid_key_is_rejected(curve_nodes, ring, closing):
         closing(RawClient(node.port.address, ring.keys["alice"], ring.keys["stranger"].public)).ask(*attempts)
     for node in curve_nodes:
         for reason in (HANDSHAKE, UNKNOWN_KEY, ROLE):
-            wait_until(lambda node=node, reason=reason: node.statistics.refused[reason], 10)
+            until(lambda node=node, reason=reason: node.statistics.refused[reason], timeout=10)
     load.goes_on()
 
     with pytest.raises(Unauthorized):
@@ -255,7 +256,7 @@ def test_revoked_key_is_rejected_on_an_open_connection(curve_nodes, ring, closin
     node.network.security.allow_list.reload()
     raw.ask((HELLO, None), (READ, GET))
 
-    wait_until(lambda: node.statistics.refused[REVOKED] == 1, 5)
+    until(lambda: node.statistics.refused[REVOKED] == 1, timeout=5)
     gevent.sleep(0.05)
     assert not raw.socket.get(zmq.EVENTS) & zmq.POLLIN
 
@@ -289,7 +290,7 @@ def test_garbage_is_rejected_and_counted_while_clients_are_served(plain_nodes, c
         raw.send(bytes(limit + 1))
         raw.send(bytes(3 * limit))  # for this ZeroMQ cuts the connection off
     for reason in (TOO_LARGE, PARTS):
-        wait_until(lambda reason=reason: all(node.statistics.refused[reason] for node in plain_nodes), 10)
+        until(lambda reason=reason: all(node.statistics.refused[reason] for node in plain_nodes), timeout=10)
     load.goes_on()
 
     for node in plain_nodes:
@@ -366,7 +367,7 @@ def test_port_survives_hundreds_of_half_open_connections(request, kind, ring, cl
         gevent.sleep(0)
     load.goes_on()
 
-    wait_until(lambda: counted(nodes, HANDSHAKE) >= 75, 10)
+    until(lambda: counted(nodes, HANDSHAKE) >= 75, timeout=10)
     assert load.longest_s < 5
     assert resident_bytes() - before < 60 * MEBIBYTE
 
@@ -391,7 +392,7 @@ def test_client_that_never_reads_does_not_block_other_clients(tmp_path, closing)
     for number in range(1, 301):
         raw.send(frame_of(REQUESTS, 0, [RowPacker().pack(Request(READ, number, PATIENCE_MS, GET))]))
         gevent.sleep(0)
-    wait_until(lambda: node.statistics.dropped[SLOW_CLIENT] > 100, 10)
+    until(lambda: node.statistics.dropped[SLOW_CLIENT] > 100, timeout=10)
     load.goes_on()
 
     assert len(encoded) < 60, "answers that would not be read are not even made"
@@ -407,8 +408,8 @@ def test_replies_from_the_port_itself_are_batched(tmp_path, closing):
 
     raw.ask(*[(HELLO, None)] * 200, *[(99, None)] * 200)
 
-    wait_until(lambda: node.statistics.messages_received >= 400, 5)
-    wait_until(lambda: not node.port._callers, 5)
+    until(lambda: node.statistics.messages_received >= 400, timeout=5)
+    until(lambda: not node.port._callers, timeout=5)
     assert node.statistics.frames_sent - before < 10
 
 
@@ -435,7 +436,7 @@ def test_error_replies_to_a_client_that_never_reads_are_bounded(tmp_path, closin
     hellos = [RowPacker().pack(Request(HELLO, number, 1, None)) for number in range(1, 501)]
     for _ in range(80):
         raw.send(frame_of(REQUESTS, 0, hellos))
-    wait_until(lambda: node.statistics.dropped[SLOW_CLIENT] > 1000, 10)
+    until(lambda: node.statistics.dropped[SLOW_CLIENT] > 1000, timeout=10)
 
     assert all(each.queued_bytes < 41_000 for each in node.port._callers.values())
     closing(client_of([node])).put("k", "1")
@@ -452,9 +453,9 @@ def test_unread_replies_are_dropped_after_a_timeout(tmp_path, closing, monkeypat
 
     for number in range(1, 61):
         raw.send(frame_of(REQUESTS, 0, [RowPacker().pack(Request(READ, number, PATIENCE_MS, GET))]))
-    wait_until(lambda: node.port._unread, 5)
+    until(lambda: node.port._unread, timeout=5)
 
-    wait_until(lambda: not node.port._callers, 5)
+    until(lambda: not node.port._callers, timeout=5)
     assert node.statistics.dropped[SLOW_CLIENT] > 0
 
 
@@ -473,11 +474,11 @@ def test_longest_stalled_readers_are_disconnected_first(tmp_path, closing):
         raw.socket.connect(f"tcp://{node.port.address}")
         for _ in "to nobody", "to the node":  # in turns
             raw.send(frame_of(REQUESTS, 0, reads))
-        wait_until(lambda: len(node.port._unread) or node.statistics.refused[DEAF], 10)
+        until(lambda: len(node.port._unread) or node.statistics.refused[DEAF], timeout=10)
         assert good.get("k") == bytes(MEBIBYTE)
 
-    wait_until(lambda: node.statistics.refused[DEAF] >= 4, 10)
-    wait_until(lambda: sum(each.held_bytes for each in node.port._callers.values()) <= 60 * MEBIBYTE, 10)
+    until(lambda: node.statistics.refused[DEAF] >= 4, timeout=10)
+    until(lambda: sum(each.held_bytes for each in node.port._callers.values()) <= 60 * MEBIBYTE, timeout=10)
     assert resident_bytes() - before < 200 * MEBIBYTE, "8 clients with 40 MB each"
     assert good.get("k") == bytes(MEBIBYTE)
 
@@ -519,7 +520,7 @@ def test_clients_beyond_the_active_client_limit_are_rejected(tmp_path, closing):
     for _ in range(3):
         closing(RawClient(leader.port.address)).ask((PROPOSE, plain(kv_commands.put(b"k", b"1"))))
 
-    wait_until(lambda: leader.statistics.refused[TOO_MANY_CLIENTS] >= 1, 5)
+    until(lambda: leader.statistics.refused[TOO_MANY_CLIENTS] >= 1, timeout=5)
 
 
 def test_one_maximum_size_entry_is_accepted_regardless_of_request_limits(tmp_path, closing):
@@ -543,13 +544,13 @@ def test_expired_requests_are_dropped(tmp_path, closing, monkeypatch):
         node.stop()
     raw = closing(RawClient(leader.port.address))
     raw.ask((PROPOSE, plain(kv_commands.put(b"k", b"1"))), grace_ms=100)
-    wait_until(lambda: leader.port._callers, 5)
+    until(lambda: leader.port._callers, timeout=5)
 
-    wait_until(lambda: not leader.port._callers, 5)
+    until(lambda: not leader.port._callers, timeout=5)
     assert (leader.port._admission.requests, leader.port._admission.bytes) == (0, 0)
     for node in rest:
         node.start(None)
-    wait_until(lambda: leader.statistics.dropped[TOO_LATE] == 1, 10)
+    until(lambda: leader.statistics.dropped[TOO_LATE] == 1, timeout=10)
     assert not raw.socket.get(zmq.EVENTS) & zmq.POLLIN
 
 
@@ -584,7 +585,7 @@ def test_draining_port_answers_in_flight_requests_and_redirects_new_requests(pla
 
     monkeypatch.setattr(leader.port._listener, "_on_request", receive_and_drain)
     raw.ask(*[(PROPOSE, plain(kv_commands.put(b"k", b"%d" % number))) for number in range(100)])
-    wait_until(lambda: draining, 5)
+    until(lambda: draining, timeout=5)
 
     assert draining[0].get(timeout=10) is True
     assert {answer.code for answer in raw.answers(100)} == {1}
@@ -641,7 +642,7 @@ def test_follower_returns_the_client_address_of_the_leader(plain_nodes, closing)
     closing(client_of(plain_nodes)).put("k", "1")
     leader = leading(plain_nodes)
     other = next(node for node in plain_nodes if node is not leader)
-    wait_until(lambda: other.status.leader == leader.id)
+    until(lambda: other.status.leader == leader.id)
     raw = closing(RawClient(other.port.address))
 
     raw.ask((PROPOSE, plain(b"")))
@@ -655,7 +656,7 @@ def test_request_arriving_just_before_a_send_is_not_missed(tmp_path, closing):
     first, second = (closing(RawClient(node.port.address)) for _ in range(2))
     first.ask((STATUS, None))
     second.ask((STATUS, None))
-    wait_until(lambda: node.statistics.frames_sent == 2, 5)
+    until(lambda: node.statistics.frames_sent == 2, timeout=5)
     first.answers(1), second.answers(1)
     gevent.sleep(0.05)
 
@@ -699,7 +700,7 @@ def test_watch_timeout_is_capped_by_the_port(plain_nodes, closing):
 
     raw.ask((WATCH, query), grace_ms=MAX_GRACE_MS)
 
-    wait_until(lambda: node.port._callers)
+    until(lambda: node.port._callers)
     (pending,) = [pending for caller in node.port._callers.values() for pending in caller.pending.values()]
     assert pending.until_s - time.monotonic() <= client_port.MAX_WATCH_MS / 1000
 

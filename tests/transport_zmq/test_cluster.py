@@ -7,7 +7,8 @@ from raft.changes import LEARNER, VOTER, Change
 from raft.config import Config
 from raft.driver.requests import ChangeMembership
 from tests.support.keyring import Keyring
-from tests.support.nodes import Node, configuration_of, have, leader_of, put, wait_until
+from tests.support.nodes import Node, configuration_of, have, leader_of, put
+from tests.support.waiting import until
 
 
 def change_members(nodes, change):
@@ -17,7 +18,7 @@ def change_members(nodes, change):
         leader = leader_of(nodes)
         return leader is not None and leader.ask(lambda reply: ChangeMembership([change], reply))[0] is None
 
-    wait_until(is_done)
+    until(is_done)
 
 
 @pytest.fixture(params=["plain", "curve"])
@@ -42,14 +43,14 @@ def others(nodes, node):
 
 def test_cluster_elects_replicates_and_survives_leader_loss(nodes):
     put(nodes, b"k", b"1")
-    wait_until(lambda: have(nodes, b"k", b"1"))
+    until(lambda: have(nodes, b"k", b"1"))
 
     leader = leader_of(nodes)
     leader.stop()
     put(nodes, b"k", b"2")
     leader.start(None)
 
-    wait_until(lambda: have(nodes, b"k", b"2"))
+    until(lambda: have(nodes, b"k", b"2"))
     assert all(node.statistics.refused.total() == 0 for node in nodes)
 
 
@@ -68,20 +69,20 @@ def test_member_restarted_on_another_port_is_found(nodes, closing):
     change = Change(back.id, part=VOTER, address=back.transport.address)
     change_members(rest, change)
 
-    wait_until(lambda: have([back, *rest], b"k", b"2"))
+    until(lambda: have([back, *rest], b"k", b"2"))
     assert leader_of(rest).status.configuration.addresses[back.id] == back.transport.address
 
 
 def test_joining_member_learns_its_peers_addresses(nodes, closing):
     put(nodes, b"k", b"1")
-    wait_until(lambda: have(nodes, b"k", b"1"))
+    until(lambda: have(nodes, b"k", b"1"))
     joining = nodes[0].make("n4")
     joining.start(None)
 
     change = Change("n4", part=LEARNER, address=joining.transport.address, incarnation=joining._storage.incarnation)
     change_members(nodes, change)
 
-    wait_until(lambda: have([*nodes, joining], b"k", b"1"))
+    until(lambda: have([*nodes, joining], b"k", b"1"))
 
 
 def test_lagging_follower_gets_a_snapshot(tmp_path, closing):
@@ -102,11 +103,11 @@ def test_lagging_follower_gets_a_snapshot(tmp_path, closing):
     late.stop()
     for number in range(50):
         put(rest, b"%d" % number, b"x" * 500)
-    wait_until(lambda: leader_of(rest) and leader_of(rest).status.first_index > 20)
+    until(lambda: leader_of(rest) and leader_of(rest).status.first_index > 20)
 
     late.start(None)
 
-    wait_until(lambda: have(nodes, b"49", b"x" * 500))
+    until(lambda: have(nodes, b"49", b"x" * 500))
     assert late.status.first_index > 20, "it was not sent the entries"
 
 
@@ -121,5 +122,5 @@ def test_busy_cluster_serves_clients_fairly(nodes):
     before = leader.statistics.frames_sent
     gevent.joinall([gevent.spawn(client, number) for number in range(20)], raise_error=True)
 
-    wait_until(lambda: all(have(nodes, b"%d" % number, b"24") for number in range(20)))
+    until(lambda: all(have(nodes, b"%d" % number, b"24") for number in range(20)))
     assert leader.statistics.frames_sent - before < 2 * 500, "what comes together travels together"

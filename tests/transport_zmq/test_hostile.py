@@ -13,9 +13,10 @@ from raft.messages import Heartbeat, HigherTerm, VoteRequest
 from tests.golden.wire import samples
 from tests.support import wire
 from tests.support.keyring import Keyring
-from tests.support.nodes import CONFIG, Node, configuration_of, have, leader_of, put, wait_until
+from tests.support.nodes import CONFIG, Node, configuration_of, have, leader_of, put
 from tests.support.patience import Stopwatch
 from tests.support.ports import Stranger
+from tests.support.waiting import until
 from transport_zmq.refusal import (
     CLUSTER,
     HANDSHAKE,
@@ -66,7 +67,7 @@ class Client:
 
     def goes_on(self, puts=5):
         wanted = self.puts + puts
-        wait_until(lambda: self.puts >= wanted, 10)
+        until(lambda: self.puts >= wanted, timeout=10)
 
 
 @pytest.fixture
@@ -79,8 +80,8 @@ def run(nodes, configuration):
     for node in nodes:
         node.start(configuration)
     put(nodes, b"k", b"1")
-    wait_until(lambda: all(node.transport._cluster for node in nodes))
-    wait_until(lambda: all(len(node.status.configuration.incarnations) == 3 for node in nodes))
+    until(lambda: all(node.transport._cluster for node in nodes))
+    until(lambda: all(len(node.status.configuration.incarnations) == 3 for node in nodes))
 
 
 @pytest.fixture
@@ -134,10 +135,8 @@ def test_cluster_survives_half_open_connections_and_garbage(request, kind, closi
 
     assert client.longest_s < 5
     assert resident_bytes() - before < 60 * MEBIBYTE
-    wait_until(lambda: sum(node.statistics.refused[HANDSHAKE] for node in nodes) >= 75, 10)
-    wait_until(
-        lambda: have(nodes, b"counter", b"%d" % client.puts) or have(nodes, b"counter", b"%d" % (client.puts + 1))
-    )
+    until(lambda: sum(node.statistics.refused[HANDSHAKE] for node in nodes) >= 75, timeout=10)
+    until(lambda: have(nodes, b"counter", b"%d" % client.puts) or have(nodes, b"counter", b"%d" % (client.puts + 1)))
 
 
 def test_member_that_never_reads_does_not_block_other_members(tmp_path, closing):
@@ -159,7 +158,7 @@ def test_member_that_never_reads_does_not_block_other_members(tmp_path, closing)
     assert stopwatch.seconds < 20
     assert leader.statistics.bytes_sent > 2 * 60 * 500_000
     assert resident_bytes() - before < 200 * MEBIBYTE, "60 MB of log in three nodes, and what is sent"
-    wait_until(lambda: have(nodes, b"k", b"59" + bytes(500_000)))
+    until(lambda: have(nodes, b"k", b"59" + bytes(500_000)))
 
 
 def bad_frames(chance, cluster, receiver):
@@ -189,7 +188,7 @@ def test_malformed_and_misaddressed_frames_are_rejected(plain, closing):
             gevent.sleep(0)
         stranger.send(bytes(Limits.of(CONFIG).frame_bytes + 1))
         stranger.send(bytes(3 * Limits.of(CONFIG).frame_bytes))  # for this ZeroMQ cuts the connection off
-    wait_until(lambda: all(node.statistics.refused[TOO_LARGE] for node in plain), 10)
+    until(lambda: all(node.statistics.refused[TOO_LARGE] for node in plain), timeout=10)
     client.goes_on(20)
     client.close()
 
@@ -244,7 +243,7 @@ def test_replayed_and_reordered_frames_are_harmless(tmp_path, closing):
     client.close()
     put(nodes, b"last", b"1")
 
-    wait_until(lambda: have(nodes, b"last", b"1"))
+    until(lambda: have(nodes, b"last", b"1"))
     assert len({tuple(node.machine.items()) for node in nodes}) == 1
     passing.kill()
 
@@ -268,7 +267,7 @@ def test_peer_without_a_valid_key_is_rejected(curve, closing, ring):
         )
     for node in curve:
         for reason in (HANDSHAKE, UNKNOWN_KEY, SENDER):
-            wait_until(lambda node=node, reason=reason: node.statistics.refused[reason], 10)
+            until(lambda node=node, reason=reason: node.statistics.refused[reason], timeout=10)
     client.goes_on(20)
     client.close()
 
@@ -290,6 +289,6 @@ def test_member_with_a_revoked_key_is_excluded_and_the_others_continue(curve, ri
     client.close()
     put(rest, b"after", b"1")
 
-    wait_until(lambda: have(rest, b"after", b"1"))
+    until(lambda: have(rest, b"after", b"1"))
     assert not have([leader], b"after", b"1")
     assert not any(node.transport.connected[leader.id] for node in rest)

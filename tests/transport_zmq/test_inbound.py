@@ -10,8 +10,8 @@ import zmq
 from raft.messages import Heartbeat
 from tests.support import wire
 from tests.support.keyring import Keyring
-from tests.support.nodes import wait_until
 from tests.support.ports import LIMITS, Port, Stranger, refused
+from tests.support.waiting import until
 from tests.transport_zmq.test_hostile import MEBIBYTE, greeted, half_open
 from transport_zmq.refusal import FLOOD, HANDSHAKE, NOT_OURS, PARTS, REVOKED, TOO_MANY_CONNECTIONS, UNFINISHED
 from transport_zmq.sockets import inbound, listener
@@ -31,7 +31,7 @@ def speaking(port, closing, *keys):
     stranger = closing(Stranger(port.address, *keys))
     before = len(port.messages)
     stranger.send(FRAME)
-    wait_until(lambda: len(port.messages) > before)
+    until(lambda: len(port.messages) > before)
     return stranger
 
 
@@ -39,7 +39,7 @@ def test_connection_limit_evicts_the_oldest_silent_connection(closing):
     n1 = closing(Port("n1", limits=FEW))
     first = speaking(n1, closing)
     silent = [closing(half_open(n1.address)) for _ in range(4)]
-    wait_until(lambda: n1.statistics.connections == 5)
+    until(lambda: n1.statistics.connections == 5)
 
     second = speaking(n1, closing)
 
@@ -51,7 +51,7 @@ def test_connection_limit_evicts_the_oldest_silent_connection(closing):
     for stranger in (first, second):
         before = len(n1.messages)
         stranger.send(FRAME)
-        wait_until(lambda before=before: len(n1.messages) > before)
+        until(lambda before=before: len(n1.messages) > before)
     assert n1.statistics.handshakes == 2, "neither had to connect again"
 
 
@@ -64,7 +64,7 @@ def test_connection_limit_rejects_the_newest_connection_if_all_are_active(closin
     refused(n1, TOO_MANY_CONNECTIONS)
     for stranger in strangers:
         stranger.send(FRAME)
-    wait_until(lambda: len(n1.messages) == 10)
+    until(lambda: len(n1.messages) == 10)
 
 
 def test_every_connection_is_eventually_inspected(closing, monkeypatch):
@@ -73,7 +73,7 @@ def test_every_connection_is_eventually_inspected(closing, monkeypatch):
     for _ in range(5):
         speaking(n1, closing)
     attacker = closing(Stranger(n1.address))
-    wait_until(lambda: n1.statistics.handshakes == 6)
+    until(lambda: n1.statistics.handshakes == 6)
 
     attacker.socket.send_multipart([bytes(1 << 20)] * 200)
 
@@ -94,7 +94,7 @@ def test_total_size_of_unfinished_messages_is_bounded_across_connections(closing
 
     refused(n1, UNFINISHED)
     quiet.send(FRAME)
-    wait_until(lambda: len(n1.messages) == 2)
+    until(lambda: len(n1.messages) == 2)
     assert n1.statistics.refused[PARTS] == 0
 
 
@@ -106,13 +106,13 @@ def test_slow_large_frames_are_not_mistaken_for_multipart_messages(closing, monk
     clients = [closing(greeted(n1.address, b"PUSH")) for _ in range(7)]
     for client in clients:
         client.sendall(b"\x02" + size.to_bytes(8, "big") + bytes(size - 1))
-    wait_until(lambda: n1.transport._listener._inbound._unfinished > 7 * (size - 1))
+    until(lambda: n1.transport._listener._inbound._unfinished > 7 * (size - 1))
     gevent.sleep(3 * inbound.LOOK_S)
 
     for client in clients:
         client.sendall(bytes(1) + bytes([0, len(FRAME)]) + FRAME)
 
-    wait_until(lambda: len(n1.messages) == 7)
+    until(lambda: len(n1.messages) == 7)
     assert n1.statistics.refused == {NOT_OURS: 7}, "the large ones have come"
 
 
@@ -125,7 +125,7 @@ def test_evicted_connection_is_not_read_any_further(closing):
         client = closing(socket.create_connection(port.getsockname()))
         client.sendall(bytes(100_000))
         ends.append(closing(port.accept()[0]))
-        wait_until(lambda: ends[-1].recv(100_000, socket.MSG_PEEK | socket.MSG_DONTWAIT) == bytes(100_000))
+        until(lambda: ends[-1].recv(100_000, socket.MSG_PEEK | socket.MSG_DONTWAIT) == bytes(100_000))
         connections.accept(ends[-1].fileno())
     connections.close()
 
@@ -146,7 +146,7 @@ def test_slow_frame_is_not_mistaken_for_an_endless_message(closing):
     size = len(FRAME)
     raw.sendall(bytes([0, size]) + FRAME)
 
-    wait_until(lambda: n1.messages)
+    until(lambda: n1.messages)
     assert n1.statistics.refused[PARTS] == 0
 
 
@@ -157,7 +157,7 @@ def test_key_reload_disconnects_revoked_peers_and_reauthenticates_silent_peers(t
     server = ring.keys["n1"].public
     gone = speaking(n1, closing, ring.keys["n2"], server)
     silent = closing(Stranger(n1.address, ring.keys["n3"], server))
-    wait_until(lambda: n1.statistics.handshakes == 2)
+    until(lambda: n1.statistics.handshakes == 2)
 
     del ring.lines["n2"]
     ring.write()
@@ -165,11 +165,11 @@ def test_key_reload_disconnects_revoked_peers_and_reauthenticates_silent_peers(t
     n1.transport.keys_changed()
 
     assert n1.statistics.refused == {REVOKED: 1}
-    wait_until(lambda: n1.statistics.handshakes == 3, 10)  # n3's, and never again n2's
+    until(lambda: n1.statistics.handshakes == 3, timeout=10)  # n3's, and never again n2's
     with suppress(zmq.Again):  # it has nowhere to send it to
         gone.send(FRAME)
     silent.send(wire.frame_of(Header(PEER, 0, 0, "n3", "n1"), [Heartbeat("n3", 1, 1)]))
-    wait_until(lambda: Heartbeat("n3", 1, 1) in n1.messages)
+    until(lambda: Heartbeat("n3", 1, 1) in n1.messages)
     assert n1.messages.count(Heartbeat("n2", 1, 1)) == 1
     assert n1.statistics.refused[HANDSHAKE] == 0
 
@@ -180,7 +180,7 @@ def test_inspecting_connections_consumes_no_socket_wakeup(closing, monkeypatch):
     stranger = speaking(n1, closing)
     for count in range(2, 1500):
         stranger.send(FRAME)
-        wait_until(lambda count=count: len(n1.messages) == count)
+        until(lambda count=count: len(n1.messages) == count)
 
 
 def test_connections_are_rarely_inspected_while_the_process_is_idle(closing, monkeypatch):
@@ -196,7 +196,7 @@ def test_connections_are_rarely_inspected_while_the_process_is_idle(closing, mon
     assert len(looks) <= 1
     monkeypatch.setattr(inbound, "IDLE_CPU_S", 0)
     looks.clear()
-    wait_until(lambda: len(looks) >= 3)
+    until(lambda: len(looks) >= 3)
 
 
 def test_heartbeats_never_count_as_an_unfinished_message(closing, monkeypatch):
@@ -206,7 +206,7 @@ def test_heartbeats_never_count_as_an_unfinished_message(closing, monkeypatch):
     stranger = speaking(n1, closing)
     stranger.socket.set(zmq.HEARTBEAT_IVL, 10)  # for the next connection
     stranger.socket.connect(f"tcp://{n1.address}")
-    wait_until(lambda: n1.statistics.handshakes == 2)
+    until(lambda: n1.statistics.handshakes == 2)
     connections = n1.transport._listener._inbound._connections
     gevent.sleep(3 * inbound.IDLE_CHECK_S)
     assert [each.unfinished for each in connections.values()] == [0, 0]
@@ -224,7 +224,7 @@ def test_flooding_sender_is_disconnected_and_others_stay_connected(closing, monk
     refused(n1, FLOOD)
     loud.close()
     quiet.send(wire.frame_of(Header(PEER, 0, 0, "n3", "n1"), [Heartbeat("n3", 7, 1)]))
-    wait_until(lambda: any(message.term == 7 for message in n1.messages), 30)
+    until(lambda: any(message.term == 7 for message in n1.messages), timeout=30)
     assert n1.statistics.refused[FLOOD] == 1, "the quiet one was not cut off"
 
 
@@ -236,7 +236,7 @@ def test_heavy_sender_is_not_disconnected_while_the_receiver_keeps_up(closing, m
     for count in range(2, 300):
         for _ in range(100):
             stranger.send(FRAME)
-        wait_until(lambda count=count: len(n1.messages) == 100 * (count - 1) + 1)
+        until(lambda count=count: len(n1.messages) == 100 * (count - 1) + 1)
     assert n1.statistics.refused[FLOOD] == 0
 
 
@@ -245,15 +245,15 @@ def test_connection_to_a_hung_process_is_closed_and_others_stay_open(closing, mo
     n1 = closing(Port("n1"))
     stranger = closing(Stranger(n1.address))  # it answers heartbeats, as ZeroMQ does
     stranger.send(FRAME)
-    wait_until(lambda: n1.messages)
+    until(lambda: n1.messages)
 
     hanging = closing(greeted(n1.address, b"PUSH"))
-    wait_until(lambda: n1.transport._listener.connections == 2)
-    wait_until(lambda: n1.transport._listener.connections == 1)
+    until(lambda: n1.transport._listener.connections == 2)
+    until(lambda: n1.transport._listener.connections == 1)
     hanging.settimeout(5)
     while hanging.recv(1000):
         pass  # heartbeats, and then its end
 
     stranger.send(FRAME)
-    wait_until(lambda: len(n1.messages) == 2)
+    until(lambda: len(n1.messages) == 2)
     assert n1.statistics.connections == 2

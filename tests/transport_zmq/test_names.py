@@ -11,8 +11,8 @@ from actors.errors import Unavailable
 from quorate.daemon.http import HttpServer
 from quorate.daemon.server_sent_events import Streams
 from raft.messages import Heartbeat
-from tests.support.nodes import wait_until
 from tests.support.ports import Port, configuration
+from tests.support.waiting import until
 from transport_zmq import AsyncClient, Client
 from transport_zmq.errors import CannotListen
 from transport_zmq.sockets.address import Address, resolve
@@ -64,10 +64,10 @@ def test_lookups_do_not_block_other_lookups_or_the_gevent_thread_pool(silent_nam
 def test_unresolvable_name_is_reported_and_retried(closing):
     n1, n2 = closing(Port("n1")), closing(Port("n2"))
     n1.transport.follow(configuration(n1=n1.address, n2="db2..example:7101"))
-    wait_until(lambda: n1.transport.unresolved("n2") == ["db2..example"])
+    until(lambda: n1.transport.unresolved("n2") == ["db2..example"])
 
     n1.transport.follow(configuration(n1=n1.address, n2=n2.address))
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
 
     assert n1.transport.unresolved("n2") == []
 
@@ -88,9 +88,9 @@ def test_port_listens_on_every_local_address_of_its_host_name(closing, hosts):
         if place != "192.0.2.1":
             n2 = closing(Port("n2"))
             n2.transport.follow(configuration(n1=str(Address(place, port)), n2=n2.address))
-            wait_until(lambda n2=n2: n2.is_connected_to("n1"))
+            until(lambda n2=n2: n2.is_connected_to("n1"))
             n2.transport.send([("n1", BEAT)])
-            wait_until(lambda place=place: n1.messages)
+            until(lambda place=place: n1.messages)
             n1.messages.clear()
 
 
@@ -109,7 +109,7 @@ def test_boards_reach_a_port_whose_name_has_ipv4_and_ipv6_addresses(closing):
 
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as board:
         board.sendto(b"hello", ("127.0.0.1", port.address.port))
-        wait_until(lambda: came == [b"hello"])
+        until(lambda: came == [b"hello"])
 
 
 def test_http_port_opens_without_dns(silent_name_server, closing):

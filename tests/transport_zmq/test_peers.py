@@ -10,10 +10,10 @@ from raft.members.leader_loss import MemberDown
 from raft.messages import Append, Heartbeat, HeartbeatEcho, SnapshotChunk
 from raft.snapshot import Snapshot
 from tests.support import wire
-from tests.support.nodes import wait_until
 from tests.support.patience import Stopwatch
 from tests.support.ports import LIMITS, Port, Stranger, configuration
 from tests.support.slow_link import SlowLink
+from tests.support.waiting import until
 from transport_zmq.errors import CannotListen, InsecureBind, InvalidAddress
 from transport_zmq.sockets.connection import ZEROMQ_FRAMES
 from transport_zmq.sockets.listener import TURN_FRAMES
@@ -31,7 +31,7 @@ def test_messages_of_one_batch_are_sent_in_one_frame(pair):
     append.incarnation = echo.incarnation = 77
 
     n1.transport.send([("n2", append), ("n2", echo)])
-    wait_until(lambda: len(n2.messages) == 2)
+    until(lambda: len(n2.messages) == 2)
 
     assert n2.messages == [append, echo]
     assert n1.statistics.frames_sent == n2.statistics.frames_received == 1
@@ -46,14 +46,14 @@ def test_oversized_batch_is_split_into_several_frames(pair):
     ]
 
     n1.transport.send([("n2", append) for append in appends])
-    wait_until(lambda: len(n2.messages) == len(appends))
+    until(lambda: len(n2.messages) == len(appends))
 
     assert n2.messages == appends
     assert n1.statistics.frames_sent == 4
     assert n1.statistics.bytes_sent < 4 * FULL_BYTES
 
     n1.transport.send([("n2", BEAT)] * (FULL_ITEMS + 1))
-    wait_until(lambda: n2.messages[-1] == BEAT and len(n2.messages) == len(appends) + FULL_ITEMS + 1)
+    until(lambda: n2.messages[-1] == BEAT and len(n2.messages) == len(appends) + FULL_ITEMS + 1)
     assert n1.statistics.frames_sent == 6
 
 
@@ -63,7 +63,7 @@ def test_oversized_message_is_dropped_and_logged(pair, logged):
 
     n1.transport.send([("n2", huge)])
     n1.transport.send([("n2", BEAT)])
-    wait_until(lambda: n2.messages)
+    until(lambda: n2.messages)
 
     assert n2.messages == [BEAT]
     assert n1.statistics.dropped == {TOO_LARGE_TO_SEND: 1}
@@ -75,11 +75,11 @@ def test_process_exit_is_reported_for_the_leader_only(closing):
     n1, n2, n3 = closing(Port("n1")), Port("n2"), Port("n3")
     n1.transport.follow(configuration(n1=n1.address, n2=n2.address, n3=n3.address))
     n1.transport.follow_leader("n2")
-    wait_until(lambda: n1.is_connected_to("n2", "n3"))
+    until(lambda: n1.is_connected_to("n2", "n3"))
 
     n3.close()
     n2.close()
-    wait_until(lambda: n1.messages)
+    until(lambda: n1.messages)
     gevent.sleep(0.25)  # so that both have refused a connection
 
     assert {(type(message), message.member) for message in n1.messages} == {(MemberDown, "n2")}
@@ -91,11 +91,11 @@ def test_broken_connection_is_not_reported_as_a_process_exit(closing):
     link = closing(SlowLink(n2.address, 1_000_000))
     n1.transport.follow(configuration(n1=n1.address, n2=link.address))
     n1.transport.follow_leader("n2")
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
     connections = link.connections
 
     link.cut()
-    wait_until(lambda: link.connections >= connections + 2 and n1.is_connected_to("n2"))
+    until(lambda: link.connections >= connections + 2 and n1.is_connected_to("n2"))
 
     assert n1.messages == []
 
@@ -121,7 +121,7 @@ def test_peer_that_never_reads_uses_bounded_memory_and_does_not_block_the_sender
     slow.set(zmq.RCVHWM, 1)
     port = slow.bind_to_random_port("tcp://127.0.0.1")
     n1.transport.follow(configuration(n1=n1.address, n2=f"127.0.0.1:{port}"))
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
     append = Append("n1", 3, 4, 3, 4, (Entry(5, 3, COMMAND, b"x" * 900_000, 9),))
 
     stopwatch = Stopwatch()
@@ -136,10 +136,10 @@ def test_peer_that_never_reads_uses_bounded_memory_and_does_not_block_the_sender
     assert queued + ZEROMQ_FRAMES <= kept <= queued + ZEROMQ_FRAMES + 30
     received = []
     while len(received) < kept:
-        wait_until(lambda: slow.get(zmq.EVENTS) & zmq.POLLIN)
+        until(lambda: slow.get(zmq.EVENTS) & zmq.POLLIN)
         received.append(slow.recv())
     n1.transport.send([("n2", BEAT)])
-    wait_until(lambda: slow.get(zmq.EVENTS) & zmq.POLLIN)
+    until(lambda: slow.get(zmq.EVENTS) & zmq.POLLIN)
     assert slow.recv()[-len(wire.frame_of(Header(PEER, 0, 0, "", "", ""), [BEAT])) :]
     assert n1.statistics.frames_sent == kept + 1
 
@@ -152,7 +152,7 @@ def test_heartbeats_are_not_queued_behind_a_snapshot(closing):
     n1.transport.follow(configuration(n1=n1.address, n2=f"127.0.0.1:{port}"))
     chunk = SnapshotChunk("n1", 3, Snapshot(5, 3, 0, configuration(n1="")), 5, 0, b"x" * 900_000, False)
     channel = n1.link_to("n2").snapshot_channel
-    wait_until(lambda: n1.is_connected_to("n2") and channel.connected)
+    until(lambda: n1.is_connected_to("n2") and channel.connected)
     while not n1.statistics.dropped[QUEUE_FULL]:
         channel.send(wire.frame_of(Header(PEER, 0, 0, "n1", "n2"), [chunk]))
 
@@ -160,7 +160,7 @@ def test_heartbeats_are_not_queued_behind_a_snapshot(closing):
     gevent.sleep(0.1)
     sizes = []
     for _ in range(4):
-        wait_until(lambda: slow.get(zmq.EVENTS) & zmq.POLLIN)
+        until(lambda: slow.get(zmq.EVENTS) & zmq.POLLIN)
         sizes.append(len(slow.recv()))
 
     assert min(sizes) < 100, "it is one of the next few, though dozens of chunks were there first"
@@ -218,7 +218,7 @@ def test_port_can_listen_on_a_host_name_or_an_ipv6_address(closing):
         n1 = closing(Port("n1", listen=listen))
         n2 = closing(Port("n2"))
         n2.transport.follow(configuration(n1=n1.address, n2=n2.address))
-        wait_until(lambda n2=n2: n2.is_connected_to("n1"))
+        until(lambda n2=n2: n2.is_connected_to("n1"))
 
 
 def test_messages_are_dropped_while_the_node_is_down(pair):
@@ -227,9 +227,9 @@ def test_messages_are_dropped_while_the_node_is_down(pair):
     n2.transport.close()
 
     n1.transport.send([("n2", BEAT)])
-    wait_until(lambda: n2.statistics.dropped[NODE_DOWN])
+    until(lambda: n2.statistics.dropped[NODE_DOWN])
     n2.transport.open(n2.inbox)
     n1.transport.send([("n2", BEAT)])
-    wait_until(lambda: n2.messages)
+    until(lambda: n2.messages)
 
     assert len(n2.messages) == 1

@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.children import DEVNULL, PIPE, Child
 from tests.support.keyring import Keyring
-from tests.support.nodes import wait_until
+from tests.support.waiting import until
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 ANSWER_S = 20
@@ -78,7 +78,7 @@ def put(members, key, value):
         leader = leader_of(members)
         return leader is not None and leader.tell(put=[key, value])["put"] is None
 
-    wait_until(acknowledged)
+    until(acknowledged)
 
 
 def have(members, key, value):
@@ -87,7 +87,7 @@ def have(members, key, value):
 
 def test_three_process_cluster_survives_a_leader_kill(members):
     put(members, "k", "1")
-    wait_until(lambda: have(members, "k", "1"))
+    until(lambda: have(members, "k", "1"))
     leader = leader_of(members)
     rest = [member for member in members if member is not leader]
     before = leader.address
@@ -99,7 +99,7 @@ def test_three_process_cluster_survives_a_leader_kill(members):
     leader.listens()
     assert leader.address != before, "it was given another port, and tells the others itself"
     leader.tell(start={})
-    wait_until(lambda: have(members, "k", "2"))
+    until(lambda: have(members, "k", "2"))
     put(members, "k", "3")
-    wait_until(lambda: have(members, "k", "3"))
+    until(lambda: have(members, "k", "3"))
     assert [member.tell(status=True)["refused"] for member in rest] == [0, 0]

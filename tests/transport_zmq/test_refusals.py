@@ -9,8 +9,8 @@ import zmq
 
 from raft.messages import Heartbeat, HeartbeatEcho
 from tests.support import wire
-from tests.support.nodes import wait_until
 from tests.support.ports import LIMITS, Port, Stranger, refused
+from tests.support.waiting import until
 from transport_zmq.refusal import (
     CLUSTER,
     FRAME_KIND,
@@ -53,13 +53,13 @@ def test_rejected_frames_are_counted_by_reason(closing, pair, logged):
     ):
         before = n1.statistics.refused.total(), n1.statistics.refused[reason]
         stranger.send(frame)
-        wait_until(lambda before=before: n1.statistics.refused.total() > before[0])
+        until(lambda before=before: n1.statistics.refused.total() > before[0])
         assert (n1.statistics.refused.total(), n1.statistics.refused[reason]) == (before[0] + 1, before[1] + 1), reason
         assert any(reason in line for line in logged), "the first of each reason is logged at once"
 
     assert n1.messages == []
     stranger.send(good)
-    wait_until(lambda: n1.messages)
+    until(lambda: n1.messages)
     beat.cluster, beat.incarnation = 7, 1
     assert n1.messages == [beat], "whatever else came, the port goes on"
 
@@ -69,13 +69,13 @@ def test_multipart_message_is_rejected_and_closes_its_connection(closing):
     n1 = closing(Port("n1"))
     stranger, other = closing(Stranger(n1.address)), closing(Stranger(n1.address))
     frame = wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)])
-    wait_until(lambda: n1.statistics.handshakes == 2)
+    until(lambda: n1.statistics.handshakes == 2)
 
     stranger.socket.send_multipart([frame] * 1000)
     refused(n1, PARTS)
-    wait_until(lambda: n1.statistics.handshakes == 3)  # it has to connect again
+    until(lambda: n1.statistics.handshakes == 3)  # it has to connect again
     other.send(frame)
-    wait_until(lambda: n1.messages)
+    until(lambda: n1.messages)
 
     assert n1.messages == [Heartbeat("n2", 1, 1)]
     assert n1.statistics.refused == {PARTS: 1}
@@ -96,7 +96,7 @@ def test_exception_while_handling_a_frame_does_not_close_the_port(closing, monke
     n1.transport._listener._on_frame = break_once
     for round in (1, 2):
         stranger.send(wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, round)]))
-    wait_until(lambda: n1.messages)
+    until(lambda: n1.messages)
 
     assert n1.messages == [Heartbeat("n2", 1, 2)]
     assert [error[1] for error in failed] == [ZeroDivisionError]
@@ -135,7 +135,7 @@ def test_grossly_oversized_frame_closes_its_connection_before_being_buffered(clo
     stranger.send(wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)]))
     other = closing(Stranger(n1.address))
     other.send(wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 2)]))
-    wait_until(lambda: n1.messages)
+    until(lambda: n1.messages)
 
     assert Heartbeat("n2", 1, 2) in n1.messages
     assert n1.statistics.refused[TOO_LARGE] == 0, "nobody but ZeroMQ has seen it"
@@ -147,7 +147,7 @@ def test_wrong_socket_type_fails_the_handshake(closing):
     dealer = closing(Stranger(n1.address, kind=zmq.DEALER))
     dealer.send(wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)]))
 
-    wait_until(lambda: n1.statistics.connections)
+    until(lambda: n1.statistics.connections)
     gevent.sleep(0.1)
     assert n1.statistics.handshakes == 0
     assert n1.messages == []

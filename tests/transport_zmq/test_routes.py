@@ -12,8 +12,8 @@ from raft.messages import Append, Heartbeat, HeartbeatEcho
 from tests.support import wire
 from tests.support.descriptors import no_descriptor_leaked
 from tests.support.keyring import Keyring
-from tests.support.nodes import wait_until
 from tests.support.ports import Port, Stranger, configuration, refused, reopened
+from tests.support.waiting import until
 from transport_zmq.peers.transport import RoutingObserver
 from transport_zmq.refusal import HANDSHAKE, RECEIVER
 from transport_zmq.sockets import channel, connection
@@ -31,9 +31,9 @@ def test_removed_members_are_forgotten_and_new_members_are_connected(closing, pa
     n3 = closing(Port("n3"))
 
     n1.transport.follow(configuration(n1=n1.address, n3=n3.address))
-    wait_until(lambda: n1.is_connected_to("n3"))
+    until(lambda: n1.is_connected_to("n3"))
     n1.transport.send([("n2", BEAT), ("n3", BEAT)])
-    wait_until(lambda: n3.messages)
+    until(lambda: n3.messages)
 
     assert set(n1.transport.connected) == {"n3"}
     assert n2.messages == []
@@ -47,9 +47,9 @@ def test_peer_is_reconnected_at_its_new_address(closing, pair):
     n1.transport.follow(configuration(n1=n1.address, n2=moved.address))
     gevent.sleep(0)
     assert not n1.is_connected_to("n2"), "it hangs up at once"
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
     n1.transport.send([("n2", BEAT)])
-    wait_until(lambda: moved.messages)
+    until(lambda: moved.messages)
 
     assert n2.messages == []
 
@@ -58,13 +58,13 @@ def test_peer_is_reconnected_after_an_outage(closing, pair):
     n1, n2 = pair
     address = n2.address
     n2.transport.release()
-    wait_until(lambda: not n1.is_connected_to("n2"))
+    until(lambda: not n1.is_connected_to("n2"))
     n1.transport.send([("n2", BEAT)])
 
     back = closing(reopened("n2", address))
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
     n1.transport.send([("n2", HeartbeatEcho("n1", 1, 1, 1))])
-    wait_until(lambda: back.messages)
+    until(lambda: back.messages)
 
     assert back.messages == [HeartbeatEcho("n1", 1, 1, 1)], "what was sent meanwhile is forgotten"
 
@@ -90,14 +90,14 @@ def test_silent_peer_is_disconnected(closing, monkeypatch, load):
     n1.transport.follow(configuration(n1=n1.address, n2=f"127.0.0.1:{listening.getsockname()[1]}"))
     closing(accepting.get())
     link = n1.link_to("n2")
-    wait_until(lambda: link.channel.connected or link.snapshot_channel.connected)
+    until(lambda: link.channel.connected or link.snapshot_channel.connected)
     given_up = link.channel if link.channel.connected else link.snapshot_channel
 
     append = Append("n1", 3, 4, 3, 4, (Entry(5, 3, COMMAND, b"x" * load, 9),))
     for _ in range(50 if load else 0):
         given_up.send(wire.frame_of(Header(PEER, 0, 0, "n1", "n2"), [append]))
 
-    wait_until(lambda: not given_up.connected, 5)
+    until(lambda: not given_up.connected, timeout=5)
 
 
 def test_names_are_re_resolved_when_a_connection_is_lost(closing):
@@ -113,20 +113,20 @@ def test_names_are_re_resolved_when_a_connection_is_lost(closing):
     first = closing(Port("n2", listen="127.0.0.2:0"))
     port = first.address.rpartition(":")[2]
     n1.transport.follow(configuration(n1=n1.address, n2=f"n2.example:{port}"))
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
     n1.transport.send([("n2", BEAT)])
-    wait_until(lambda: first.messages)
+    until(lambda: first.messages)
     assert len(looked_up) == 2, "once for each channel, and no more while they are connected"
 
     del where["n2.example"]
     first.transport.release()
     second = closing(Port("n2", listen=f"127.0.0.3:{port}"))
-    wait_until(lambda: len(looked_up) > 3)
+    until(lambda: len(looked_up) > 3)
     assert not n1.is_connected_to("n2")
     where["n2.example"] = ["127.0.0.3"]
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
     n1.transport.send([("n2", BEAT)])
-    wait_until(lambda: second.messages)
+    until(lambda: second.messages)
 
 
 def test_dns_change_is_followed_although_the_old_address_still_answers(closing, monkeypatch):
@@ -137,7 +137,7 @@ def test_dns_change_is_followed_although_the_old_address_still_answers(closing, 
     port = old.address.rpartition(":")[2]
     n2 = closing(Port("n2", listen=f"127.0.0.3:{port}"))
     n1.transport.follow(configuration(n1=n1.address, n2=f"n2.example:{port}"))
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
     n1.transport.send([("n2", BEAT)])
     refused(old, RECEIVER)
 
@@ -151,7 +151,7 @@ def test_dns_change_is_followed_although_the_old_address_still_answers(closing, 
         gevent.sleep(0.02)
         return n2.messages
 
-    wait_until(arrived)
+    until(arrived)
 
 
 def test_connection_churn_leaks_no_descriptors(closing):
@@ -160,7 +160,7 @@ def test_connection_churn_leaks_no_descriptors(closing):
     with no_descriptor_leaked():
         for _ in range(30):
             n1.transport.follow(configuration(n1=n1.address, n2=n2.address, n3="127.0.0.1:1"))
-            wait_until(lambda: n1.is_connected_to("n2"))
+            until(lambda: n1.is_connected_to("n2"))
             n1.transport.follow(configuration(n1=n1.address))
 
 
@@ -192,19 +192,19 @@ def test_working_address_is_found_among_several_for_a_name(closing):
 
     n1.transport.follow(configuration(n1=n1.address, n2=f"n2.example:{n2.address.rpartition(':')[2]}"))
 
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
 
 
 def test_member_not_yet_in_the_configuration_is_answered_at_its_advertised_address(closing):
     joiner = closing(Port("n9"))
     leader = closing(Port("n1", advertise="127.0.0.1:0"))
     leader.transport.follow(configuration(n1=leader.address, n9=joiner.address))
-    wait_until(lambda: leader.is_connected_to("n9"))
+    until(lambda: leader.is_connected_to("n9"))
 
     leader.transport.send([("n9", BEAT)])
-    wait_until(lambda: joiner.is_connected_to("n1"))
+    until(lambda: joiner.is_connected_to("n1"))
     joiner.transport.send([("n1", HeartbeatEcho("n9", 1, 1, 0))])
-    wait_until(lambda: leader.messages)
+    until(lambda: leader.messages)
 
     assert leader.messages == [HeartbeatEcho("n9", 1, 1, 0)]
 
@@ -213,15 +213,15 @@ def test_leader_address_learned_before_the_node_starts_is_used_later(closing):
     joiner, leader = closing(Port("n9")), closing(Port("n1", advertise="127.0.0.1:0"))
     joiner.transport.close()
     leader.transport.follow(configuration(n1=leader.address, n9=joiner.address))
-    wait_until(lambda: leader.is_connected_to("n9"))
+    until(lambda: leader.is_connected_to("n9"))
     leader.transport.send([("n9", BEAT)])
-    wait_until(lambda: joiner.statistics.dropped[NODE_DOWN])
+    until(lambda: joiner.statistics.dropped[NODE_DOWN])
 
     joiner.transport.open(joiner.inbox)
     leader.transport.send([("n9", BEAT)])
-    wait_until(lambda: joiner.messages)
+    until(lambda: joiner.messages)
 
-    wait_until(lambda: joiner.is_connected_to("n1"))
+    until(lambda: joiner.is_connected_to("n1"))
 
 
 BOUND = {"incarnations": {"n1": 1, "n2": 2, "n3": 3}, "cluster": 7}
@@ -232,7 +232,7 @@ def test_advertised_address_is_used_although_the_old_address_still_answers(closi
     n1, n2, n3 = (closing(Port(name)) for name in ("n1", "n2", "n3"))
     swapped = configuration(n1=n1.address, n2=n3.address, n3=n2.address).replaced(**BOUND)
     n1.transport.follow(swapped)
-    wait_until(lambda: n1.is_connected_to("n2", "n3"))
+    until(lambda: n1.is_connected_to("n2", "n3"))
     n1.transport.send([("n2", BEAT)])
     refused(n3, RECEIVER)
 
@@ -240,9 +240,9 @@ def test_advertised_address_is_used_although_the_old_address_still_answers(closi
     stranger.send(wire.frame_of(Header(PEER, 7, 99, "n2", "n1", "127.0.0.1:1"), []))
     stranger.send(wire.frame_of(Header(PEER, 7, 2, "n2", "n1", n2.address), []))
     stranger.send(wire.frame_of(Header(PEER, 7, 3, "n3", "n1", n3.address), []))
-    wait_until(lambda: n1.transport.reached("n2") == n2.address)
+    until(lambda: n1.transport.reached("n2") == n2.address)
     n1.transport.send([("n2", BEAT)])
-    wait_until(lambda: n2.messages)
+    until(lambda: n2.messages)
 
 
 @pytest.mark.contract("M11")
@@ -253,10 +253,10 @@ def test_moved_member_announces_its_address_without_other_traffic(closing):
     n2.transport.signature = lambda: (7, 2)
 
     n2.transport.follow(before)
-    wait_until(lambda: n1.statistics.dropped[NODE_DOWN])
+    until(lambda: n1.statistics.dropped[NODE_DOWN])
     n1.transport.follow(before)
-    wait_until(lambda: n1.transport.reached("n2") == n2.address)
-    wait_until(lambda: n2.transport.reached("n2") == n2.address)
+    until(lambda: n1.transport.reached("n2") == n2.address)
+    until(lambda: n2.transport.reached("n2") == n2.address)
 
     n2.transport.follow(configuration(n1=n1.address, n2=n2.address).replaced(**BOUND))
     assert n2.transport.reached("n2") == "", "it need not look for itself any more"
@@ -278,7 +278,7 @@ def run_until(ports, condition):
             port.transport.send([])
         return condition()
 
-    wait_until(holds)
+    until(holds)
 
 
 @pytest.mark.contract("M11")
@@ -306,7 +306,7 @@ def test_third_member_relays_every_address_change(closing):
         n3.transport.follow(configuration(n2=n2.address, n3=n3.address))  # it does not look for n1
         run_until([n1, n2, n3], lambda n3=n3: n1.transport.book.proven().get("n3") == (3, n3.address))
         n1.transport.send([("n3", BEAT)])
-        wait_until(lambda n3=n3: n3.messages)
+        until(lambda n3=n3: n3.messages)
         n3.transport.release()
 
 
@@ -314,17 +314,17 @@ def test_third_member_relays_every_address_change(closing):
 def test_reply_to_another_probe_is_ignored(closing):
     n1, n2 = member(closing, "n1"), closing(Port("n2"))
     n1.transport.follow(configuration(n1=n1.address, n2=n2.address, n3="").replaced(**BOUND))
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
     header, nonce = Header(probes.ANSWER, 7, 2, "n2", "n1", n2.address), n1.link_to("n2").nonce
     probe = Header(PEER, 7, nonce, "n1", "n2")
     sender = closing(Stranger(n1.address))
 
     sender.send(probes.answer(header, probe._replace(incarnation=nonce ^ 1), {"n3": (3, n2.address)}))
-    wait_until(lambda: n1.statistics.frames_received == 1)
+    until(lambda: n1.statistics.frames_received == 1)
     assert (n1.transport.book.proven(), n1.transport.book.hints("n3")) == ({}, [])
 
     sender.send(probes.answer(header, probe, {"n3": (3, n2.address)}))
-    wait_until(lambda: n1.transport.book.proven() == {"n2": (2, n2.address)})
+    until(lambda: n1.transport.book.proven() == {"n2": (2, n2.address)})
     assert n1.transport.book.hints("n3") == [n2.address]
 
 
@@ -342,11 +342,11 @@ def test_peer_is_reconnected_after_a_very_long_outage(closing, monkeypatch):
         return connection.Connection(network, route, 1000, on_change)
 
     way = closing(channel.Channel(address, network.resolve, lambda: [None], connect))
-    wait_until(lambda: len(attempts) > 1100)  # the pause between them doubles, but not for ever
+    until(lambda: len(attempts) > 1100)  # the pause between them doubles, but not for ever
     monkeypatch.setattr(channel, "MAX_TIMEOUT_S", 1.0)
     closing(Port("n2", listen=str(address)))
 
-    wait_until(lambda: way.connected)
+    until(lambda: way.connected)
 
 
 def test_rejected_peer_limits_its_reconnect_rate(closing, tmp_path):
@@ -382,6 +382,6 @@ def test_busy_process_checks_for_a_completed_connection_before_reconnecting(clos
     n1.transport.follow(configuration(n1=n1.address, n2=n2.address))
     gevent.sleep(0.001)
     time.sleep(0.5)
-    wait_until(lambda: n1.is_connected_to("n2") and n1.link_to("n2").snapshot_channel.connected)
-    wait_until(lambda: n2.statistics.connections >= 2)  # the listener may learn of them later
+    until(lambda: n1.is_connected_to("n2") and n1.link_to("n2").snapshot_channel.connected)
+    until(lambda: n2.statistics.connections >= 2)  # the listener may learn of them later
     assert n2.statistics.connections == 2

@@ -10,8 +10,8 @@ from raft.membership import Configuration
 from raft.messages import Heartbeat
 from tests.support import wire
 from tests.support.keyring import Keyring
-from tests.support.nodes import wait_until
 from tests.support.ports import Port, Stranger, refused, reopened
+from tests.support.waiting import until
 from transport_zmq.refusal import HANDSHAKE, NOT_OURS, REVOKED, ROLE, SENDER, TRUNCATED, UNKNOWN_KEY
 from transport_zmq.wire.frame import PEER, Header
 
@@ -50,7 +50,7 @@ def let_in(n1, socket, frame=FRAME):
         gevent.sleep(0.01)
         return len(n1.messages) > before
 
-    wait_until(arrived, 10)
+    until(arrived, timeout=10)
 
 
 def gets_nowhere(n1, socket, reason=None):
@@ -73,9 +73,9 @@ def test_members_with_keys_reach_each_other(closing, ring, n1):
     for port in (n1, n2):
         port.transport.follow(members(n1, n2))
 
-    wait_until(lambda: n1.is_connected_to("n2") and n2.is_connected_to("n1"))
+    until(lambda: n1.is_connected_to("n2") and n2.is_connected_to("n1"))
     n2.transport.send([("n1", BEAT)])
-    wait_until(lambda: n1.messages)
+    until(lambda: n1.messages)
 
     assert n1.messages == [BEAT]
     assert n1.statistics.refused.total() == n2.statistics.refused.total() == 0
@@ -142,7 +142,7 @@ def test_revoked_key_is_rejected_on_open_and_new_connections(n1, ring, stranger)
 def test_key_is_rotated_without_downtime(closing, ring, n1):
     old = closing(Port("n2", security=ring.security("n2")))
     n1.transport.follow(members(n1, old))
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
 
     ring.add("n2 anew", "n2")
     ring.write()
@@ -154,11 +154,11 @@ def test_key_is_rotated_without_downtime(closing, ring, n1):
     address = old.address
     old.transport.release()
     new = closing(reopened("n2", address, security=ring.security("n2 anew")))
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
     new.transport.follow(members(n1, new))
-    wait_until(lambda: new.is_connected_to("n1"))
+    until(lambda: new.is_connected_to("n1"))
     new.transport.send([("n1", BEAT)])
-    wait_until(lambda: n1.messages)
+    until(lambda: n1.messages)
 
     del ring.lines["n2"]
     ring.write()
@@ -167,13 +167,13 @@ def test_key_is_rotated_without_downtime(closing, ring, n1):
     gevent.sleep(0.05)
     assert n1.is_connected_to("n2")
     new.transport.send([("n1", BEAT)])
-    wait_until(lambda: len(n1.messages) == 2)
+    until(lambda: len(n1.messages) == 2)
 
 
 def test_no_message_is_sent_to_a_peer_with_a_revoked_key(closing, ring, n1):
     n2 = closing(Port("n2", security=ring.security("n2")))
     n1.transport.follow(members(n1, n2))
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
 
     del ring.lines["n2"]
     ring.write()

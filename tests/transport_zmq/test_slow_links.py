@@ -7,10 +7,10 @@ from quorate.client import node_connection
 from raft.entries import COMMAND, Entry
 from raft.messages import Append, SnapshotChunk
 from raft.snapshot import Snapshot
-from tests.support.nodes import wait_until
 from tests.support.ports import Port, configuration
 from tests.support.served import cluster, endpoints_of
 from tests.support.slow_link import SlowLink
+from tests.support.waiting import until
 from transport_zmq import Client
 from transport_zmq.sockets import client_connection, connection, listener
 
@@ -32,11 +32,11 @@ def test_a_large_frame_reaches_a_member_over_a_slow_link(closing, impatient):
     n1, n2 = closing(Port("n1")), closing(Port("n2"))
     link = closing(SlowLink(n2.address, RATE))
     n1.transport.follow(configuration(n1=n1.address, n2=link.address))
-    wait_until(lambda: n1.is_connected_to("n2"))
+    until(lambda: n1.is_connected_to("n2"))
     connections = link.connections
 
     n1.transport.send([("n2", Append("n1", 3, 4, 3, 4, (Entry(5, 3, COMMAND, LARGE, 9),)))])
-    wait_until(lambda: n2.messages)
+    until(lambda: n2.messages)
     gevent.sleep(0.1)
 
     assert len(n2.messages) == 1
@@ -51,15 +51,15 @@ def test_snapshot_chunk_is_not_resent_while_in_flight(closing):
     n1, n2 = closing(Port("n1")), closing(Port("n2"))
     link = closing(SlowLink(n2.address, RATE))
     n1.transport.follow(configuration(n1=n1.address, n2=link.address))
-    wait_until(lambda: link.connections == 2)  # one is for snapshots
-    wait_until(lambda: n1.link_to("n2").snapshot_channel.connected)
+    until(lambda: link.connections == 2)  # one is for snapshots
+    until(lambda: n1.link_to("n2").snapshot_channel.connected)
 
     n1.transport.send(chunk(0))
     gevent.sleep(0.05)
     n1.transport.send(chunk(0))
-    wait_until(lambda: n2.messages)
+    until(lambda: n2.messages)
     n1.transport.send(chunk(300_000))
-    wait_until(lambda: len(n2.messages) > 1)
+    until(lambda: len(n2.messages) > 1)
 
     assert [message.offset for message in n2.messages] == [0, 300_000]
 

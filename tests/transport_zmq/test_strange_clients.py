@@ -12,8 +12,8 @@ from raft.machines.session_commands import FIRST_CHOSEN, close, in_session
 from raft.machines.session_table import EXPIRED
 from tests.support.front_ends import FRONT_ENDS
 from tests.support.machines import Sums
-from tests.support.nodes import wait_until
 from tests.support.served import cluster, endpoints_of, leading
+from tests.support.waiting import until
 from transport_zmq import Client
 
 
@@ -21,7 +21,7 @@ def asked(client, command):
     """What a client's own request comes to."""
     told = []
     client._core.links.start([Propose(command, lambda error, reply: told.append((error, reply)))])
-    wait_until(lambda: told)
+    until(lambda: told)
     error, reply = told[0]
     assert error is None
     return reply
@@ -31,7 +31,7 @@ def asked(client, command):
 @pytest.mark.parametrize("front_end", FRONT_ENDS)
 def test_client_cannot_exhaust_or_close_another_clients_session(tmp_path, closing, front_end):
     nodes = cluster(closing, tmp_path)
-    wait_until(lambda: all(node.actor.feature_level >= 2 for node in nodes))
+    until(lambda: all(node.actor.feature_level >= 2 for node in nodes))
     owner = closing(FRONT_ENDS[front_end](endpoints_of(nodes)))
     owner.put("k", "0")
     stranger = closing(Client(endpoints_of(nodes)))
@@ -48,7 +48,7 @@ def test_client_cannot_exhaust_or_close_another_clients_session(tmp_path, closin
 @pytest.mark.contract("A2")
 def test_session_ids_are_random(tmp_path, closing):
     nodes = cluster(closing, tmp_path)
-    wait_until(lambda: all(node.actor.feature_level >= 2 for node in nodes))
+    until(lambda: all(node.actor.feature_level >= 2 for node in nodes))
     for _ in range(3):
         closing(Client(endpoints_of(nodes))).put("k", "0")
 

@@ -16,9 +16,9 @@ from quorate import AsyncClient, Client, Lock, NotAdmitted, OutcomeUnknown, Unau
 from quorate.cli.commands.asking import _PlainClient
 from quorate.cli.main import cli
 from tests.support.keyring import Keyring
-from tests.support.nodes import T, wait_until
 from tests.support.ports import Stranger, refused
 from tests.support.served import cluster, endpoints_of, leading
+from tests.support.waiting import T, until
 from transport_zmq.refusal import HANDSHAKE, REVOKED, ROLE, UNKNOWN_KEY
 from transport_zmq.security.allow_list import AllowList
 from transport_zmq.security.keys import KeyPair
@@ -74,14 +74,14 @@ def assert_is_locked_out(client, problem="its token was revoked, or comes from a
             return True
         pytest.fail("the write was accepted")
 
-    wait_until(is_refused)
+    until(is_refused)
 
 
 def in_thread(function):
     """Call a blocking function while the nodes keep running on this thread's loop."""
     with ThreadPoolExecutor(1) as pool:
         future = pool.submit(function)
-        wait_until(future.done, 2 * T)
+        until(future.done, timeout=2 * T)
         return future.result()
 
 
@@ -102,7 +102,7 @@ def test_token_is_all_that_a_client_needs_to_discover_the_cluster(trio, closing)
     client.put("k", "v", T)
 
     assert closing(pickle.loads(pickle.dumps(client))).get("k", T) == b"v"
-    wait_until(lambda: all(client.status_of(node.port.address, T).node for node in trio))
+    until(lambda: all(client.status_of(node.port.address, T).node for node in trio))
     assert "quorate_token" not in repr(client) + repr(vars(client))
 
 
@@ -163,7 +163,7 @@ def test_connection_without_a_credential_is_closed_after_a_while(tmp_path, closi
 
     closing(Stranger(node.port.address, KeyPair.generate(), MEMBER_KEY, zmq.DEALER))
 
-    wait_until(lambda: node.statistics.handshakes >= 2)  # it reconnects each time
+    until(lambda: node.statistics.handshakes >= 2)  # it reconnects each time
 
 
 @pytest.mark.skipif(not tcp.REPORTS, reason="the kernel does not report how much a connection has sent")
@@ -249,11 +249,11 @@ def test_rotation_keeps_the_cluster_and_running_clients_working(trio, closing):
     step(OLD, NEW, clients=[running])
     reissued = token(secrets=[OLD, NEW])
     renewed = closing(Client(endpoints_of(trio), token=reissued))
-    wait_until(lambda: len(running._core.token.server_keys) == 2)
+    until(lambda: len(running._core.token.server_keys) == 2)
     step(NEW, OLD, clients=[running, renewed])
-    wait_until(lambda: all(status.node for status in running.status(T)))
+    until(lambda: all(status.node for status in running.status(T)))
     assert closing(pickle.loads(pickle.dumps(running))).get("k", T) == b"v"
-    wait_until(lambda: all(all(node.transport.connected.values()) for node in trio))
+    until(lambda: all(all(node.transport.connected.values()) for node in trio))
     step(NEW, clients=[renewed])
 
     assert_is_locked_out(running)
@@ -289,12 +289,12 @@ def test_watches_and_locks_last_until_the_secret_is_retired(node, closing):
                 seen.append(event.value)
 
     watcher = gevent.spawn(watch)
-    wait_until(lambda: client.put("k", "before", T) or seen)
+    until(lambda: client.put("k", "before", T) or seen)
 
     set_secrets(node, NEW, OLD)
 
     client.put("k", "after", T)
-    wait_until(lambda: b"after" in seen)
+    until(lambda: b"after" in seen)
     assert not lock.lost
     assert not Lock(client, "report").acquire(timeout=0)
     lock.release()
@@ -319,19 +319,19 @@ def test_peer_with_a_new_key_is_reached_without_waiting_for_a_timeout(tmp_path, 
     monkeypatch.setattr(channel, "FIRST_TIMEOUT_S", 3600.0)
     monkeypatch.setattr(channel, "MAX_TIMEOUT_S", 3600.0)
     n1, n2 = cluster(closing, tmp_path, ids=("n1", "n2"), ring=SecretFiles(tmp_path))
-    wait_until(lambda: n1.transport.connected["n2"])
+    until(lambda: n1.transport.connected["n2"])
     set_secrets(n1, OLD, NEW)
 
     set_secrets(n2, NEW, OLD)
 
-    wait_until(lambda: n2.transport._listener.connections == 2 and n1.transport.connected["n2"])
+    until(lambda: n2.transport._listener.connections == 2 and n1.transport.connected["n2"])
     assert n2.transport._listener._key == next(iter(Secrets(NEW).member_keys))
 
 
 @pytest.mark.contract("A9")
 def test_only_an_admin_revokes_a_token_and_open_connections_are_closed(trio, closing):
     web, ann = (closing(Client(endpoints_of(trio), token=each)) for each in (token(), token("ann", "admin")))
-    wait_until(lambda: all(status.node for status in web.status(T)))
+    until(lambda: all(status.node for status in web.status(T)))
     for call in (lambda: web.cluster.revoke_token("ann", T), lambda: web.cluster.revoked_tokens(T)):
         with pytest.raises(Unauthorized, match="lacks the admin role"):
             call()
@@ -344,7 +344,7 @@ def test_only_an_admin_revokes_a_token_and_open_connections_are_closed(trio, clo
     assert_is_locked_out(closing(Client(endpoints_of(trio), token=token("web", "admin"))))
     assert ann.cluster.revoked_tokens(T) == ["web"]
     ann.cluster.reinstate_token("web", T)
-    wait_until(lambda: not any("web" in node.actor.revocations for node in trio))
+    until(lambda: not any("web" in node.actor.revocations for node in trio))
     closing(Client(endpoints_of(trio), token=token())).put("k", "v", T)
 
 
@@ -358,7 +358,7 @@ def test_restarted_leader_takes_no_write_from_a_token_before_it_has_replayed_the
     node.actor.on_turn = lambda: states.append((node.port._may_be_revoked(grant), "web" in node.actor.revocations))
     node.actor.on_turn()
 
-    wait_until(lambda: (False, True) in states)
+    until(lambda: (False, True) in states)
 
     assert states[0] == (True, False)
     assert (False, False) not in states

@@ -18,7 +18,8 @@ from examples.scheduler import Scheduler
 from examples.users import Users
 from quorate import CommandFailed, Config, LocalCluster, Refused
 from raft.features import FEATURE_LEVEL
-from tests.support.local_clusters import T, level, wait_until
+from tests.support.local_clusters import level
+from tests.support.waiting import T, until
 
 SECONDS = float(os.environ.get("QUORATE_FUZZ_SECONDS", "2"))
 VALUES = {
@@ -51,7 +52,7 @@ def test_random_well_typed_commands_stop_no_member(machine):
     names = sorted(machine._typed.calls)
     with LocalCluster(3, machine=machine, config=Config(snapshot_entries=200)) as cluster:
         calls, end_s = machine.on(cluster).options(timeout=T), time.monotonic() + SECONDS
-        wait_until(lambda: {status.raft.feature_level for status in cluster.status()} == {FEATURE_LEVEL})
+        until(lambda: {status.raft.feature_level for status in cluster.status()} == {FEATURE_LEVEL})
         while time.monotonic() < end_s:
             for name in rng.choices(names, k=300):
                 with suppress(Refused, CommandFailed):
@@ -60,7 +61,7 @@ def test_random_well_typed_commands_stop_no_member(machine):
             assert all(status.running for status in cluster.status())
             cluster.stop(member)
             cluster.restart(member)
-        wait_until(lambda: level(cluster))
+        until(lambda: level(cluster))
 
         assert [(status.diverged, status.snapshot_failure) for status in cluster.status()] == [((), None)] * 3
         assert len({b"".join(cluster.machine(member).snapshot()) for member in cluster.members}) == 1

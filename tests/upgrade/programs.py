@@ -8,7 +8,8 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.support.daemons import CALM, CHECKOUT, quorate, until
+from tests.support.daemons import CALM, CHECKOUT, quorate
+from tests.support.waiting import until
 
 FIRST = "229e916ab4f95871a5f853692a78b9f8b9e3dce2"
 PREVIOUS = "e54d83baa9ac4c1a5c87d1ea70e27261b4b25d1c"

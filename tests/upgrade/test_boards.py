@@ -6,8 +6,9 @@ import subprocess
 import pytest
 
 from tests.micro.mixed_cluster import Board, Writer, addresses, create, interpreter, mesh_of_three, servers  # noqa: F401
-from tests.support.daemons import CHECKOUT, Daemon, free_ports, quorate, until
+from tests.support.daemons import CHECKOUT, Daemon, free_ports, quorate
 from tests.support.operated import QUICK
+from tests.support.waiting import until
 from tests.upgrade.programs import LATEST, PREVIOUS
 
 

@@ -3,7 +3,8 @@
 import pytest
 
 from quorate import Client
-from tests.support.daemons import T, leader_of, trio, until
+from tests.support.daemons import leader_of, trio
+from tests.support.waiting import T, until
 
 
 @pytest.mark.contract("C9")

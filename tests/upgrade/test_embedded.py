@@ -3,7 +3,8 @@
 import pytest
 
 from quorate import Client, Member, Unavailable
-from tests.support.daemons import Daemon, T, free_ports, until
+from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import T, until
 from transport_zmq.refusal import FRAME_KIND, MALFORMED, VERSION
 
 

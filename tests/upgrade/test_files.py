@@ -8,7 +8,8 @@ import pytest
 
 from actors import Compacted
 from raft.members.recovery import SKIPPED
-from tests.support.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import until
 from tests.upgrade.conftest import ROLES
 from tests.upgrade.programs import TODAYS
 from transport_zmq import Client, KeyPair

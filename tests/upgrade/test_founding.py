@@ -5,7 +5,8 @@ import shutil
 import pytest
 
 from quorate.client.client import Client
-from tests.support.daemons import trio, until
+from tests.support.daemons import trio
+from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS
 
 T = 30.0

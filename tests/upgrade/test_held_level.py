@@ -3,7 +3,8 @@
 import pytest
 
 from raft.features import FEATURE_LEVEL
-from tests.support.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import until
 from tests.upgrade import programs
 
 BANK = """

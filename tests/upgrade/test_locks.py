@@ -4,7 +4,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from quorate import Lock
-from tests.support.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import until
 from tests.upgrade.lock_users import GREENLETS, TURNS, T
 from tests.upgrade.programs import PIPES, TODAYS
 from transport_zmq import Client

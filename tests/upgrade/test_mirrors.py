@@ -2,7 +2,8 @@
 
 from quorate import Client
 from raft.machines import kv_ranges
-from tests.support.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import until
 
 WAIT_S = 30
 

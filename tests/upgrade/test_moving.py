@@ -3,7 +3,8 @@
 import pytest
 
 from tests.daemon.test_moving import QUICK, Cluster, elsewhere
-from tests.support.daemons import Daemon, free_ports, leader_of, trio, until
+from tests.support.daemons import Daemon, free_ports, leader_of, trio
+from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS
 from transport_zmq.refusal import FRAME_KIND, MALFORMED, VERSION
 

@@ -2,8 +2,9 @@
 
 import pytest
 
-from tests.support.daemons import trio, until
+from tests.support.daemons import trio
 from tests.support.terminal import on_terminal
+from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS
 
 EVIL = "n4\x1b[2J\nn5"

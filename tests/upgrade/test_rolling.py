@@ -7,7 +7,8 @@ import pytest
 
 from raft.features import FEATURE_LEVEL
 from tests.daemon.test_siege import refused
-from tests.support.daemons import Daemon, free_ports, leader_of, trio, until
+from tests.support.daemons import Daemon, free_ports, leader_of, trio
+from tests.support.waiting import until
 from tests.upgrade import programs
 from tests.upgrade.programs import LEVELS, TODAYS
 from transport_sim.histories import KV, check, read_history

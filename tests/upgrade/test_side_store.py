@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from quorate import Client, Lock, Unavailable
-from tests.support.daemons import Daemon, free_ports, until
-from tests.support.local_clusters import T
+from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import T, until
 from tests.upgrade.programs import TODAYS
 from tests.upgrade.tally import Tally
 

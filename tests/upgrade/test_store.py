@@ -8,7 +8,8 @@ from quorate import Client, CommandRefused, StoreUsage
 from raft.features import FEATURE_LEVEL
 from raft.machines import kv_commands, kv_history, kv_quota, kv_ranges, kv_transactions
 from raft.machines.kv import COMPACTED, INVALID
-from tests.support.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import until
 from tests.upgrade.programs import LEVEL, PREVIOUS_LEVEL
 
 WAIT_S = 30

@@ -8,7 +8,8 @@ from quorate.client.client import Client
 from tests.daemon.test_siege import refused
 from tests.daemon.test_traces import SOON
 from tests.support.collector import Collector
-from tests.support.daemons import leader_of, trio, until
+from tests.support.daemons import leader_of, trio
+from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS
 
 pytestmark = pytest.mark.contract("M10")

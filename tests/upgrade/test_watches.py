@@ -3,7 +3,8 @@
 import pytest
 
 from quorate import Client, CommandRefused
-from tests.support.daemons import Daemon, free_ports, until
+from tests.support.daemons import Daemon, free_ports
+from tests.support.waiting import until
 
 WAIT_S = 30
 

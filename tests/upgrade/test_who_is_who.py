@@ -7,8 +7,8 @@ import pytest
 
 from raft.features import FEATURE_LEVEL
 from tests.daemon.test_who_is_who import LONG_AFTER_S, has_run
-from tests.support.daemons import until
 from tests.support.operated import DISK_LOST, IDS, Cluster, quorate
+from tests.support.waiting import until
 
 HALVES = pytest.mark.parametrize("old", [("n1",), ("n3",), ("n1", "n3")], ids=" and ".join)
 

@@ -12,12 +12,10 @@ from importlib.metadata import version
 from pathlib import Path
 from urllib.request import urlopen
 
-import gevent
-
 from quorate import Client, KeyPair, LocalCluster
 from quorate.daemon.local_daemons import three
 from tests.support.collector import Collector
-from tests.support.patience import Patience
+from tests.support.waiting import until
 from tests.typed import generated
 
 SEED = "7"
@@ -40,13 +38,6 @@ NAMES = [
 
 def quorate(*arguments):
     return subprocess.run([sys.executable, "-m", "quorate", *arguments], check=True, capture_output=True, text=True)
-
-
-def until(is_true, what):
-    patience = Patience(60)
-    while not is_true():
-        assert not patience.is_over, what
-        gevent.sleep(0.05)
 
 
 def daemons(folder):
@@ -77,7 +68,7 @@ def daemons(folder):
             assert b"raft_term" in answer.read()
         statsd.settimeout(60)
         assert b":" in statsd.recv(65_536)
-        until(lambda: collector.spans, "no trace has arrived")
+        until(lambda: collector.spans, "has a trace arrived", 60)
     finally:
         for member in members:
             member.kill()
