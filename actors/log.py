@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextvars import ContextVar
 from functools import cache, partialmethod
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +18,9 @@ if TYPE_CHECKING:
     from loguru import Logger, Record
 
 NAME = "quorate"
+
+MUTED = ContextVar("muted", default=False)
+"""Set in simulated clients, whose warnings are about faults that were injected on purpose."""
 
 _LEVELS = {"TRACE": 5, "DEBUG": 10, "INFO": 20, "WARNING": 30, "ERROR": 40}
 _loguru_users = 0
@@ -38,7 +42,7 @@ class StandardLogger:
         import logging
 
         target = logging.getLogger(NAME)
-        if target.isEnabledFor(_LEVELS[level]):
+        if target.isEnabledFor(_LEVELS[level]) and not MUTED.get():
             text = one_line(message.format(*arguments) if arguments else message)
             target.log(_LEVELS[level], text, stacklevel=2)
 
@@ -73,7 +77,7 @@ def _in_one_line(record: Record) -> None:
 
 class _CurrentLogger:
     def __getattr__(self, name: str) -> Any:
-        return getattr(loguru_logger() if _loguru_users else StandardLogger(), name)
+        return getattr(loguru_logger() if _loguru_users and not MUTED.get() else StandardLogger(), name)
 
 
 logger: StandardLogger = _CurrentLogger()  # type: ignore[assignment]

@@ -86,7 +86,7 @@ MOVED = {
         "rolling usurper=lease_attack"
     ),
     ("transport_sim", "transport_sim.soaking"): "journal runner soak",
-    ("transport_sim", "transport_sim.workloads"): "caller links processes requests",
+    ("transport_sim", "transport_sim.workloads"): "caller=real_client links processes requests",
     ("transport_sim", "transport_sim.world"): (
         "accidents agreement alarms application byte_disk chance=rng clock delays disk disk_worker faulty_disk host "
         "ledger=decision_log loop machine network outcomes past=initial_state places programs restorer roll=membership "
@@ -103,7 +103,7 @@ MOVED = {
     ("transport_sim.hash_seeds", "transport_sim.hash_seeds"): "succession=process",
     ("transport_sim.histories", "transport_sim.histories"): "prospects=pruning",
     ("transport_sim.traces", "transport_sim.replay"): "replaying shrinking",
-    ("transport_sim.workloads", "transport_sim.workloads"): "asker=product_client",
+    ("transport_sim.workloads", "transport_sim.workloads"): "asker=pipelining",
     ("transport_sim.world", "transport_sim.world"): "roll=membership",
     ("transport_zmq", "quorate"): "daemon",
     ("transport_zmq", "quorate.cli"): "bench commands demo",

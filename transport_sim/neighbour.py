@@ -25,8 +25,8 @@ from raft.members.recovery import found_new_cluster_and_lose_what_others_held, f
 from raft.membership import Configuration
 from raft.ready import Restored
 from transport_sim.checks.committed import InheritedState
+from transport_sim.workloads.hostile_client import HostileClient
 from transport_sim.workloads.old_sessions import OldSessions
-from transport_sim.workloads.proposer import Client
 from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
@@ -101,7 +101,7 @@ class Neighbour:
     def _stand_beside(self, second: Cluster) -> None:
         self.cluster = second
         rng = self._rng.fork(" client")
-        self._client = Client("beside", self._scheduler, rng, second.hosts, PAUSE_US, second.record)
+        self._client = HostileClient("beside", self._scheduler, rng, second.hosts, PAUSE_US, second.record)
         self._first.overheard = lambda receiver, message: self._stray(second, receiver, message)
         second.overheard = lambda receiver, message: self._stray(self._first, receiver, message)
 

@@ -10,7 +10,7 @@ from typing import Protocol
 from raft.features import SCHEMA_LEVEL
 from raft.members.machine_versions import MACHINE_LEVEL, MAX_PAUSE
 from transport_sim.checks.quorums import is_quorum, voter_sets_of
-from transport_sim.workloads.proposer import Client
+from transport_sim.workloads.hostile_client import HostileClient
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 
@@ -73,7 +73,7 @@ class Recovery:
         cluster = self._cluster
         pause_us = self._timeout_us // 10
         rng = cluster.rng.fork("fresh")
-        fresh = Client("fresh", cluster.scheduler, rng, cluster.hosts, pause_us, cluster.record)
+        fresh = HostileClient("fresh", cluster.scheduler, rng, cluster.hosts, pause_us, cluster.record)
         # New commands do not count as progress: a cluster that never replies would otherwise run forever.
         backlog = max(host.node.log.last_index for host in cluster.hosts if host.starts)
         self.run_while_alive(lambda: bool(fresh.acknowledged), "a fresh command is not answered", backlog=backlog)

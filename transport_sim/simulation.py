@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
 from actors.storage.policy import ALWAYS
+from raft.driver.requests import LEASE
 from raft.errors import InvalidConfig
 from raft.reads import GRACE_TIMEOUTS
 from transport_sim.checks.cost import Meter
@@ -27,14 +28,12 @@ from transport_sim.faults.rolling import RollingRestart
 from transport_sim.faults.targeted_faults import TargetedFaults
 from transport_sim.faults.turnover import Turnover
 from transport_sim.traces.recording import SIMULATOR_VERSION, TRACE_VERSION, Line
-from transport_sim.workloads import lock_users, mirroring
-from transport_sim.workloads.caller import Caller
+from transport_sim.workloads import lock_users, mirroring, pipelining
+from transport_sim.workloads.hostile_client import HostileClient
+from transport_sim.workloads.ledger import Ledger
 from transport_sim.workloads.processes import ClientProcess, Process, start_processes
-from transport_sim.workloads.product_client import ProductClient
-from transport_sim.workloads.proposer import Client
-from transport_sim.workloads.reader import Reader
+from transport_sim.workloads.readings import Readings
 from transport_sim.workloads.real_client import RealClient
-from transport_sim.workloads.session_client import SessionClient
 from transport_sim.workloads.store import Oracle
 from transport_sim.workloads.verdict import allowance_s
 from transport_sim.workloads.workload import Workload
@@ -63,9 +62,6 @@ __all__ = ["COUNTED", "Result", "Simulation", "SimulationFailed", "Violation"]
 _PROMISE = re.compile("[A-Z][0-9]+")
 
 USURPER_PAUSE_US = 20_000
-PRODUCT_CLIENT_SHARE = (
-    0.3  # share of key-value runs in which a `ProductClient` replaces one of the hostile session clients
-)
 
 
 class Simulation:
@@ -174,8 +170,8 @@ class Simulation:
         scheduler = self.scheduler
         record = cluster.record
         self.workload: Workload | None = None
-        self.clients: list[Client] = []
-        self.session_clients: list[SessionClient | ProductClient] = []
+        self.clients: list[HostileClient] = []
+        self.session_clients: list[HostileClient | RealClient] = []
         self.real_clients: list[RealClient] = []
         if store_workload or not user_test:
             self.workload = workload = Workload(
@@ -183,13 +179,14 @@ class Simulation:
             )
         if not user_test:
             self.clients = [
-                Client(name, scheduler, root.fork(name), hosts, rng.pick(pauses_us), record) for name in ("c1", "c2")
+                HostileClient(name, scheduler, root.fork(name), hosts, rng.pick(pauses_us), record)
+                for name in ("c1", "c2")
             ]
-            product_clients = ("s2",) if root.fork("asker").happens(PRODUCT_CLIENT_SHARE) else ()
+            is_pipelined = root.fork("asker").happens(pipelining.SHARE)
             self.session_clients = [
-                ProductClient(name, cluster, root.fork(name), rng.pick(pauses_us), workload)
-                if name in product_clients
-                else SessionClient(name, scheduler, root.fork(name), hosts, rng.pick(pauses_us), record)
+                pipelining.start(RealClient(name, cluster, harsh=True), root.fork(name), rng.pick(pauses_us), workload)
+                if is_pipelined and name == "s2"
+                else HostileClient(name, scheduler, root.fork(name), hosts, rng.pick(pauses_us), record, sessions=True)
                 for name in ("s1", "s2")
             ]
         self.lock_users: lock_users.LockUsers | None = None
@@ -202,11 +199,12 @@ class Simulation:
         if self.workload is not None:
             self.processes += start_processes(self.workload.clients, cluster, store_workload)
         pause_us = rng.pick(pauses_us)
-        self.reader = Reader(scheduler, root.fork("reader"), hosts, pause_us, self._acknowledged_commands, record)
+        self.readings = readings = Readings(self._acknowledged_commands, record)
+        self.reader = HostileClient("r", scheduler, root.fork("reader"), hosts, pause_us, record, readings=readings)
         self.operator = Operator(scheduler, root.fork("operator"), hosts, self._kinds, self.leader, record)
         self._usurper: LeaseAttack | None = None
         if profile.usurper and len(members) > 2 and not hosts[0].disk.forgets:
-            self._usurper = LeaseAttack(cluster, self.reader.read_by_lease, self._propose_to, self._pause, self._hold)
+            self._usurper = LeaseAttack(cluster, self._read_at, self._propose_to, self._pause, self._hold)
         timeout_us = self.config.election_timeout_ms * 1000
         self._idle_periods = IdlePeriods(scheduler, root.fork("lull"), timeout_us, self._fall_silent)
         if self.config.quiescent_timeouts and self._usurper is None:
@@ -273,18 +271,12 @@ class Simulation:
         }
 
     @property
-    def _store_clients(self) -> list[RealClient]:
-        return [*self.real_clients, *(client for process in self.processes for client in process.store_clients)]
+    def _ledgers(self) -> list[Ledger]:
+        of_processes = [client for process in self.processes for client in (process.caller, *process.store_clients)]
+        return [*self.clients, *self.session_clients, *self.real_clients, *of_processes]
 
     def _acknowledged_commands(self) -> int:
-        callers = [process.caller for process in self.processes]
-        clients: list[Client | SessionClient | ProductClient | RealClient | Caller] = [
-            *self.clients,
-            *self.session_clients,
-            *self._store_clients,
-            *callers,
-        ]
-        return max([client.acknowledged_position for client in clients], default=0)
+        return max([client.acknowledged_position for client in self._ledgers], default=0)
 
     @property
     def _replay(self) -> str:
@@ -330,11 +322,7 @@ class Simulation:
         self._heal(recovery)
         if self.neighbour is not None:
             self.neighbour.check()
-        callers = [process.caller for process in self.processes]
-        retrying: list[SessionClient | ProductClient | RealClient | Caller]
-        retrying = [*self.session_clients, *self._store_clients, *callers]
-        at_most_once = [command for client in retrying for command in client.proposed]
-        recovery.check_outcomes([*self.clients, *retrying], at_most_once)
+        recovery.check_outcomes(self._ledgers, [command for client in self._ledgers for command in client.proposed])
         self.cluster.setting.application.ended(recovery.settled)
         if self.workload is not None:
             self.workload.ended(next(host.machine.store for host in recovery.settled if not host.is_witness))
@@ -385,7 +373,7 @@ class Simulation:
             snapshots_installed=self.checker.installs,
             membership_changes=self.operator.changes,
             transfers=self.operator.transfers,
-            reads=self.reader.readings.answered,
+            reads=self.readings.answered,
             lease_reads=sum(host.lease_reads for host in self.hosts),
             witness_degraded=self.cluster.witness_degraded,
             operations=0 if self.workload is None else len(self.workload.history.operations),
@@ -463,15 +451,14 @@ class Simulation:
         self._injector.held = held
         self.operator.held = held
 
-    def _read_at(self, host: Host, consistency: str) -> None:
-        self.reader.readings.read(host, consistency, lambda error, result: None)
+    def _read_at(self, host: Host, consistency: str = LEASE) -> None:
+        self.readings.read(host, consistency, lambda error, result: None)
 
     def _propose_to(self, host: Host) -> Callable[[], None]:
         """Start a client that proposes commands to one host; return the function that stops it."""
         cluster = self.cluster
         name = f"u{len(self.clients)}"
-        client = Client(name, self.scheduler, cluster.rng.fork(name), self.hosts, USURPER_PAUSE_US, cluster.record)
-        client.aim_at(host)
+        client = HostileClient(name, self.scheduler, cluster.rng.fork(name), [host], USURPER_PAUSE_US, cluster.record)
         self.clients.append(client)
         return client.stop
 
@@ -538,7 +525,7 @@ class Simulation:
         recovery.commit()
         if self.cluster.tenures.has_jobs:
             recovery.begin_tenure()
-        retrying: list[SessionClient | ProductClient | Process] = [*self.session_clients, *self.processes]
+        retrying: list[HostileClient | RealClient | Process] = [*self.session_clients, *self.processes]
         answered_us = self.scheduler.now_us + MAX_RECOVERY_S * 1_000_000
         if not self.scheduler.run_until(answered_us, lambda: not any(client.waits for client in retrying)):
             raise InvariantError(
@@ -550,8 +537,8 @@ class Simulation:
         if not self.scheduler.run_until(replaced_us, lambda: self._replacement.waiting is None):
             raise InvariantError("M6", f"a lost machine was not replaced within {MAX_RECOVERY_S} s")
         given_up_us = self.scheduler.now_us + 2 * GRACE_TIMEOUTS * self.config.election_timeout_ms * 1000
-        if not self.scheduler.run_until(given_up_us, lambda: not self.reader.readings.unanswered):
-            raise InvariantError("L1", f"a read at {self.reader.readings.unanswered} was never answered")
+        if not self.scheduler.run_until(given_up_us, lambda: not self.readings.unanswered):
+            raise InvariantError("L1", f"a read at {self.readings.unanswered} was never answered")
         recovery.answer()
         if self.workload is not None:
             recovery.expire_leases()

@@ -34,7 +34,7 @@ from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, Clus
 from tests.support.machines import CountingStore
 from transport_sim import cluster as simulated
 from transport_sim.recovery import Recovery
-from transport_sim.workloads.caller import Caller
+from transport_sim.workloads.real_client import RealClient
 from transport_sim.workloads.requests import Call
 from transport_sim.workloads.requests import Query as ReadRequest
 from transport_sim.world.application import Application
@@ -153,7 +153,7 @@ class SimulatedCluster(Cluster):
 
     def client(self):
         name = f"client{len(self._callers) + 1}"
-        caller = Caller(name, self._cluster, self._rng.fork(name))
+        caller = RealClient(name, self._cluster)
         self._callers.append(caller)
         return SimulatedClient(caller, self._await, self._read_at)
 
@@ -275,7 +275,7 @@ class SimulatedClient(BlockingClient):
     def read(self, query, timeout=T, *, consistency=LINEARIZABLE, node=None):
         if node is not None:
             return self._read_at(node, query, consistency, timeout)
-        return self._asked(partial(self._caller.read, ReadRequest(query, consistency, timeout)), timeout)
+        return self._asked(partial(self._caller.query, ReadRequest(query, consistency, timeout)), timeout)
 
     def read_stale(self, query, timeout=T, *, node=None):
         if node is None:

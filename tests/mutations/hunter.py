@@ -127,7 +127,7 @@ def _features(simulation):
         "torn writes": profile.tearing and "crash" in profile.struck,
         "disk errors": "disk-error" in profile.struck,
         "locks": simulation.lock_users,
-        "product client": any(type(client).__name__ == "ProductClient" for client in simulation.session_clients),
+        "product client": any(type(client).__name__ == "RealClient" for client in simulation.session_clients),
     }
     return [feature for feature in present if present[feature]]
 

@@ -32,7 +32,7 @@ from raft.node import Node
 from transport_sim.cluster import Cluster, Setting
 from transport_sim.faults.refusals import RECONNECT_US
 from transport_sim.recovery import Recovery
-from transport_sim.workloads.reader import Readings
+from transport_sim.workloads.readings import Readings
 from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed

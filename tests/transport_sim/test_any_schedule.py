@@ -103,7 +103,7 @@ class AnySchedule(RuleBasedStateMachine):
     @rule(member=MEMBERS, consistency=st.sampled_from([LINEARIZABLE, LEASE]), times=st.integers(1, 3))
     def read(self, member, consistency, times):
         for _ in range(times):
-            readings = self.simulation.reader.readings
+            readings = self.simulation.readings
             readings.read(self.simulation.hosts[member], consistency, lambda error, result: None)
 
     @rule(member=MEMBERS)

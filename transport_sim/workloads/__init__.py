@@ -1,4 +1,5 @@
 """The clients of random runs, and the checks of their responses (contract C1, C3, L1, L2).
 
-Start reading at `proposer.py`, the simplest one. The operations of the clients in `workload.py` must be linearizable.
+There are two drivers: `real_client.py` runs the product's client code, and `hostile_client.py` talks to the nodes
+directly. The other files are workloads for them, and checks.
 """

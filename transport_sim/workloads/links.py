@@ -47,8 +47,19 @@ async def read(
 ) -> Any:
     """Query the machine under test, or with `StoreBytes` the store beside it. A stale read returns a `StaleRead`."""
     is_for_store = type(query) is StoreBytes
-    request = partial(Read, query if is_for_store else Query(query), consistency)
+    answers = []
+
+    def attempt(query: Any, consistency: str, reply: Done) -> Read:
+        def answered(error: Exception | None, answer: Any) -> None:
+            answers.append(answer)
+            reply(error, answer)
+
+        return Read(query, consistency, answered)
+
+    request = partial(attempt, query if is_for_store else Query(query), consistency)
     answer = await requester.read(request, deadline, node, leader_last=leader_last)
+    if not any(answer is each for each in answers):
+        raise InvariantError("L1", f"a {consistency} read returns {answer!r}, the answer to another request")
     value, staleness_ms = answer if consistency == STALE else (answer, None)
     if is_for_store:
         value = decode_store(value)

@@ -33,7 +33,7 @@ class MirrorClient(RealClient):
     def __init__(self, cluster: Cluster, oracle: Oracle) -> None:
         super().__init__("mirror", cluster, oracle)
         self._model = oracle
-        self._rng = rng = cluster.rng.fork("mirroring")
+        self._choices = rng = cluster.rng.fork("mirroring")
         self._prefix = rng.pick(PREFIXES)
         self._pause_s = rng.pick((0.05, 0.2))
         self._writes = 0
@@ -46,17 +46,17 @@ class MirrorClient(RealClient):
         self, query: bytes, deadline: Deadline, consistency: str, node: str | None, store: bool = False
     ) -> Any:
         """Serve a read, often after a write: the other writers seldom hit the short gap between two pages."""
-        if self._rng.happens(0.3):
+        if self._choices.happens(0.3):
             await self._write(deadline.left_s / 2)
         return await super().read(query, deadline, consistency, node, store)
 
     async def _write_forever(self) -> None:
         while self._writes < MAX_WRITES:
             await self._write(2.0)
-            await self.loop.sleep(self._rng.unit() * 2 * self._pause_s)
+            await self.loop.sleep(self._choices.unit() * 2 * self._pause_s)
 
     async def _write(self, timeout: float) -> None:
-        rng = self._rng
+        rng = self._choices
         self._writes += 1
         if not rng.acts("command"):
             return
@@ -71,7 +71,7 @@ class MirrorClient(RealClient):
             await transaction.commit(timeout)
 
     async def _mirror_forever(self) -> None:
-        rng = self._rng
+        rng = self._choices
         while True:
             await self.loop.sleep(rng.unit() * 0.3)
             if not rng.acts("read"):
@@ -83,7 +83,7 @@ class MirrorClient(RealClient):
                     await self._follow(mirror)
 
     async def _follow(self, mirror: AsyncMirror) -> None:
-        rng = self._rng
+        rng = self._choices
         for _ in range(rng.pick((10, 30, 1000))):
             self._check_copy(mirror)
             if mirror.synced and rng.happens(0.2):  # fall behind, sometimes beyond the history

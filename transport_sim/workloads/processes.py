@@ -16,7 +16,6 @@ from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.command_text import shortened
 from transport_sim.world.stopwatch import CLIENTS
 
-from .caller import Caller
 from .links import PAUSED_US
 from .real_client import RealClient
 from .requests import Await, Call, Convert, NotARequest, NotYielded, Query, Request, SimClient, Sleep, Wait
@@ -55,7 +54,7 @@ class Process:
         self.name = name
         setting = cluster.setting
         rng = cluster.rng.fork(name)
-        self.caller = Caller(name, cluster, cluster.rng.fork(f"{name} calls"), for_store)
+        self.caller = RealClient(name, cluster)
         self.store_clients: list[RealClient] = []
         own_rng = cluster.rng.fork(f"{name} itself")
         self.client = SimClient(name, cluster.scheduler, own_rng, setting.application, shared, self._store, for_store)
@@ -73,9 +72,8 @@ class Process:
         self._is_over = False
         self._stopped = False
         self._last_restart = ""  # when and why, for the failure message
-        self._stop_waiting: Callable[[], object] = lambda: None
         if for_store:
-            self._stop_waiting = cluster.loop.spawn(self._start_with_store)
+            self.caller.loop.spawn(self._start_with_store)
         else:
             self._scheduler.after(rng.between(0, MAX_START_DELAY_US), self._resume)
 
@@ -98,7 +96,6 @@ class Process:
     def stop(self) -> None:
         """Stop once the pending request is answered; the generator still receives the answer."""
         self._stopped = True
-        self._stop_waiting()
         self.close_store()
         self._waiting.stop()
         self.caller.stop()
@@ -172,11 +169,11 @@ class Process:
         if not self._rng.acts(described["what"]):
             self._scheduler.after(LEFT_OUT_US, answered, Unavailable(LEFT_OUT, request.timeout or 0.0, {}), None)
         elif isinstance(request, Call):
-            self.caller.call(request, answered)
+            self.caller.call(request, answered, self._for_store)
         elif isinstance(request, Wait):
             self._waiting.ask(request, answered)
         else:
-            self.caller.read(request, answered)
+            self.caller.query(request, answered, self._for_store)
 
     def _begin_awaiting(self, coroutine: Coroutine[Any, Any, Any]) -> None:
         """Start a call to the store. Shrinking never leaves it out, since a lock needs each of its steps."""

@@ -1,4 +1,4 @@
-"""The product's key-value calls, watches included, connected to a simulated cluster.
+"""The real client: the product's retries, sessions and key-value calls, connected to a simulated cluster.
 
     client = RealClient("worker", cluster, oracle)
     client.loop.spawn(lambda: work(client.calls))
@@ -8,28 +8,33 @@ Anything written for an `AsyncClient` runs on `client.calls`, in virtual time. O
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
 from actors.client.requester import Requester
-from actors.client.session_client import SessionClient
+from actors.client.session_client import SessionClient, Started
 from actors.client.store_level import wait_for_store
 from actors.errors import ClusterClosed, ResultNotKept, Unavailable
 from actors.runtime.loop import Loop, Stop
 from quorate.client.dispatch import Core, Dispatcher, Runner
 from quorate.client.kv_calls import AsyncKeyValueCalls
-from raft.driver.requests import STALE
+from raft.driver.requests import STALE, Propose
 from raft.errors import OutcomeUnknown, RaftError, UsageError
 from raft.machines import result_codec
-from raft.machines.session_commands import StoreBytes
+from raft.machines.session_commands import CLOSING_LEVEL, StoreBytes, close, plain
+from raft.machines.session_table import APPLIED
+from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.loop import SimLoop
-from transport_sim.world.machine import addressed
+from transport_sim.world.machine import Answer
 from transport_sim.world.scheduler import Scheduler
 
-from .links import Links, decode_store, read
+from .ledger import Ledger
+from .links import Done, Links, decode_store, read
+from .requests import Call, Query
 from .store import Oracle
 from .store_decoding import meaning_of
 from .waiting import Waiting
@@ -38,45 +43,56 @@ if TYPE_CHECKING:
     from transport_sim.cluster import Cluster
 
 BACK_OFF_US = 500_000  # the longest pause of the client before it retries a read or a watch
+NO_TIMEOUT_S = 1e6  # longer than any run
+FAST_PATH = 0.5  # share of the clients, and of pipelined commands, that try the known leader without the `Requester`
+FOLLOWER_READS = 0.6  # share of the queries that try the leader last
 
 
-class RealClient:
+class RealClient(Ledger):
     """A simulated `quorate.client.dispatch.Core`, with the real calls on top. It is closed when the faults end.
 
     Args:
         oracle: the model that checks the store; None if there is none.
+        harsh: see `Links`.
 
     Attributes:
         calls: the calls of an `AsyncClient`.
         loop: runs the client's tasks. An exception in a task fails the run.
         closed: whether `stop` was called.
-        proposed, acknowledged, acknowledged_position, refused: see `Caller`.
+        in_flight: the requests of `call`, `query` and `send_all`, each with what `stop` does to it.
     """
 
-    waits = False  # `stop` abandons all requests
-
-    def __init__(self, name: str, cluster: Cluster, oracle: Oracle | None) -> None:
-        self.name = name
+    def __init__(self, name: str, cluster: Cluster, oracle: Oracle | None = None, *, harsh: bool = False) -> None:
+        super().__init__(name)
         self.loop = _ClientLoop(cluster.scheduler)
         self.calls = AsyncKeyValueCalls(Dispatcher(Runner(cast(Core, self))), cast(Loop, self.loop))
         self.closed = False
-        self.proposed: list[bytes] = []
-        self.acknowledged: list[tuple[bytes, object]] = []
-        self.acknowledged_position = 0
-        self.refused: list[bytes] = []
+        self.in_flight: dict[object, Callable[[], None]] = {}
+        self._cluster = cluster
+        self._rng = rng = cluster.rng.fork(f"{name} calls")
+        self._decode = getattr(cluster.setting.application.example, "decode_result", result_codec.decode)
         self._oracle = oracle
         self._scheduler = cluster.scheduler
         self._reads = 0  # in flight
         self._read_failed_us: int | None = None
         self._is_beside = cluster.setting.application.has_side_store
         self._is_enabled = not self._is_beside
-        self._links = links = Links(cluster, cluster.rng.fork(f"{name} links"))
+        self._links = links = Links(cluster, rng.fork(" link"), harsh=harsh)
         self._requester = Requester(lambda: links.members, links.submit, cluster.leadership)
-        limits = cluster.setting.limits
-        self._session = SessionClient(self._requester, limits, result_codec.decode, submit=links.send_to_leader)
+        fast_path = links.send_to_leader if harsh or rng.happens(FAST_PATH) else None
+        self._session = SessionClient(self._requester, cluster.setting.limits, result_codec.decode, submit=fast_path)
         self._waiting = Waiting(
             cluster, cluster.rng.fork(f"{name} waits"), lambda: self.paused, self._announce, self._is_beside
         )
+
+    @property
+    def waits(self) -> bool:
+        """Whether a request that outlasts `stop` is in flight."""
+        return bool(self.in_flight)
+
+    @property
+    def members(self) -> tuple[str, ...]:
+        return self._links.members
 
     @property
     def retries(self) -> int:
@@ -110,9 +126,111 @@ class RealClient:
         )
 
     def stop(self) -> None:
-        """Close the client and cancel its tasks. Idempotent."""
+        """Close the client, and cancel its tasks and unsent commands. Idempotent."""
         self.closed = True
         self.loop.cancel_all()
+        for stop in list(self.in_flight.values()):
+            stop()
+
+    def deadline(self, timeout_s: float | None) -> Deadline:
+        return Deadline(NO_TIMEOUT_S if timeout_s is None else timeout_s, None, self.loop.now_s)
+
+    async def wait_for_store(self) -> None:
+        """Wait until the cluster has enabled the store, however long that takes."""
+        while not self._is_enabled:
+            with suppress(Unavailable):
+                await self._find_store(self.deadline(1.0), True)
+
+    def close_session(self) -> None:
+        """Close the session, even with commands in flight."""
+        leader = self._cluster.leadership.leader()
+        if leader is not None and self._cluster.host(leader).feature_level >= CLOSING_LEVEL:
+            session = self._session.leave()
+            if session is not None:
+                self._links.send_to_leader([Propose(close(session), lambda error, reply: None)])
+
+    # Requests that the healed cluster must answer, even after `stop`
+
+    def call(self, request: Call, done: Done, store: bool = False) -> None:
+        """Apply a command to the machine or the store; `done` receives the error or the result."""
+        self._start(self.new_command(request.command), request.timeout, request.session, store, done)
+
+    def query(self, request: Query, done: Done, store: bool = False) -> None:
+        """Read from the machine or the store; `done` receives the error, maybe the machine's own, or the result."""
+        # A real client prefers the leader, but any member may serve it, so the machine is tested on all of them.
+        self._links.shuffle()
+        query = self._marked(request.query) if store else request.query
+        ask = partial(read, self._requester, query, request.consistency, leader_last=self._rng.happens(FOLLOWER_READS))
+        self._spawn(object(), partial(ask, self.deadline(request.timeout)), Exception, done)
+
+    def send_all(self, commands: Sequence[bytes], timeout_s: float) -> None:
+        """Send commands without a payload, some of them as one batch, as a pipeline does."""
+
+        def done(command: bytes, error: Exception | None, encoded: Any) -> None:
+            del self.in_flight[command]
+            if error is None:
+                self._acknowledge(command, result_codec.decode(encoded))
+            else:
+                self._failed(command, error)
+
+        self.in_flight.update(dict.fromkeys(commands, lambda: None))
+        batch = [command for command in commands if self._rng.happens(FAST_PATH)]
+        sent = self._session.start_all([Started(command, timeout_s, partial(done, command)) for command in batch])
+        for command in commands:
+            if command not in batch[:sent]:
+                self._start(command, timeout_s, True, False, lambda error, result: None)
+
+    def _start(self, command: bytes, timeout_s: float | None, session: bool, store: bool, done: Done) -> None:
+        def cancel_unsent() -> None:  # it might wait forever for a session
+            if session and command not in self._links.sent:
+                cancel()
+                del self.in_flight[command]
+                self.refused.append(command)
+                done(Unavailable("the run ended before the command was sent", timeout_s or 0.0, {}), None)
+
+        apply = partial(self._apply, command, self.deadline(timeout_s), session, store)
+        cancel = self._spawn(command, apply, RaftError, done)
+        self.in_flight[command] = cancel_unsent
+
+    def _spawn(self, key: object, ask: Callable[[], Awaitable[Any]], expected: type[Exception], done: Done) -> Stop:
+        """Start a request. An error that is not `expected` fails the run."""
+
+        async def run() -> None:
+            error, result = None, None
+            try:
+                result = await ask()
+            except InvariantError:
+                raise
+            except expected as raised:
+                error = raised
+            del self.in_flight[key]
+            done(error, result)
+
+        self.in_flight[key] = lambda: None
+        return self._cluster.loop.spawn(run)
+
+    async def _apply(self, command: bytes, deadline: Deadline, session: bool, store: bool) -> Any:
+        payload = self._marked(command) if store else command
+        try:
+            if session:
+                answer = await self._session.ask(payload, deadline)
+            else:
+                reply = await self._requester.ask(partial(Propose, plain(payload)), deadline)
+                assert reply.outcome == APPLIED, f"C1: {command!r} got the reply {reply!r}"
+                answer = result_codec.decode(reply.value) if type(payload) is StoreBytes else reply.value
+        except RaftError as error:
+            self._failed(command, error)
+            raise
+        if isinstance(answer, Answer):  # outside a session, the machine's result is not encoded
+            self._acknowledge(command, answer.position)
+            return answer.value
+        position, encoded = (answer, None) if isinstance(answer, int) else answer
+        self._acknowledge(command, position)
+        return None if encoded is None else (decode_store if store else self._decode)(encoded)
+
+    def _failed(self, command: bytes, error: Exception) -> None:
+        if not isinstance(error, (OutcomeUnknown, ResultNotKept)):
+            self.refused.append(command)
 
     # The part of `Core` that the key-value calls use
 
@@ -125,17 +243,7 @@ class RealClient:
         """Apply a command exactly once, and return its result."""
         await self._find_store(deadline, store)
         self._announce(command)
-        command = addressed(f"{self.name}-{len(self.proposed) + 1}", command)
-        self.proposed.append(command)
-        try:
-            position, encoded = await self._session.ask(self._marked(command), deadline)
-        except RaftError as error:
-            if not isinstance(error, (OutcomeUnknown, ResultNotKept)):
-                self.refused.append(command)
-            raise
-        self.acknowledged.append((command, position))
-        self.acknowledged_position = max(self.acknowledged_position, position)
-        return decode_store(encoded)
+        return await self._apply(self.new_command(command), deadline, True, store)
 
     async def read(
         self, query: bytes, deadline: Deadline, consistency: str, node: str | None, store: bool = False

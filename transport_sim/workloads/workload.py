@@ -26,7 +26,7 @@ MAX_OPERATIONS = 150
 
 PROCESSES = 4
 FINAL_READER = PROCESSES + 1  # the process number of the final reads
-READERS = range(PROCESSES + 2, PROCESSES + 5)  # the process numbers of further readers, see `key_reader.py`
+READERS = range(PROCESSES + 2, PROCESSES + 5)  # the process numbers of further readers, see `pipelining.py`
 
 _OPERATIONS = (GET, GET, PUT, CAS, CAS, DELETE)
 

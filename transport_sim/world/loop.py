@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
 
+from actors.log import MUTED
 from actors.runtime.loop import VIRTUAL_CLOCK
 from actors.runtime.tasks import CoroutineTasks
 
@@ -19,6 +20,7 @@ class SimLoop(CoroutineTasks):
         self._scheduler = scheduler
         self._context = copy_context()
         self._context.run(VIRTUAL_CLOCK.set, self.now_s)
+        self._context.run(MUTED.set, True)
 
     @property
     def now_s(self) -> Callable[[], float]:

@@ -1,18 +1,33 @@
-"""A hostile session client: it duplicates, reorders and abandons commands, and checks that each is applied once."""
+"""The hostile client: it talks to the nodes directly, and duplicates, reorders and abandons commands."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
+from raft.driver.requests import LEASE, LINEARIZABLE
 from raft.errors import EntryTooLarge, NotLeader, ProposalRefused
 from raft.machines import result_codec
-from raft.machines.session_commands import CLOSING_LEVEL, FIRST_CHOSEN, MAX_NUMBER, close, in_session, open_as, register
+from raft.machines.session_commands import (
+    CLOSING_LEVEL,
+    FIRST_CHOSEN,
+    MAX_NUMBER,
+    close,
+    in_session,
+    open_as,
+    plain,
+    register,
+)
 from raft.machines.session_table import AHEAD, APPLIED, CROWDED, EXPIRED, FULL, NOT_KEPT, REGISTERED, UNSUPPORTED, Reply
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 from transport_sim.world.repeated import Repeated
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
+
+from .ledger import Ledger
+from .links import Done
+from .readings import Readings
 
 RETRY_US = 50_000  # typical pause before a retry
 LATE_COPY = 0.02  # share of the commands with a duplicate that arrives later
@@ -56,24 +71,22 @@ class _Pending:
         return self.sequence not in self.session.pending
 
 
-class SessionClient(Repeated):
-    """Opens a session and proposes commands in it, several at a time.
+class HostileClient(Repeated, Ledger):
+    """Sends bursts of requests, and checks the answers. By default it proposes each command once, without a session.
 
-    Commands that are refused, in doubt or not answered in time are retried with the same session and sequence number,
+    In a session, commands that are refused, in doubt or not answered in time are retried with the same sequence number,
     at any host and in any order. After `SessionExpired` nothing is retried; a new session starts with new commands.
     Sometimes the client abandons a command, or closes its session. After `stop` it still retries its pending commands.
 
     Args:
-        name: part of every command, which makes it unique.
-        mean_pause_us: typical time between two commands.
+        hosts: the hosts that it may ask.
+        mean_pause_us: typical time between two bursts.
         record: called with every answer.
+        sessions: whether to send the commands in sessions.
+        readings: if given, send quorum reads and lease reads to random members instead of commands.
 
     Attributes:
         paused: whether all requests are held back, retries included.
-        proposed: every command; each may be applied at most once.
-        acknowledged: the commands that succeeded, each with its result.
-        acknowledged_position: the highest of these results.
-        refused: the commands that certainly did not take effect.
         retries: number of commands that were resent after an attempt with an unknown outcome.
     """
 
@@ -85,17 +98,18 @@ class SessionClient(Repeated):
         hosts: Sequence[Host],
         mean_pause_us: int,
         record: Callable[..., None],
+        *,
+        sessions: bool = False,
+        readings: Readings | None = None,
     ) -> None:
-        super().__init__(scheduler, rng, mean_pause_us)
-        self.name = name
-        self.proposed: list[bytes] = []
-        self.acknowledged: list[tuple[bytes, object]] = []
-        self.acknowledged_position = 0
-        self.refused: list[bytes] = []
+        Repeated.__init__(self, scheduler, rng, mean_pause_us)
+        Ledger.__init__(self, name)
         self.retries = 0
+        self._has_sessions = sessions
+        self._readings = readings
         self._hosts = hosts
         self._record = record
-        self._padding = rng.pick((0, 0, 50, 200))
+        self._padding = rng.pick((0, 0, 50, 200 if sessions else 400))
         self._max_pending = rng.pick((1, 8, 32))
         self._timeout_us = rng.pick((300_000, 1_000_000, 4_000_000))
         self._target = rng.pick(hosts)
@@ -111,13 +125,62 @@ class SessionClient(Repeated):
         return self._waiting > 0
 
     def _act(self) -> None:
+        if self._readings is not None:
+            self._read(self._readings)
+        elif self._has_sessions:
+            self._use_session()
+        else:
+            for _ in range(self._rng.pick((1, 1, 1, 8))):
+                command = self.new_command(padding=self._rng.between(0, self._padding))
+                if self._rng.acts("command"):
+                    self._ask(plain(command), partial(self._answered_plain, command))
+
+    def _read(self, readings: Readings) -> None:
+        host = self._rng.pick(self._hosts)
+        for _ in range(self._rng.pick((1, 1, 5))):
+            consistency = self._rng.pick((LINEARIZABLE, LEASE))
+            if self._rng.acts("read"):
+                readings.read(host, consistency, lambda error, result: None)
+
+    def _ask(self, data: bytes, done: Done = lambda error, reply: None) -> bool:
+        """Propose to the presumed leader; return False if it is down."""
+        is_answered = False
+
+        def answered(error: Exception | None, reply: object) -> None:
+            nonlocal is_answered
+            if is_answered:
+                raise InvariantError("C2", f"{data!r} is answered twice: {error!r}, {reply!r}")
+            is_answered = True
+            self._record(data, error, reply)
+            if isinstance(error, ProposalRefused):
+                self._turn_to(error.leader if isinstance(error, NotLeader) else None)
+            done(error, reply)
+
+        is_sent = self._target.propose(data, answered)
+        if not is_sent:
+            self._turn_to(None)
+        return is_sent
+
+    def _turn_to(self, hint: str | None) -> None:
+        self._target = next((host for host in self._hosts if host.id == hint), None) or self._rng.pick(self._hosts)
+
+    def _answered_plain(self, command: bytes, error: Exception | None, reply: object) -> None:
+        if error is None:
+            if not isinstance(reply, Reply) or reply.outcome != APPLIED:
+                raise InvariantError("S5", f"{command!r} got {reply!r}, the result of another entry")
+            self._acknowledge(command, reply.value)
+        elif isinstance(error, ProposalRefused):
+            self.refused.append(command)
+
+    # Sessions
+
+    def _use_session(self) -> None:
         session = self._session
         if session is None:
-            if not self._target.propose(self._opening(), self._registered):
-                self._target = self._rng.pick(self._hosts)
+            self._ask(self._opening(), self._registered)
         elif self._target.feature_level >= CLOSING_LEVEL and self._rng.happens(self._closes):
             self._session = None
-            self._target.propose(close(session.id), self._closed)
+            self._ask(close(session.id))
         else:
             for _ in range(self._rng.pick((1, 1, 1, 8))):
                 if len(session.pending) < self._max_pending and self._rng.acts("command"):
@@ -130,10 +193,7 @@ class SessionClient(Repeated):
         return open_as(self._ids.between(FIRST_CHOSEN, MAX_NUMBER))
 
     def _registered(self, error: Exception | None, reply: object) -> None:
-        self._record("register", error, reply)
-        if isinstance(error, ProposalRefused):
-            self._follow(error)
-        elif error is None:
+        if error is None:
             assert isinstance(reply, Reply)
             if reply.outcome not in (REGISTERED, CROWDED):
                 raise InvariantError("C1", f"a session registration got the unexpected reply {reply!r}")
@@ -141,13 +201,8 @@ class SessionClient(Repeated):
                 assert isinstance(reply.value, int)
                 self._session = _Session(reply.value)
 
-    def _closed(self, error: Exception | None, reply: object) -> None:
-        self._record("close", error, reply)
-
     def _propose(self, session: _Session) -> None:
-        padding = b"." * self._rng.between(0, self._padding)
-        command = f"{self.name}-{len(self.proposed) + 1}".encode() + padding
-        self.proposed.append(command)
+        command = self.new_command(padding=self._rng.between(0, self._padding))
         pending = _Pending(session, session.next, command)
         session.pending[session.next] = pending
         session.next += 1
@@ -167,20 +222,17 @@ class SessionClient(Repeated):
         data = in_session(session.id, pending.sequence, session.lowest, pending.command)
         pending.attempt += 1
         attempt = pending.attempt
-        if not self._target.propose(data, lambda error, reply: self._reply(pending, attempt, error, reply)):
-            self._target = self._rng.pick(self._hosts)
+        if not self._ask(data, partial(self._reply, pending, attempt)):
             self._retry(pending)
             return
         if pending.in_doubt and not pending.retried:
             pending.retried = True
             self.retries += 1
         if self._rng.happens(LATE_COPY):
+            late = partial(self._reply, pending, 0)
             pending.in_doubt = True
-            self._scheduler.after(self._rng.between(0, MAX_DELAY_US), self._arrive_late, self._target, pending, data)
+            self._scheduler.after(self._rng.between(0, MAX_DELAY_US), self._target.propose, data, late)
         self._scheduler.after(self._timeout_us, self._time_out, pending, attempt)
-
-    def _arrive_late(self, host: Host, pending: _Pending, data: bytes) -> None:
-        host.propose(data, lambda error, reply: self._reply(pending, 0, error, reply))
 
     def _retry(self, pending: _Pending) -> None:
         self._scheduler.after(self._rng.long_tailed(1_000, RETRY_US), self._send, pending)
@@ -188,17 +240,15 @@ class SessionClient(Repeated):
     def _time_out(self, pending: _Pending, attempt: int) -> None:
         if not pending.resolved and attempt == pending.attempt:
             pending.in_doubt = True
-            self._target = self._rng.pick(self._hosts)
+            self._turn_to(None)
             self._send(pending)
 
     def _reply(self, pending: _Pending, attempt: int, error: Exception | None, reply: object) -> None:
-        self._record(pending.command, attempt, error, reply)
         newest = attempt == pending.attempt and not pending.resolved
         if error is None:
             assert isinstance(reply, Reply)
             self._answered(pending, reply, newest)
         elif isinstance(error, ProposalRefused):
-            self._follow(error)
             if newest and isinstance(error, EntryTooLarge):
                 self._fail(pending)
             elif newest:
@@ -219,10 +269,7 @@ class SessionClient(Repeated):
             if not pending.resolved:
                 assert isinstance(reply.value, bytes)
                 pending.reply = reply
-                position = result_codec.decode(reply.value)
-                assert isinstance(position, int)
-                self.acknowledged.append((pending.command, position))
-                self.acknowledged_position = max(self.acknowledged_position, position)
+                self._acknowledge(pending.command, result_codec.decode(reply.value))
                 self._forget(pending)
         elif reply == Reply(UNSUPPORTED, NOT_KEPT):
             if not pending.resolved:
@@ -250,11 +297,3 @@ class SessionClient(Repeated):
     def _forget(self, pending: _Pending) -> None:
         del pending.session.pending[pending.sequence]
         self._waiting -= 1
-
-    def _follow(self, refusal: ProposalRefused) -> None:
-        hinted = refusal.leader if isinstance(refusal, NotLeader) else None
-        for host in self._hosts:
-            if host.id == hinted:
-                self._target = host
-                return
-        self._target = self._rng.pick(self._hosts)

@@ -1,16 +1,13 @@
-"""Readers of a simulated cluster: a read must see everything that was acknowledged before it began (L1, L2)."""
+"""Reads at one node: a read must see everything that was acknowledged before it began (L1, L2)."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
-from raft.driver.requests import LEASE, LINEARIZABLE
+from raft.driver.requests import LEASE
 from raft.errors import OutcomeUnknown, ReadFailed
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
-from transport_sim.world.repeated import Repeated
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
 
 
 class Readings:
@@ -69,42 +66,3 @@ class Readings:
         if asked:
             self._waiting[number] = (host, host.starts)
         return asked
-
-
-class Reader(Repeated):
-    """Sends quorum reads and lease reads to random members, including followers.
-
-    Args:
-        mean_pause_us: typical time between two reads.
-        acknowledged, record: see `Readings`.
-
-    Attributes:
-        readings: sends and checks the reads.
-        paused: see `Repeated`.
-    """
-
-    def __init__(
-        self,
-        scheduler: Scheduler,
-        rng: RandomSource,
-        hosts: Sequence[Host],
-        mean_pause_us: int,
-        acknowledged: Callable[[], int],
-        record: Callable[..., None],
-    ) -> None:
-        super().__init__(scheduler, rng, mean_pause_us)
-        self.readings = Readings(acknowledged, record)
-        self._hosts = hosts
-        self._again()
-
-    def read_by_lease(self, host: Host) -> None:
-        """Send an extra lease read to a host."""
-        if not self._stopped:
-            self.readings.read(host, LEASE, lambda error, result: None)
-
-    def _act(self) -> None:
-        host = self._rng.pick(self._hosts)
-        for _ in range(self._rng.pick((1, 1, 5))):
-            consistency = self._rng.pick((LINEARIZABLE, LEASE))
-            if self._rng.acts("read"):
-                self.readings.read(host, consistency, lambda error, result: None)
