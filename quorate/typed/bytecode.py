@@ -52,9 +52,9 @@ def alarm_methods(cls: type) -> list[str]:
     """Return the methods that code which sets alarms refers to without calling them."""
     names = names_by_method(cls)
     codes = [code for name, method in _methods(cls) if "alarm" in names[name] for code in _nested(method)]
-    loads = [step for code in codes for step in dis.get_instructions(code) if step.opname == "LOAD_ATTR"]
+    steps = (step for code in codes for step in dis.get_instructions(code))
     # A call uses LOAD_METHOD in Python 3.11, and later a flag, which `argrepr` adds to the name.
-    return sorted(names.keys() & {step.argrepr for step in loads})
+    return sorted(names.keys() & {step.argrepr for step in steps if step.opname in ("LOAD_ATTR", "LOAD_SUPER_ATTR")})
 
 
 def _methods(cls: type) -> Iterator[tuple[str, CodeType]]:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overload
 
+from raft.features import SCHEMA_LEVEL
+
 from .alarms import MAX_ALARMS, alarm_of
 from .description import DESCRIBE, DESCRIBE_STATE, description_of, state_description_of
 from .hooks import Hooks
@@ -121,9 +123,12 @@ class Machine:
                 bytes need no annotation.
 
         Raises:
+            TypeError: the method does not take these arguments.
             OverflowError: a million alarms are already pending.
         """
         inside, alarm = self._inside, alarm_of(self, method, args)
+        if inside.level >= SCHEMA_LEVEL:  # a restore would take the mismatch for an edit, and refuse this very class
+            self._typed.check_call(method.__name__, len(args))
         due_ms = inside.now_ms + max(1, int(after_ms))
         # Cancel before rescheduling: `set` would keep the old arguments, which may be equal but differ in snapshots (1
         # and 1.0).

@@ -209,6 +209,8 @@ class Replica:
         values = {each: getattr(machine, field.attribute) for each, field in specification.fields.items()}
         heading: dict[str, Any] = {"version": self.version, "now_ms": self.now_ms}
         alarms = specification.alarms, self.alarms.saved()
+        if is_trial and self.schema.schema is None:
+            _check_calls(machine, alarms[1])
         fields = specification.fields.values()
         if is_exact and self.wall.saved():
             heading["wall"] = self.wall.saved()
@@ -293,6 +295,15 @@ def _set_fields(machine: Machine, values: dict[str, Any]) -> None:
         vars(machine)[field.attribute] = values[name] if name in values else initial(field)
 
 
+def _check_calls(machine: Machine, saved: list[tuple[int, str, tuple[Any, ...]]]) -> None:
+    """Raise `WrongState` if an alarm from below feature level 6 could not be restored at that level."""
+    try:
+        for method, count in {(method, len(args)) for _, method, args in saved if not method.endswith(TYPED)}:
+            machine._typed.check_call(method_of(machine, Alarm(method, ())), count)
+    except TypeError as error:
+        raise WrongState(f"{machine.name}: {error}; correct the class, or wait until the alarm is due") from None
+
+
 def _restored(machine: Machine, alarm: Alarm) -> Alarm | None:
     """Return a saved alarm as this class would set it. If it cannot, raise `ValueError`, unless that is accepted."""
     name, cls = method_of(machine, alarm), machine._typed.machine
@@ -302,7 +313,8 @@ def _restored(machine: Machine, alarm: Alarm) -> Alarm | None:
             problem = "whose arguments have changed; keep them until the alarm has fired, and add a new method"
             strict = replace(VALUE_2, removed=RemovedFields(machine.oldest, 0, {}))
             _, args = call_of(machine, alarm, strict)
-            machine._typed.check_call(name, len(args))
+            if machine._inside.schema.schema is not None:  # earlier releases set alarms without this check
+                machine._typed.check_call(name, len(args))
             return encode_call(machine, name, args)
     except (Misfit, AttributeError, LookupError, TypeError, ValueError):
         pass

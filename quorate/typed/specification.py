@@ -149,8 +149,8 @@ class Specification:
 
     def kinds_of_alarm(self, method: str, count: int) -> list[Kind]:
         """Return the kinds of a method's first arguments; raise `TypeError` if the schema lacks a record in them."""
-        if (method, count) in self.alarm_kinds:
-            return self.alarm_kinds[method, count]
+        if (key := (self.stored_name(method), count)) in self.alarm_kinds:
+            return self.alarm_kinds[key]
         kinds = [self.kinds.of(each) for each in [*self._parameters(method), *[Any] * count][:count]]
         self.kinds.finish()
         if _records_in(kinds).difference(*self.extraction.kinds.values()):
@@ -158,7 +158,7 @@ class Specification:
                 f"the schema lacks a class that the alarm {method} takes; set it in a method of the machine, as "
                 f"self.alarm(…, self.{method}, …)"
             )
-        return self.alarm_kinds.setdefault((method, count), kinds)
+        return self.alarm_kinds.setdefault(key, kinds)
 
     def _parameters(self, method: str) -> list[Any]:
         function = getattr(self.machine, method)
@@ -168,7 +168,10 @@ class Specification:
     @cache  # noqa: B019 (classes live as long as the process)
     def check_call(self, method: str, count: int) -> None:
         """Raise `TypeError` unless a method takes this many positional arguments."""
-        inspect.signature(getattr(self.machine, method)).bind(None, *range(count))
+        try:
+            inspect.signature(getattr(self.machine, method), follow_wrapped=False).bind(None, *range(count))
+        except TypeError as error:
+            raise TypeError(f"the alarm {method} does not match its method: {error}") from None
 
     def restricted(self, fit: Compatibility) -> Specification:
         """Return the class as far as it is in force: without its pending parts, and with the defaults in force."""
@@ -223,12 +226,14 @@ def _records_in(kinds: list[Kind]) -> set[Kind]:
 
 
 def _as_in_force(field: Field, fit: Compatibility, owner: str) -> Field:
-    packed = fit.defaults.get((owner, field.name), OPTIONAL)
-    if packed in (OPTIONAL, VARYING):
+    packed = fit.defaults.get((owner, field.name), VARYING)
+    if packed == VARYING:
         return field
+    if packed == OPTIONAL:  # a factory, whose value requests must carry
+        return field._replace(is_optional=False)
     if packed is None:
         return field._replace(default=None)
-    return field._replace(default=lambda: field.kind.read(next(unpacker([packed])), VALUE_2))
+    return field._replace(default=lambda: field.kind.read(next(unpacker([packed])), VALUE_2), is_optional=True)
 
 
 def _annotations(cls: type) -> dict[str, Any]:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate import CommandFailed, SchemaDiffers
+from quorate import CommandFailed, SchemaDiffers, WrongState
 
 pytestmark = pytest.mark.contract("T4")
 
@@ -171,3 +171,36 @@ def test_enum_member_in_a_str_field_matches_its_alarm_after_a_restore():
 
     for each in (machine, release("model", edit, machine, source)):
         assert call(each, "forgive")
+
+
+def test_alarm_with_too_few_arguments_fails_its_command_and_not_the_next_start():
+    source = SOURCE.replace(", {debt}", "")
+    machine = release("model", source=source)
+
+    with pytest.raises(CommandFailed):
+        call(machine, "owe")
+    assert release("model", after=machine, source=source).due_ms() is None
+
+
+def test_earlier_alarm_with_too_few_arguments_is_restored_and_holds_the_level_back():
+    source = SOURCE.replace(", {debt}", "")
+    old = type(release("model", source=source))()
+    old.__quorate__.use_level(5)
+    call(old, "owe")
+    new = release("model", after=old, source=source)
+
+    with pytest.raises(WrongState, match="alarm collect"):
+        list(new.__quorate__.trial())
+    new.pass_time(100)
+    assert list(new.__quorate__.trial())
+
+
+def test_decorator_may_supply_an_argument_of_an_alarm():
+    decorated = "    @(lambda method: wraps(method)(lambda self: method(self, Debt())))\n    def collect"
+    source = "from functools import wraps" + SOURCE.replace(", {debt}", "").replace("    def collect", decorated)
+    old = release("model", source=source)
+    call(old, "owe")
+    new = release("model", after=old, source=source)
+
+    new.pass_time(100)
+    assert new.paid == [5]

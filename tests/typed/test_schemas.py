@@ -5,6 +5,9 @@ import pytest
 from actors.machine import with_sessions
 from actors.replay_check import ReplayCheck
 from quorate import ReadFailed, SchemaDiffers
+from quorate.typed.description import DESCRIBE_STATE
+from quorate.typed.json_snapshots import snapshot_as_json
+from quorate.typed.packing import pack, unpack
 from raft.machines.session_table import SessionLimits
 from raft.node import Node
 
@@ -110,6 +113,25 @@ def test_pending_alternative_changes_no_answer(before, after, value):
 
     assert new.apply(call) == old.apply(call)
     assert new.__quorate__.by_field() == old.__quorate__.by_field()
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_default_in_force_decides_whether_a_request_may_omit_a_field(order):
+    before, after = ["count: int = 1", "count: int = field(default_factory=lambda: 1)"][::order]
+    old, _ = release(record(before))
+    new, _ = release(record(after), old)
+    call = b"01 add(item)" + pack([{"size": 3}])
+
+    assert old.apply(call) == new.apply(call)
+
+
+def test_alarm_of_a_renamed_command_has_its_json_form():
+    machine, _ = release(ALARMS.replace("def collect", "@command(was='dun')\n    def collect"), name="Bank")
+    machine.apply(request(machine, "owe", 5))
+
+    shown = snapshot_as_json(b"".join(machine.snapshot()), unpack(machine.read(DESCRIBE_STATE)))
+
+    assert shown["alarms"][0] == {"due_ms": 10, "method": "dun", "arguments": [{"cents": 5}]}
 
 
 def test_enum_member_cannot_be_renamed_through_an_alias():
