@@ -8,11 +8,10 @@ from pathlib import Path
 import gevent
 import pytest
 from gevent import socket
-from prometheus_client.parser import text_string_to_metric_families
 
 import raft
 from actors import InvalidConfig, LocalCluster, Metrics
-from actors.metrics.catalogue import COUNTER, GAUGE, HISTOGRAM, METRICS, PREFIX
+from actors.metrics.catalogue import COUNTER, GAUGE, HISTOGRAM, METRICS
 from actors.metrics.disk import DiskMetrics
 from actors.metrics.node import CAMPAIGN_LOST, LEADERSHIP_LOST, MAX_BATCHES, MESSAGE_REFUSED, NodeMetrics
 from actors.metrics.process import LoopMetrics
@@ -26,6 +25,7 @@ from raft.errors import NotLeader, OutcomeUnknown
 from raft.events.observer import CampaignLost, RoleChanged, TransferEnded
 from raft.members.eligibility import _MAY_HAVE_LOST
 from tests.support.local_clusters import raft_status
+from tests.support.metrics import parsed, value
 from tests.support.waiting import T, until
 
 STRANGE = 'a"b\\c{d="e"}\nf,g|h:i#é'
@@ -39,19 +39,6 @@ class Fixed:
 
     def samples(self):
         return self.values
-
-
-def parsed(text):
-    """The samples of a page: {(name without prefix, labels): value}."""
-    return {
-        (sample.name.removeprefix(PREFIX), frozenset(sample.labels.items())): sample.value
-        for family in text_string_to_metric_families(text)
-        for sample in family.samples
-    }
-
-
-def value(text, name, **labels):
-    return parsed(text)[name, frozenset(labels.items())]
 
 
 # The catalogue

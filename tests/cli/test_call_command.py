@@ -9,10 +9,10 @@ import pytest
 
 from examples.scheduler import Scheduler
 from quorate import LocalCluster, Machine, Member, Refused, command, query
-from tests.cli.test_client_commands import Shell
 from tests.support.daemons import free_ports
+from tests.support.shell import Shell
 from tests.support.waiting import until
-from tests.typed.test_json import Divider
+from tests.typed.json_calls import Divider
 
 
 class Busy(Refused):

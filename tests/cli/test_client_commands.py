@@ -20,31 +20,9 @@ from quorate.cli.main import cli
 from tests.support.children import PIPE, Child
 from tests.support.keyring import Keyring
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
+from tests.support.shell import Shell
 from tests.support.waiting import until
 from transport_zmq import Client
-
-
-class Shell:
-    """Runs commands in this process, where the nodes are."""
-
-    def __init__(self, *more):
-        self._more = more
-
-    def run(self, *arguments, **settings):
-        return CliRunner().invoke(cli, [*arguments, *self._more], **settings)
-
-    def bytes(self, *arguments):
-        return self.run(*arguments).stdout_bytes
-
-    def __call__(self, *arguments, code=0, **settings):
-        result = self.run(*arguments, **settings)
-        assert result.exception is None or isinstance(result.exception, SystemExit), result.exception
-        assert code is None or result.exit_code == code, result.output
-        assert "Traceback" not in result.output
-        return result.stdout if code in (0, 1, None) or "--json" in arguments else result.stderr
-
-    def json(self, *arguments, code=0):
-        return json.loads(self(*arguments, "--json", code=code))
 
 
 @pytest.fixture

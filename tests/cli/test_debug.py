@@ -4,9 +4,8 @@ import json
 import os
 
 from quorate.client.client import Client
-from tests.daemon.test_one_daemon import T, bootstrapper, ready
-from tests.support.daemons import quorate
-from tests.support.waiting import until
+from tests.support.daemons import bootstrapper, quorate, ready
+from tests.support.waiting import T, until
 
 
 def debug(daemon, *arguments):

@@ -9,7 +9,7 @@ from actors.errors import Unavailable
 from quorate import Client, OutcomeUnknown
 from quorate.client.transactions import Transaction
 from raft.machines.kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES
-from tests.cli.test_client_commands import Shell
+from tests.support.shell import Shell
 from tests.support.waiting import T
 
 GOOD = '{"key": "a", "value": "1"}\n'

@@ -5,10 +5,10 @@ import json
 import pytest
 
 from quorate import Client, KeyValue
-from tests.cli.test_client_commands import Shell
 from tests.support.keyring import Keyring
 from tests.support.machines import Sums
 from tests.support.served import cluster
+from tests.support.shell import Shell
 from tests.support.waiting import T
 from tests.typed.machines import Stock
 

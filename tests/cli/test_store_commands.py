@@ -8,8 +8,8 @@ import pytest
 from actors.errors import Unavailable
 from quorate.cli.commands import lease as lease_module
 from quorate.cli.commands.sizes import parse_size
-from tests.cli.test_client_commands import Shell
 from tests.support.served import cluster, endpoints_of
+from tests.support.shell import Shell
 
 
 @pytest.fixture

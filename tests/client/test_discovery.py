@@ -10,8 +10,7 @@ from quorate import Client, InvalidConfig, Lock, Unavailable, UnknownNode
 from quorate.client import cluster_connections
 from tests.support.front_ends import FRONT_ENDS, InAsyncio
 from tests.support.keyring import Keyring
-from tests.support.nodes import configuration_of
-from tests.support.served import TRIO, ServedNode, cluster, endpoints_of, leading
+from tests.support.served import TRIO, ServedNode, cluster, endpoints_of, leading, other_cluster
 from tests.support.slow_link import SlowLink
 from tests.support.waiting import T, until
 
@@ -51,16 +50,6 @@ def replace(old, id, folder, closing, **settings):
         admin.cluster.add_member(id, new.transport.address, new.actor.incarnation, timeout=T)
         admin.cluster.remove_member(old.id, T)
     return new
-
-
-def other_cluster(address, id, folder, closing):
-    """Start an unrelated cluster of one member, with its client port at `address`."""
-    folder = folder / f"other-{id}"
-    folder.mkdir()
-    node = closing(ServedNode(id, folder, {}, listen_to_clients=address, seed=1000))
-    node.start(configuration_of([node]))
-    until(lambda: node.actor.cluster)
-    return node
 
 
 def in_pool(pool, function):

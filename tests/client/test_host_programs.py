@@ -9,10 +9,9 @@ import gevent
 import pytest
 
 from quorate import AnotherCluster, Client, ClientClosed, InvalidConfig, KeyFileError, KeyPair, Lock
-from tests.client.test_discovery import other_cluster
 from tests.support.children import PIPE, Child
 from tests.support.keyring import Keyring
-from tests.support.served import cluster, endpoints_of
+from tests.support.served import cluster, endpoints_of, other_cluster
 
 pytestmark = pytest.mark.contract("C11")
 

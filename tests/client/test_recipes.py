@@ -8,9 +8,9 @@ import pytest
 from quorate.client import lease_keepalive
 from quorate.recipes import Election, Lock, wait_queue
 from tests.support.children import PIPE, Child
+from tests.support.daemons import CHECKOUT
 from tests.support.served import cluster, endpoints_of, leading
 from tests.support.waiting import T, until
-from tests.transport_zmq.test_processes import CHECKOUT
 from transport_zmq import Client, PortOverloaded
 from transport_zmq.wire.limits import ClientLimits
 

@@ -6,11 +6,11 @@ from quorate import Client, Config, KeyValue, NotWatchable, Unauthorized, Unavai
 from raft.driver.requests import Propose
 from raft.machines import kv_commands, kv_quota
 from raft.machines.session_commands import StoreBytes, plain
-from tests.cli.test_client_commands import Shell
 from tests.support.front_ends import FRONT_ENDS
 from tests.support.keyring import Keyring
 from tests.support.machines import Sums
 from tests.support.served import cluster, endpoints_of
+from tests.support.shell import Shell
 from tests.support.waiting import T
 from tests.typed.machines import Stock
 

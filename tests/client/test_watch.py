@@ -11,13 +11,14 @@ from quorate.client.watches import Event
 from raft.errors import InvalidConfig
 from raft.machines import kv_history, result_codec
 from raft.machines.kv_commands import OutOfBounds
+from tests.client.watching import Collector
 from tests.support.front_ends import InAsyncio
 from tests.support.machines import Sums
 from tests.support.nodes import configuration_of, leader_of
 from tests.support.patience import Stopwatch
+from tests.support.raw_client import RawClient, one_node
 from tests.support.served import cluster, endpoints_of, leading
 from tests.support.waiting import until
-from tests.transport_zmq.test_client_port import RawClient, one_node
 from transport_zmq import Client, ClientClosed, ClientLimits, PortOverloaded
 from transport_zmq.server import client_port as port_module
 from transport_zmq.wire.client_answers import DONE, error_in
@@ -34,27 +35,6 @@ def nodes(tmp_path, closing):
 @pytest.fixture
 def client(nodes, closing):
     return closing(Client(endpoints_of(nodes)))
-
-
-class Collector:
-    """Takes events in a greenlet of its own."""
-
-    def __init__(self, watch):
-        self.events = []
-        self._watch = watch
-        self._greenlet = gevent.spawn(self._run)
-
-    def _run(self):
-        for event in self._watch:
-            self.events.append(event)
-
-    @property
-    def ended(self):
-        return self._greenlet.ready()
-
-    def close(self):
-        self._watch.close()
-        self._greenlet.join(5)
 
 
 def waiting_at(node):

@@ -4,9 +4,11 @@ import gevent
 import pytest
 
 from raft.errors import OutcomeUnknown
-from tests.client.test_client_processes import connect, leader_of, members  # noqa: F401
-from tests.client.test_watch import Collector
+from tests.client.processes import connect, leader_of, members
+from tests.client.watching import Collector
 from tests.support.waiting import until
+
+__all__ = ["connect", "members"]
 
 PATIENT_S = 20
 
@@ -35,7 +37,7 @@ class Writer:
 
 
 @pytest.mark.contract("C1")
-def test_watch_survives_kills_of_leaders_and_of_the_serving_node(members, connect, closing):  # noqa: F811
+def test_watch_survives_kills_of_leaders_and_of_the_serving_node(members, connect, closing):
     client = connect()
     client.put("k0", "before", PATIENT_S)
     collector = closing(Collector(client.watch(prefix="k", timeout=PATIENT_S)))

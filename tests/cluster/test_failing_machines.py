@@ -10,38 +10,8 @@ from actors.machine_guard import MachineGuard
 from actors.machine_trial import try_snapshots
 from actors.storage.bootstrap import MachineFailed, restore
 from quorate import KeyValue, LocalCluster, Metrics, OutcomeUnknown, Unavailable
-from raft.config import Config
+from tests.cluster.jobs import CONFIG, Jobs
 from tests.support.waiting import T, until
-
-CONFIG = Config(election_timeout_ms=200, heartbeat_interval_ms=20, snapshot_entries=20, snapshot_tail_entries=5)
-
-
-class Jobs:
-    """A queue of jobs, as a user would write it."""
-
-    def __init__(self):
-        self.jobs = {}
-
-    def apply(self, command):
-        what, _, name = command.decode().partition(" ")
-        return getattr(self, f"do_{what}")(name)
-
-    def do_add(self, name):
-        self.jobs[name] = len(self.jobs)
-        return len(self.jobs)
-
-    def do_take(self, name):
-        return self.jobs.pop(name)
-
-    def command_name(self, command):
-        return command.decode().partition(" ")[0]
-
-    def snapshot(self):
-        return "\n".join(self.jobs).encode()  # bytes, not a list of them
-
-    def restore(self, chunks):
-        self.jobs = {name: at for at, name in enumerate(b"".join(chunks).decode().split("\n"))}
-
 
 # Snapshots
 
@@ -221,7 +191,7 @@ def test_failing_command_is_applied_after_the_machine_is_fixed(tmp_path, logged)
     assert len(logged) in (2, 3)
     for line in logged:
         assert re.search(r"ERROR node n\d is down: KeyError: 'secret' \(command take, entry \d+: ", line)
-        assert re.search(r"\S+/test_failing_machines.py:\d+ in do_take < \S+:\d+ in apply\)", line)
+        assert re.search(r"\S+/jobs.py:\d+ in do_take < \S+:\d+ in apply\)", line)
     logged.clear()
 
     with LocalCluster(machine=Mended, config=CONFIG, directory=tmp_path) as cluster:

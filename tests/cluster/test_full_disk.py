@@ -246,7 +246,7 @@ def test_write_beyond_the_reserve_waits_for_space_or_shutdown(small):
     small.number += 1
     far = tuple(Entry(small.last + 1 + i, 1, COMMAND, b"y" * 5_000) for i in range(8))
     small.hand_on(Write(small.number, None, None, far))
-    with pytest.raises(AssertionError, match="in time"):
+    with pytest.raises(AssertionError, match="not within"):
         until(lambda: small.persisted == small.number, timeout=0.3)
     small.is_full = False
     until(lambda: small.persisted == small.number)

@@ -10,7 +10,7 @@ from actors.storage.member_backup import backup_directory
 from quorate import LocalCluster, OutcomeUnknown, Unavailable
 from quorate.cli.commands import wal
 from raft.storage.errors import DamagedStorage
-from tests.cluster.test_failing_machines import CONFIG, Jobs
+from tests.cluster.jobs import CONFIG, Jobs
 from tests.support.local_clusters import level
 from tests.support.waiting import T, until
 

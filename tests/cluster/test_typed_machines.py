@@ -6,10 +6,10 @@ import pytest
 from actors import LocalCluster, Metrics
 from actors.metrics.commands import MAX_NAMES, OTHER
 from quorate import CommandFailed, InvalidConfig, Machine, WrongMachine, command
-from tests.actors.test_metrics import parsed, value
+from tests.support.metrics import parsed, value
 from tests.support.waiting import T, until
+from tests.typed.faulty import Faulty
 from tests.typed.machines import Reservation, SoldOut, Stock
-from tests.typed.test_failures import Faulty
 
 
 def test_proxy_calls_mirror_the_machines_methods():
@@ -100,7 +100,7 @@ def test_failed_commands_are_logged_counted_and_trigger_one_snapshot(logged):
         assert "quorate_store_keys" in metrics.text(), "the store beside the machine has metrics"
         assert value(metrics.text(), "snapshot_taken_total", node="n1") <= 2
     (line,) = [str(line) for line in logged if "partial effect" in str(line)]
-    assert "KeyError: 'private' (fail typed/test_failures.py:" in line
+    assert "KeyError: 'private' (fail typed/faulty.py:" in line
     assert "needs a new version" in line
 
 

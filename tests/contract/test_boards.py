@@ -8,7 +8,7 @@ from actors.errors import Unavailable
 from raft.errors import OutcomeUnknown
 from tests.contract.boards import UsersOfBoards
 from tests.contract.histories import History
-from tests.contract.test_histories import work
+from tests.contract.workload import work
 
 LOSS = 40  # percent
 LEAST = 6  # operations of each user: each takes some tries

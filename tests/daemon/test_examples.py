@@ -4,15 +4,8 @@ import sys
 
 from examples.fifo_queue import FifoQueue
 from tests.support import patience
-from tests.support.daemons import CALM, CHECKOUT, Daemon, free_ports
+from tests.support.daemons import CALM, CHECKOUT, bootstrapper
 from tests.support.waiting import until
-
-FAST = ("--election-timeout-ms", "150", "--heartbeat-interval-ms", "20")
-
-
-def bootstrapper(folder, *options):
-    ports = free_ports(3)
-    return Daemon("n1", folder, ports, f"n1=127.0.0.1:{ports[0]}", (*FAST, *options))
 
 
 def told_by(example, daemon):

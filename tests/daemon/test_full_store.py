@@ -3,9 +3,9 @@
 import pytest
 
 from quorate import Client, StoreFull
-from tests.daemon.test_metrics import told
-from tests.daemon.test_restored import run, served
+from tests.daemon.commands import run, served
 from tests.support.daemons import Daemon, free_ports, trio
+from tests.support.metrics import told
 from tests.support.waiting import T, until
 
 QUOTA = 64 * 1024

@@ -13,13 +13,12 @@ from quorate.daemon.http import HttpServer
 from quorate.daemon.member import names_of
 from quorate.daemon.server_sent_events import Streams
 from quorate.daemon.state import State
-from tests.daemon.test_settings import settled
+from tests.daemon.raw_http import T, ask, get
+from tests.daemon.settings import settled
 from tests.support.waiting import until
 from transport_zmq.errors import CannotListen
 from transport_zmq.sockets.address import Address
 from transport_zmq.statistics import Statistics
-
-T = 10
 
 
 @pytest.fixture
@@ -30,22 +29,6 @@ def server(closing):
     server = closing(HttpServer(settings.http, state, lambda: {"id": "n1"}, Streams(dict)))
     server.listen()
     return server
-
-
-def ask(server, request):
-    """The whole answer to some bytes, until the other side closes."""
-    with gevent.Timeout(T), socket.create_connection(server.address) as connection:
-        connection.sendall(request)
-        answer = b""
-        while data := connection.recv(65536):
-            answer += data
-        return answer
-
-
-def get(server, path, method="GET", headers="", body=""):
-    answer = ask(server, f"{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{headers}\r\n{body}".encode())
-    head, _, body = answer.partition(b"\r\n\r\n")
-    return int(head.split()[1]), head.decode(), body
 
 
 def test_status_and_probe_routes_respond_and_unknown_path_is_404(server):

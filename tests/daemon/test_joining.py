@@ -5,8 +5,8 @@ import json
 import pytest
 
 from quorate.client.client import Client
-from tests.daemon.test_siege import Writer
-from tests.support.daemons import Daemon, free_ports, leader_of, quorate, trio
+from tests.daemon.load import Writer
+from tests.support.daemons import Daemon, free_ports, leader_of, quorate, ready, trio
 from tests.support.waiting import until
 
 T = 30.0
@@ -25,11 +25,6 @@ def run(*arguments):
 def started(daemon):
     daemon.start()
     return daemon
-
-
-def ready(daemon):
-    until(lambda: daemon.is_ready or not daemon.runs, daemon.told)
-    assert daemon.runs, daemon.told
 
 
 def joining(id, folder, *options):

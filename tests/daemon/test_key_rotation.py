@@ -6,35 +6,17 @@ import pytest
 
 from actors import OutcomeUnknown
 from quorate.client.client import Client
-from tests.daemon.test_siege import Writer, refused
+from tests.daemon.keys import Keys
+from tests.daemon.load import Writer, refused
 from tests.support.daemons import trio
 from tests.support.ports import Stranger
 from tests.support.waiting import until
 from transport_zmq.errors import Unauthorized
 from transport_zmq.refusal import REVOKED, UNKNOWN_KEY
-from transport_zmq.security.allow_list_file import allow, revoke
-from transport_zmq.security.keys import KeyPair
+from transport_zmq.security.allow_list_file import revoke
 
 T = 30.0
 IDS = ("n1", "n2", "n3")
-
-
-class Keys:
-    """Files of keys, and the list of those that are allowed, as `quorate keys` leaves them."""
-
-    def __init__(self, folder):
-        self.folder = folder
-        self.allowed = folder / "allowed"
-        self.pairs = {}
-
-    def make(self, name, role):
-        """Makes a key in the place of the one before, and allows it beside that."""
-        self.pairs[name] = KeyPair.generate()
-        file = self.folder / name
-        file.unlink(missing_ok=True)
-        self.pairs[name].save(file)
-        allow(self.allowed, name, [role], self.pairs[name].public)
-        return self.pairs[name]
 
 
 def reload(daemons):

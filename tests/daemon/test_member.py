@@ -10,7 +10,7 @@ from quorate.client.client import Client
 from quorate.daemon.member import MemberRuntime
 from raft.errors import OutcomeUnknown, RaftError
 from raft.machines.kv_commands import put
-from tests.daemon.test_settings import settled
+from tests.daemon.settings import settled
 from tests.support.waiting import until
 
 T = 30.0

@@ -2,31 +2,17 @@
 
 import socket
 
-from prometheus_client.parser import text_string_to_metric_families
-
-from actors.metrics.catalogue import METRICS, PREFIX
+from actors.metrics.catalogue import METRICS
 from quorate.client.client import Client
 from quorate.daemon.metrics import DROP_REASONS
 from tests.support.daemons import trio
+from tests.support.metrics import told
 from tests.support.waiting import until
 from transport_zmq import statistics as counters
 from transport_zmq.refusal import REASONS
 from transport_zmq.statistics import MAX_ERRORS, OTHER, Statistics
 
 T = 30.0
-
-
-def told(daemon):
-    """What a daemon tells: {(name without prefix, labels beside the node): value}."""
-    code, text = daemon.ask("/metrics")
-    assert code == 200
-    found = {}
-    for family in text_string_to_metric_families(text):
-        for sample in family.samples:
-            labels = dict(sample.labels)
-            assert labels.pop("node") == daemon.id
-            found[sample.name.removeprefix(PREFIX), *labels.values()] = sample.value
-    return found
 
 
 def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):

@@ -11,26 +11,11 @@ import pytest
 from actors import OutcomeUnknown, RaftError
 from quorate.client.client import Client
 from raft.errors import EntryTooLarge
-from tests.support.daemons import Daemon, free_ports, quorate, trio
-from tests.support.waiting import until
+from tests.support.daemons import FAST, Daemon, bootstrapper, free_ports, quorate, ready, trio
+from tests.support.waiting import T, until
 from tests.typed.machines import Stock
 from transport_zmq.security.allow_list_file import allow, revoke
 from transport_zmq.security.keys import KeyPair
-
-T = 30.0
-FAST = ("--election-timeout-ms", "150", "--heartbeat-interval-ms", "20")
-
-
-def bootstrapper(folder, *options):
-    """A member that founds a cluster alone."""
-    ports = free_ports(3)
-    return Daemon("n1", folder, ports, f"n1=127.0.0.1:{ports[0]}", (*FAST, *options))
-
-
-def ready(daemon):
-    until(lambda: daemon.is_ready or not daemon.runs)
-    assert daemon.runs, daemon.told
-    return daemon
 
 
 def test_member_joins_over_curve_and_a_key_is_revoked_at_run_time(tmp_path, closing):

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.daemon.tracing import endpoint_of, sampling_of, spans_of
 from quorate.member.settings import settings_from
-from tests.daemon.test_settings import settled
+from tests.daemon.settings import settled
 
 URL, OTHER = "http://127.0.0.1:1", "http://127.0.0.1:2"
 INHERITED = {"OTEL_EXPORTER_OTLP_ENDPOINT": URL}

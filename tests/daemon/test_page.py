@@ -8,8 +8,7 @@ from selenium.webdriver.common.by import By
 from quorate import Machine, command
 from quorate.client.client import Client
 from tests.browser.browsers import browser, prefer, resize
-from tests.daemon.test_one_daemon import bootstrapper
-from tests.support.daemons import Daemon, free_ports, leader_of, trio
+from tests.support.daemons import Daemon, bootstrapper, free_ports, leader_of, trio
 from tests.support.waiting import until
 
 __all__ = ["browser"]

@@ -9,26 +9,13 @@ import pytest
 from actors import Compacted
 from quorate.client.client import Client
 from quorate.recipes import Lock
-from tests.support.daemons import Daemon, free_ports, leader_of, quorate, trio
+from tests.daemon.commands import run, served
+from tests.support.daemons import Daemon, free_ports, leader_of, trio
 from tests.support.patience import Patience
 from tests.support.waiting import until
 from transport_zmq import AnotherCluster
 
 T = 30.0
-
-
-def run(*arguments):
-    process = quorate(*arguments, stdout=-1, stderr=-1)
-    until(lambda: process.poll() is not None)
-    out, errors = process.communicate()
-    assert process.returncode == 0, out + errors
-
-
-def served(daemons):
-    for daemon in daemons:
-        daemon.start()
-    for daemon in daemons:
-        until(lambda daemon=daemon: daemon.is_ready, daemon.told)
 
 
 def next_error(watch):

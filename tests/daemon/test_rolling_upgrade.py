@@ -4,7 +4,7 @@ import pytest
 
 from quorate.client.client import Client
 from raft.features import FEATURE_LEVEL
-from tests.daemon.test_siege import Writer, refused
+from tests.daemon.load import Writer, refused
 from tests.support.daemons import leader_of, trio
 from tests.support.waiting import until
 from transport_zmq.refusal import VERSION

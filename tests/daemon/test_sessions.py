@@ -7,8 +7,7 @@ import pytest
 from quorate.cli.commands import status as command
 from quorate.client.client import Client
 from quorate.client.client_core import EndpointStatus
-from tests.daemon.test_one_daemon import bootstrapper, ready
-from tests.support.daemons import quorate
+from tests.support.daemons import bootstrapper, quorate, ready
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.contract("C5")

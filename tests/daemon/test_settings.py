@@ -14,9 +14,9 @@ from quorate.daemon.errors import (
 )
 from quorate.daemon.options import OPTIONS
 from quorate.daemon.settings import gather, settle
+from tests.daemon.settings import NEEDED, settled
 from transport_zmq.sockets.address import Address
 
-NEEDED = {"name": "n1", "data-dir": "d1"}
 # Of every option three values that it can have, none of them its default (but the one feature level that there is).
 VALUES = {
     "name": ("a", "b", "c"),
@@ -104,11 +104,6 @@ def test_all_sample_values_are_valid():
     for option in OPTIONS:
         for text in VALUES[option.name]:
             option.read(text)
-
-
-def settled(environment=(), **flags):
-    texts = NEEDED | {name.replace("_", "-"): text for name, text in flags.items()}
-    return settle(gather({name: text for name, text in texts.items() if text is not None}, dict(environment)))
 
 
 def test_values_are_parsed_to_their_types():

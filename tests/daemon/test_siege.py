@@ -16,12 +16,12 @@ from raft.config import Config
 from raft.machines import kv_commands, result_codec
 from raft.machines.session_commands import plain as without_session
 from raft.messages import Heartbeat
+from tests.daemon.load import Writer, refused
 from tests.support import wire
 from tests.support.daemons import Daemon, free_ports, leader_of, trio
-from tests.support.patience import Stopwatch
 from tests.support.ports import Stranger
-from tests.support.waiting import until
-from tests.transport_zmq.test_hostile import GREETING, greeted
+from tests.support.raw_connections import GREETING, greeted
+from tests.support.waiting import T, until
 from transport_zmq.errors import Unauthorized
 from transport_zmq.refusal import (
     CLUSTER,
@@ -49,7 +49,6 @@ from transport_zmq.wire.limits import ClientLimits, Limits
 pytestmark = pytest.mark.contract("C4")
 
 MEBIBYTE = 1 << 20
-T = 30.0
 IDS = ("n1", "n2", "n3")
 HALF_OPEN = 1000
 CURVE_GREETING = GREETING[:12] + b"CURVE" + bytes(15) + bytes(32)
@@ -66,35 +65,6 @@ def cpu_seconds(daemon):
     with open(f"/proc/{daemon.process.pid}/stat", encoding="ascii") as file:
         user, system = file.read().rpartition(")")[2].split()[11:13]
     return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
-
-
-def refused(daemon):
-    return daemon.status.get("transport", {}).get("refused", {})
-
-
-class Writer:
-    """Puts one value after the other, and remembers the longest time that one took."""
-
-    def __init__(self, client):
-        self.writes = 0
-        self.longest_s = 0.0
-        self._client = client
-        self._greenlet = gevent.spawn(self._run)
-
-    def _run(self):
-        while True:
-            stopwatch = Stopwatch()
-            self._client.put("counter", str(self.writes + 1), timeout=T)
-            self.writes += 1
-            self.longest_s = max(self.longest_s, stopwatch.seconds)
-
-    def goes_on(self, writes=10):
-        wanted = self.writes + writes
-        until(lambda: self.writes >= wanted or self._greenlet.dead, "does it serve")
-        assert not self._greenlet.dead
-
-    def close(self):
-        self._greenlet.kill()
 
 
 class Besieged:

@@ -17,9 +17,9 @@ from raft.driver.requests import Propose
 from raft.events.observer import CampaignWon, ChangeEnded, ConfigurationChanged
 from raft.machines.kv_commands import put
 from raft.membership import Configuration
+from tests.daemon.raw_http import get
+from tests.daemon.settings import settled
 from tests.daemon.streaming import Watcher
-from tests.daemon.test_http import get
-from tests.daemon.test_settings import settled
 from tests.support.patience import Stopwatch
 from tests.support.waiting import until
 from transport_zmq.sockets.address import Address

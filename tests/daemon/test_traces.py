@@ -13,12 +13,10 @@ from actors.tracing.client import ClientTracing
 from quorate.client.client import Client
 from quorate.daemon.errors import MissingLibrary
 from quorate.daemon.member import MemberRuntime
-from tests.daemon.test_settings import settled
-from tests.support.collector import Collector
+from tests.daemon.settings import settled
+from tests.support.collector import SOON, Collector
 from tests.support.daemons import Daemon, free_ports, leader_of, trio
 from tests.support.waiting import until
-
-SOON = {"OTEL_BSP_SCHEDULE_DELAY": "50", "NO_PROXY": "127.0.0.1"}
 
 
 @pytest.fixture

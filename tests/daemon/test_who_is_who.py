@@ -6,11 +6,10 @@ import pytest
 
 from actors.errors import Compacted
 from quorate.client.client import Client
-from tests.support.operated import DISK_LOST, ELECTION_TIMEOUT_S, IDS, KEY, Cluster, quorate
+from tests.support.operated import DISK_LOST, IDS, KEY, LONG_AFTER_S, Cluster, has_run, quorate
 from tests.support.waiting import until
 
 T = 30.0
-LONG_AFTER_S = 8 * ELECTION_TIMEOUT_S
 
 
 @pytest.fixture
@@ -32,10 +31,6 @@ def listed(cluster):
     """Where members are, as `quorate member list` shows it."""
     told = json.loads(cluster.command("member", "list", "--json"))
     return {member["id"]: member["address"] for member in told["members"]}
-
-
-def has_run(member, seconds):
-    until(lambda: member.status.get("uptime_s", 0) > seconds, f"has {member.id} run for {seconds} s")
 
 
 @pytest.mark.contract("M12")

@@ -9,8 +9,8 @@ import time
 import pytest
 
 from tests.docs.pages import CHECKOUT, Block, blocks, missing, run
+from tests.micro.example import EXAMPLE, MACHINE
 from tests.micro.mixed_cluster import interpreter  # noqa: F401
-from tests.micro.test_example import EXAMPLE, MACHINE
 from tests.support.daemons import free_ports
 from tests.support.patience import Patience
 

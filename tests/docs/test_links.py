@@ -3,7 +3,8 @@
 import re
 
 from tests.architecture.sources import shipped
-from tests.docs.pages import CHECKOUT, FENCE
+from tests.docs.markdown import anchors, text_of
+from tests.docs.pages import CHECKOUT
 
 README = CHECKOUT / "README.md"
 PAGES = sorted([*CHECKOUT.glob("*.md"), *(CHECKOUT / "docs").rglob("*.md"), *(CHECKOUT / "examples").glob("*.md")])
@@ -11,17 +12,6 @@ LINK = re.compile(r"\[([^\]]*)\]\(([^)\s]+)\)")
 FOR_CONTRIBUTORS = ("CONTRIBUTING.md", "architecture.md", "contract.md", "trace.md", "maelstrom.md", "benchmark.md")
 PATH = re.compile(r"`((?:raft|actors|transport_\w+|quorate|bench|tests|docs)/[\w./-]*)`")
 PROMISE = re.compile(r"\b[SERNMLDCAPB]\d{1,2}\b")
-
-
-def text_of(page):
-    """A page without its code blocks."""
-    return FENCE.sub("", page.read_text(encoding="utf-8"))
-
-
-def anchors(page):
-    """The anchors that GitHub generates for a page's headings."""
-    headings = re.findall(r"^#+ (.*)$", text_of(page), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
 def links(page):

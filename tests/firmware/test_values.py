@@ -3,7 +3,7 @@
 from micro.values import encode
 from tests.firmware import build
 from tests.firmware.emulator import KB, Network
-from tests.micro.test_values import SAMPLE
+from tests.micro.values import SAMPLE
 
 MAIN = f"""
 from micro.values import decode, encode

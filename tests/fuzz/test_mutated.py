@@ -2,18 +2,18 @@
 
 import importlib
 import random
-import sys
 import tracemalloc
 from pathlib import Path
 
 import pytest
+
+from tests.support.steps import steps_of
 
 pytestmark = pytest.mark.contract("A6")
 
 FILES = Path(__file__).parent.glob("[a-z]*.py")
 TARGETS = sorted(file.stem for file in FILES if "\ndef parse(" in file.read_text(encoding="utf-8"))
 MUTATIONS = 240  # of all samples
-STEPS = 200_000  # calls, of C functions too: more than any of the samples takes times ten
 MEMORY_BYTES = 16 << 20
 NUMBERS = (0, 1, 2**15, 2**16 - 1, 2**20, 2**31 - 1, 2**31, 2**32 - 1, 2**63, 2**64 - 1)
 
@@ -42,30 +42,6 @@ def mutated(sample, random):
             case 6:
                 data[at : at + 1] = bytes([data[at - 1] ^ 1 << random.randrange(8)]) if data else b"\0"
     return bytes(data)
-
-
-class TooManySteps(AssertionError):
-    pass
-
-
-def steps_of(function, *arguments):
-    """How many calls a function makes, of C functions too; no more than `STEPS`."""
-    steps = 0
-
-    def count(frame, event, argument):
-        nonlocal steps
-        steps += 1
-        if steps > STEPS:
-            sys.setprofile(None)
-            raise TooManySteps
-
-    before = sys.getprofile()
-    sys.setprofile(count)
-    try:
-        function(*arguments)
-    finally:
-        sys.setprofile(before)
-    return steps
 
 
 @pytest.mark.parametrize("name", TARGETS)

@@ -11,31 +11,9 @@ from actors.machine import with_sessions
 from raft.entries import COMMAND, Entry
 from raft.machines.session_commands import compare, expect_state
 from raft.machines.session_table import SessionLimits
+from tests.golden.jobs import Jobs
 
 FOLDER = Path(__file__).parent / "level_4"
-
-
-class Jobs:
-    """The third version of a machine that still has the second."""
-
-    name = "Jobs ü"
-    version = 3
-    oldest = 2
-
-    def __init__(self):
-        self.told = []
-
-    def use_version(self, version):
-        self.told.append(version)
-
-    def apply(self, command):
-        return None
-
-    def snapshot(self):
-        return [b"the jobs"]
-
-    def restore(self, chunks):
-        assert b"".join(chunks) == b"the jobs"
 
 
 def machine_after_all():

@@ -3,15 +3,13 @@
 To write the files again while that level is unreleased: python -m tests.golden.test_level_5
 """
 
-from pathlib import Path
-
 import pytest
 
 from raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
 from raft.machines.kv import KeyValue
 from raft.machines.kv_commands import PUT, PUT_WITH_TTL
+from tests.golden.level_5_files import FOLDER, golden
 
-FOLDER = Path(__file__).parent / "level_5"
 COMMANDS = (
     kv_quota.set_quota(2000, is_default=True),
     kv_commands.put(b"gone", b"soon"),
@@ -29,10 +27,6 @@ def written():
     store.pass_time(5000)
     results = [store.encode_result(store.apply(command)) for command in COMMANDS]
     return {"commands": COMMANDS, "results": results, "snapshot": [b"".join(store.snapshot())]}
-
-
-def golden(name):
-    return [bytes.fromhex(line) for line in (FOLDER / name).read_text(encoding="ascii").splitlines()]
 
 
 @pytest.mark.contract("M10", "C6")

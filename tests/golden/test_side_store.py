@@ -11,8 +11,8 @@ from raft.machines import kv_commands, kv_leases
 from raft.machines.session_commands import StoreBytes, in_session, plain, register
 from raft.machines.session_table import SessionLimits
 from raft.machines.side_store import encode_query
-from tests.golden.test_level_4 import Jobs
-from tests.golden.test_level_5 import FOLDER, golden
+from tests.golden.jobs import Jobs
+from tests.golden.level_5_files import FOLDER, golden
 
 
 def written():

@@ -8,7 +8,7 @@ from actors.runtime import background
 from quorate import Client, KeyPair, Member, Unauthorized
 from raft.machines import kv_commands
 from tests.member.members import QUICK, T, running, runtime_of
-from tests.member.test_calls import fixed_roles, transfer
+from tests.member.roles import fixed_roles, transfer
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
 from transport_zmq.security.allow_list_file import allow

@@ -3,7 +3,7 @@
 import pytest
 
 from quorate import QuorateError
-from tests.member.test_deploys import Host
+from tests.member.releases import Host
 
 TIMER = """
 from uuid import UUID

@@ -10,8 +10,8 @@ from quorate.daemon import keys
 from tests.member.members import QUICK, T, runtime_of
 from tests.support.daemons import free_ports
 from tests.support.keyring import Keyring
+from tests.support.tokens import NEW, OLD, assert_is_locked_out, token
 from tests.support.waiting import until
-from tests.transport_zmq.test_tokens import NEW, OLD, assert_is_locked_out, token
 from transport_zmq.security.secret import Secrets
 
 NAMES = ("n1", "n2", "n3")

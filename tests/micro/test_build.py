@@ -14,7 +14,7 @@ from micro.passes.program import Module, bound, nodes_of
 from raft.errors import LastVoter
 from tests.micro.compiled import board, compile_with, run  # noqa: F401
 from tests.micro.packages import CHECKOUT, listed
-from tests.micro.test_scenarios import NAMES as SCENARIOS
+from tests.micro.scripts import SCENARIOS
 from tests.micropython.replay import Replay
 from tests.micropython.scenarios.clusters import CLUSTERS, recorded, text
 

@@ -1,9 +1,6 @@
 """Boards and daemons encode messages identically, and reject malformed ones."""
 
-import os
-import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 from hypothesis import given
@@ -16,28 +13,19 @@ from raft.membership import Configuration
 from raft.messages import MESSAGES, Append, HigherTerm, SnapshotChunk
 from raft.snapshot import Snapshot
 from tests.micro.bad_bodies import BODIES
+from tests.micro.scripts import run
 from tests.support.wire import LIMITS, frame_of, of_kind
 from transport_zmq.refusal import Refusal
 from transport_zmq.wire.codec import MessageUnpacker
 from transport_zmq.wire.frame import PEER, Header, split
 from transport_zmq.wire.versions import SENT_FROM
 
-CHECKOUT = Path(__file__).resolve().parents[2]
 GOLDEN = f"tests/golden/wire/v{max(SENT_FROM)}"
 WHOLE = 1 << 20  # nothing is divided
 HEADER = Header(PEER, 0xC1, 0xA1, "n1", "n2")
 SIGNATURE = (HEADER.incarnation, HEADER.cluster)
 
 messages = st.sampled_from(MESSAGES).flatmap(lambda kind: of_kind(kind, "n1"))
-
-
-def run(interpreter, module, *arguments):
-    done = subprocess.run(
-        [*interpreter, "-m", f"tests.micro.{module}", *arguments], cwd=CHECKOUT,
-        env={**os.environ, "PYTHONDONTWRITEBYTECODE": "1"}, capture_output=True, text=True, timeout=120,
-    )  # fmt: skip
-    assert done.returncode == 0, done.stderr or done.stdout
-    return done.stdout
 
 
 def body_of(messages, size=WHOLE):

@@ -10,8 +10,8 @@ import pytest
 from micro.espnow import IN_TRANSIT, PEERS, SILENT_MS, EspNowTransport, address_of, channel_of
 from micro.espnow import Radio as BoardRadio
 from tests.micro.air import Air, Mesh, address, key
+from tests.micro.packages import CHECKOUT
 from tests.micropython.interpreters import micropython  # noqa: F401
-from tests.micropython.test_digest import CHECKOUT
 
 MAC = address_of("espnow://a4:cf:12:0b:5e:01")
 

@@ -2,34 +2,11 @@
 
 import signal
 
+from tests.micro.example import EXAMPLE, MACHINE
 from tests.micro.mixed_cluster import interpreter, mesh_of_three  # noqa: F401
 from tests.support.daemons import CHECKOUT
 from tests.support.socket_fixtures import closing, nothing_left_behind  # noqa: F401
 from tests.support.waiting import until
-
-EXAMPLE = CHECKOUT / "examples" / "boards" / "main.py"
-MACHINE = """
-import os
-
-class Pin:
-    OUT = 1
-
-    def __init__(self, number, mode=0, value=0):
-        self.state = value
-
-    def value(self, state):
-        if state != self.state:
-            self.state = state
-            with open("../pump", "a") as file:
-                file.write(os.getcwd()[-1] + ("+" if state else "-") + "\\n")
-
-class ADC:
-    def __init__(self, pin):
-        pass
-
-    def read_u16(self):
-        return 3972  # 20 degrees
-"""
 
 
 def test_example_has_at_most_30_lines():

@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -16,9 +15,10 @@ from raft.storage.errors import StorageError
 from raft.storage.fingerprint import EMPTY, extended
 from tests.micro.acts import acts
 from tests.micro.flash_life import CAPACITY_BYTES, CONFIGURATION, Life, Member
+from tests.micro.packages import CHECKOUT
+from tests.micro.scripts import run_unchecked
 from tests.micropython.interpreters import find, none_found
 
-CHECKOUT = Path(__file__).resolve().parents[2]
 GOLDEN = CHECKOUT / "tests" / "golden" / "board_1"
 SEED, STEPS = (
     115,
@@ -41,15 +41,8 @@ def file_of_acts(tmp_path, lines):
 # Power cuts
 
 
-def run(interpreter, script, *arguments):
-    return subprocess.run(
-        [*interpreter.argv, "-X", "heapsize=16m", "-m", f"tests.micro.{script}", *arguments],
-        cwd=CHECKOUT, capture_output=True, text=True, timeout=200,
-    )  # fmt: skip
-
-
 def survived_cuts(file_of_acts, variant, stride):
-    done = run(next(iter(find()), None) or none_found(), "power_cuts", file_of_acts, variant, str(stride))
+    done = run_unchecked(next(iter(find()), None) or none_found(), "power_cuts", file_of_acts, variant, str(stride))
     assert done.returncode == 0, done.stderr or done.stdout
     return int(done.stdout)
 
@@ -57,14 +50,14 @@ def survived_cuts(file_of_acts, variant, stride):
 @pytest.mark.contract("D5")
 @pytest.mark.long
 def test_power_loss_at_any_flash_write_loses_no_data(micropython, file_of_acts):
-    done = run(micropython, "power_cuts", file_of_acts)
+    done = run_unchecked(micropython, "power_cuts", file_of_acts)
 
     assert done.returncode == 0, done.stderr or done.stdout
     assert int(done.stdout) > 1000
 
 
 def test_power_cut_test_detects_a_storage_that_does_not_flush(micropython, file_of_acts):
-    done = run(micropython, "power_cuts", file_of_acts, "forget")
+    done = run_unchecked(micropython, "power_cuts", file_of_acts, "forget")
 
     assert "after power cut" in done.stderr + done.stdout
 

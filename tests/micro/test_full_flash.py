@@ -2,14 +2,14 @@
 
 import pytest
 
-from tests.micro.test_flash import run
+from tests.micro.scripts import run_unchecked
 from tests.micropython.interpreters import find, none_found
 
 pytestmark = pytest.mark.system
 
 
 def passes(scenario):
-    done = run(next(iter(find()), None) or none_found(), "full_flash", scenario)
+    done = run_unchecked(next(iter(find()), None) or none_found(), "full_flash", scenario)
     assert done.returncode == 0, done.stdout + done.stderr
 
 

@@ -11,8 +11,9 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.main import cli
-from tests.micro.test_udp import CHECKOUT, free_ports
+from tests.micro.packages import CHECKOUT
 from tests.micropython.interpreters import find, none_found
+from tests.support.boards import free_udp_ports
 
 PATIENT = ("--timeout", "60")
 
@@ -31,7 +32,7 @@ def start(stack, argv, **options):
 @pytest.mark.system
 def test_laptop_writes_reads_and_watches_a_mesh_that_loses_its_leader(tmp_path, monkeypatch):
     interpreter = (find() or none_found())[0]
-    addresses = [f"{id}=127.0.0.1:{port}" for id, port in zip("abc", free_ports(3), strict=True)]
+    addresses = [f"{id}=127.0.0.1:{port}" for id, port in zip("abc", free_udp_ports(3), strict=True)]
     assert quorate("boards", "create", "--directory", str(tmp_path), "--client", "laptop", *addresses)[0] == 0
     monkeypatch.setenv("QUORATE_MESH", str(tmp_path / "laptop" / "client.json"))
     command = [sys.executable, "-m", "quorate"]

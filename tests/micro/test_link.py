@@ -12,7 +12,7 @@ from raft.entries import COMMAND, Entry
 from raft.errors import InvalidConfig
 from raft.messages import Append, Heartbeat, VoteReply
 from tests.micro.network import KEY, SIGNATURE, Network, other, state_of
-from tests.micro.test_codec import run
+from tests.micro.scripts import run
 
 
 def numbers(messages):

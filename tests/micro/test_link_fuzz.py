@@ -3,7 +3,7 @@
 import subprocess
 import sys
 
-from tests.micro.test_codec import CHECKOUT
+from tests.micro.packages import CHECKOUT
 
 
 def test_fuzz_results_match_across_interpreters(micropython):

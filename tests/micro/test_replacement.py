@@ -6,17 +6,16 @@ import os
 import shutil
 import subprocess
 import time
-from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from quorate.cli.commands.boards import command
-from tests.micro.test_udp import free_ports
+from tests.micro.packages import CHECKOUT
 from tests.micropython.interpreters import find, none_found
+from tests.support.boards import free_udp_ports
 from tests.support.patience import Patience
 
-CHECKOUT = Path(__file__).resolve().parents[2]
 CONFIG = {"election_timeout_ms": 300}
 
 
@@ -26,7 +25,7 @@ class RunningMesh:
     def __init__(self, folder, interpreter):
         self.folder, self.interpreter = folder, interpreter
         self.processes = {}
-        self.addresses = {id: f"127.0.0.1:{port}" for id, port in zip("abc", free_ports(3), strict=True)}
+        self.addresses = {id: f"127.0.0.1:{port}" for id, port in zip("abc", free_udp_ports(3), strict=True)}
         self.run("create", *(f"{id}={address}" for id, address in self.addresses.items()))
         for file in folder.glob("mesh/*/board.json"):
             file.write_text(json.dumps(json.loads(file.read_text()) | {"config": CONFIG}))
@@ -117,7 +116,7 @@ def mesh(tmp_path):
 def test_erased_board_is_replaced_without_restarting_the_others(mesh, moves):
     mesh.erase("c")
 
-    mesh.run("replace", f"c=127.0.0.1:{free_ports(1)[0]}" if moves else "c")
+    mesh.run("replace", f"c=127.0.0.1:{free_udp_ports(1)[0]}" if moves else "c")
     mesh.change("await remove('c')", ["a", "b"])
     mesh.start("c")
     mesh.add("c", ["a", "b", "c"])

@@ -1,18 +1,14 @@
 """Runs each scenario of `scenarios.py`: tenures, local reads, results, limits and problems."""
 
-import re
 import subprocess
-from pathlib import Path
 
 import pytest
 
 from tests.micro.mixed_cluster import interpreter  # noqa: F401
-
-SOURCE = Path(__file__).with_name("scenarios.py")
-NAMES = re.findall(r"^async def (\w+_\w+_\w+)\(mesh\b", SOURCE.read_text(encoding="utf-8"), re.MULTILINE)
+from tests.micro.scripts import SCENARIOS, SOURCE
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", SCENARIOS)
 @pytest.mark.contract("B1", "B2", "B3", "B7")
 def test_scenario(interpreter, name, tmp_path):  # noqa: F811
     command = [*interpreter.argv, "-X", "heapsize=8m", "-m", "tests.micro.scenarios", name, str(tmp_path)]

@@ -4,23 +4,12 @@ import os
 import socket
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from micro.udp import Socket, address_of
-
-CHECKOUT = Path(__file__).resolve().parents[2]
-
-
-def free_ports(count):
-    sockets = [socket.socket(socket.AF_INET, socket.SOCK_DGRAM) for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [str(each.getsockname()[1]) for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
+from tests.micro.packages import CHECKOUT
+from tests.support.boards import free_udp_ports
 
 
 def start(interpreter, *arguments):
@@ -32,7 +21,7 @@ def start(interpreter, *arguments):
 
 @pytest.mark.parametrize("other", ["the same interpreter", "CPython"])
 def test_two_processes_exchange_messages_also_after_a_restart(micropython, other):
-    port_a, port_b = free_ports(2)
+    port_a, port_b = free_udp_ports(2)
     a = start((sys.executable,) if other == "CPython" else micropython.argv, "a", port_a, port_b)
     try:
         for _ in range(2):

@@ -10,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from micro.values import decode, encode
+from tests.micro.values import SAMPLE
 from tests.micropython.interpreters import micropython  # noqa: F401
 
 VALUES = st.recursive(
@@ -21,9 +22,6 @@ VALUES = st.recursive(
     | st.binary(),
     lambda inner: st.lists(inner) | st.tuples(inner) | st.dictionaries(st.text(), inner),
     max_leaves=6,
-)
-SAMPLE = (
-    "[21.1, -0.3, 1e20, 2.5e-07, 3.0, -3, 1 << 70, True, None, (), b'\\xff', {'ä': '\\0', 'b': 1, 'a': {}, 'zz': 2}]"
 )
 
 

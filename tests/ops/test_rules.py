@@ -6,8 +6,8 @@ import subprocess
 import pytest
 
 from actors.metrics.catalogue import METRICS, PREFIX
+from tests.docs.markdown import anchors
 from tests.docs.pages import CHECKOUT
-from tests.docs.test_links import anchors
 from tests.helm.chart import CHART
 from tests.ops.dashboard import FILE, ROWS, dashboard
 from tests.ops.prometheus import RULES, promtool

@@ -1,66 +1,16 @@
 import pytest
 
-from raft.config import Config
-from raft.driver.actor import Persisted, RaftActor, StorageBroke, Tick
+from raft.driver.actor import Persisted, StorageBroke, Tick
 from raft.driver.ports import MachineWrapper, StateMachine
-from raft.driver.requests import LINEARIZABLE, Backup, Propose, ProposeAll, ReadAll
+from raft.driver.requests import LINEARIZABLE, Backup, ProposeAll, ReadAll
 from raft.entries import COMMAND, Entry
 from raft.errors import InvalidCommand, NotLeader, OutcomeUnknown, Overloaded, ReadFailed, StorageFailed
-from raft.events.observer import ESSENTIAL, RoleChanged
+from raft.events.observer import RoleChanged
 from raft.membership import Configuration, Configurations
-from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, HigherTerm, PreVoteReply, VoteReply
-from raft.node import Node
+from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, HigherTerm
 from raft.ready import Restored
 from tests.raft.member import entries
-
-
-class Surroundings:
-    """All six ports at once, in memory; they record what the actor did with them, in order.
-
-    Attributes:
-        late: whether every turn has lasted long enough before it has done anything.
-    """
-
-    level = ESSENTIAL
-    late = False
-
-    def __init__(self):
-        self.now = 0
-        self.readings = 0
-        self.alarms = []
-        self.sent = []
-        self.batches = 0
-        self.writes = []
-        self.applied = []
-        self.events = []
-        self.calls = []
-
-    def now_ms(self):
-        self.readings += 1
-        return self.now
-
-    def set(self, deadline_ms):
-        self.alarms.append(deadline_ms)
-
-    def send(self, messages):
-        self.calls.append("send")
-        self.batches += 1
-        self.sent += messages
-
-    def write(self, write):
-        self.calls.append("write")
-        self.writes.append(write)
-
-    def apply(self, entry):
-        command = entry.data
-        self.calls.append("apply")
-        self.applied.append(command)
-        if command == b"explode":
-            raise ZeroDivisionError
-        return b"done: " + command
-
-    def observe(self, event):
-        self.events.append(event)
+from tests.raft.stage import Stage, Surroundings
 
 
 class QuickDisk(Surroundings):
@@ -69,51 +19,6 @@ class QuickDisk(Surroundings):
     def write(self, write):
         super().write(write)
         return True
-
-
-class Stage:
-    """An actor and its surroundings; `turn` is what a runtime does with one mailbox full of messages."""
-
-    def __init__(self, voters="abc", restored=None, ports=None, witnesses=(), **settings):
-        self.ports = Surroundings() if ports is None else ports
-        config = Config(**{"commit_delay_ms": 0, **settings})
-        self.node = Node("a", Configuration(tuple(voters), witnesses=witnesses), config, restored, seed=1)
-        ports = self.ports
-        self.actor = RaftActor(self.node, *[ports] * 6, is_late=lambda: ports.late)
-        self.replies = []
-        self.actor.on_start()
-
-    def turn(self, *messages):
-        for message in messages:
-            self.actor.on_receive(message)
-        self.actor.on_drained()
-
-    def propose(self, data):
-        return Propose(data, lambda error, result: self.replies.append((data, error, result)))
-
-    def persist(self):
-        self.turn(*[Persisted(write.number) for write in self.ports.writes])
-
-    def tick_when_due(self):
-        self.ports.now = self.ports.alarms[-1]
-        self.turn(Tick())
-
-    def lead(self):
-        """Win an election by the votes of the others, and have everything so far on disk and acknowledged."""
-        while self.node.role.name == "follower":
-            self.tick_when_due()
-        if self.node.role.name == "pre-candidate":
-            self.turn(PreVoteReply("b", self.node.term, self.node.role.pre_vote.campaign, True))
-        self.persist()
-        if self.node.role.name == "candidate":
-            self.turn(VoteReply("b", self.node.term, True))
-        self.persist()
-        if len(self.node.configuration.members) > 1:
-            self.acknowledge()
-
-    def acknowledge(self):
-        last = self.node.log.last_index
-        self.turn(AppendAccepted("b", self.node.term, last), AppendAccepted("c", self.node.term, last))
 
 
 # Turns

@@ -7,24 +7,9 @@ from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.driver.requests import Propose
 from raft.errors import ReadFailed, TooManyReads
 from raft.messages import AppendAccepted, HeartbeatEcho
-from tests.raft.test_actor import Stage, Surroundings
+from tests.raft.stage import Stage, Surroundings, Told, leading
 
 STAMP = b"stamp"
-
-
-class Told(Surroundings):
-    """Whose state machine tells how many commands it has seen, to whoever waits for more than some number."""
-
-    def watcher(self, more_than):
-        if more_than is None:
-            raise ValueError("more than what?")
-
-        def tell():
-            if b"explode when asked" in self.applied:
-                raise ZeroDivisionError
-            return len(self.applied) if len(self.applied) > more_than else None
-
-        return tell
 
 
 class Timed(Surroundings):
@@ -41,12 +26,6 @@ class Timed(Surroundings):
 
     def due(self):
         return None if self.due_ms is None else (self.due_ms, STAMP)
-
-
-def leading(ports, **settings):
-    stage = Stage(ports=ports, **settings)
-    stage.lead()
-    return stage
 
 
 def wait(stage, query):

@@ -6,7 +6,7 @@ from raft.driver.actor import Tick
 from raft.driver.blocking_queries import WaitFor
 from raft.driver.requests import LINEARIZABLE, Propose, Read
 from raft.errors import ReadFailed
-from tests.raft.test_blocking_queries import Told, leading
+from tests.raft.stage import Told, leading
 
 pytestmark = pytest.mark.contract("A3")
 

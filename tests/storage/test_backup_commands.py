@@ -11,43 +11,17 @@ import time
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner
 
-from actors import Config, LocalCluster
+from actors import LocalCluster
 from actors.storage.backup_file import opened_backup, write_backup
-from quorate.cli.main import cli
 from raft.snapshot import Snapshot
 from raft.storage.segment import HEADER_BYTES
-from tests.support.local_clusters import level
+from tests.storage.backups import ConfigurationToCome, make_stopped, refused, run
 from tests.support.patience import Patience
-from tests.support.waiting import T, until
+from tests.support.waiting import T
 
 ROOT = Path(__file__).resolve().parents[2]
 STORE = ("--machine", "actors:KeyValue")
-OFTEN = Config(election_timeout_ms=300, heartbeat_interval_ms=50, snapshot_entries=20, snapshot_tail_entries=2)
-
-
-def run(*arguments):
-    """Runs the command, and lets nothing pass that a user would see as a traceback."""
-    ran = CliRunner().invoke(cli, [str(argument) for argument in arguments])
-    assert ran.exception is None or isinstance(ran.exception, SystemExit), ran.exception
-    return ran
-
-
-def refused(ran, code, text):
-    assert ran.exit_code == code, ran.output
-    assert text in ran.stderr
-    assert ran.stdout == ""
-
-
-def make_stopped(folder, write_more=lambda cluster: None):
-    """Makes the directories of a cluster with a witness that was stopped, and a backup of it."""
-    with LocalCluster(3, witnesses=1, directory=folder / "data", config=OFTEN) as cluster:
-        for number in range(50):
-            cluster.put(str(number), "value", T)
-        write_more(cluster)
-        until(lambda: level(cluster))
-        cluster.backup(folder / "cluster.backup", T)
 
 
 @pytest.fixture(scope="module")
@@ -263,15 +237,6 @@ def test_missing_or_invalid_backup_is_reported(made, tmp_path):
         ran = run("restore", made / "cluster.backup", tmp_path / "new", "--members", members)
         refused(ran, 2, "it must be printable text, without newlines or control characters")
     assert sorted(path.name for path in tmp_path.iterdir()) == ["text"]
-
-
-class ConfigurationToCome:
-    """Of a program of a later level, which writes behind that level what this one cannot read."""
-
-    cluster = 1
-
-    def encode(self):
-        return b"8:level 77" + b"whatever"
 
 
 @pytest.mark.contract("M10")

@@ -22,7 +22,7 @@ from quorate.errors import DamagedBackup, FileIsThere, InvalidConfig, MachineFai
 from raft.membership import Configuration
 from raft.snapshot import Snapshot
 from raft.storage.snapshots import PIECE_BYTES, encode_header
-from tests.storage.test_backup_commands import ConfigurationToCome
+from tests.storage.backups import ConfigurationToCome
 from tests.support.waiting import T
 
 pytestmark = pytest.mark.contract("D7")

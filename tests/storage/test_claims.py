@@ -26,7 +26,7 @@ from raft.storage.segment import HEADER_BYTES, MAX_SEGMENT_BYTES, encode_batch, 
 from raft.storage.snapshots import MAGIC, VERSION, SnapshotFile, find_received, received_part
 from raft.storage.store import Store, create
 from tests.fuzz.memory_disk import MemoryDisk
-from tests.fuzz.test_mutated import steps_of
+from tests.support.steps import steps_of
 from transport_sim.world.faulty_disk import FaultyDisk
 
 pytestmark = pytest.mark.contract("A6")

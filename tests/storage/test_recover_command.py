@@ -16,7 +16,7 @@ from actors.storage.survivor import recover
 from examples.fifo_queue import FifoQueue
 from raft.errors import InvalidConfig
 from raft.members.recovery import SKIPPED
-from tests.storage.test_backup_commands import make_stopped, refused, run
+from tests.storage.backups import make_stopped, refused, run
 from tests.support.waiting import T
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -17,6 +17,7 @@ from tests.support.waiting import until
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 CALM = {name: text for name, text in os.environ.items() if not name.startswith("QUORATE_")}
+FAST = ("--election-timeout-ms", "150", "--heartbeat-interval-ms", "20")
 
 
 def quorate(
@@ -150,3 +151,15 @@ def leader_of(daemons):
     statuses = [(daemon.status, daemon) for daemon in daemons if daemon.runs]
     leaders = [(status["term"], daemon.id, daemon) for status, daemon in statuses if status.get("role") == "leader"]
     return max(leaders)[2] if leaders else None
+
+
+def bootstrapper(folder, *options):
+    """A member that founds a cluster alone."""
+    ports = free_ports(3)
+    return Daemon("n1", folder, ports, f"n1=127.0.0.1:{ports[0]}", (*FAST, *options))
+
+
+def ready(daemon):
+    until(lambda: daemon.is_ready or not daemon.runs)
+    assert daemon.runs, daemon.told
+    return daemon

@@ -15,6 +15,7 @@ from tests.support.waiting import until
 
 IDS = ("n1", "n2", "n3")
 ELECTION_TIMEOUT_S = 0.25
+LONG_AFTER_S = 8 * ELECTION_TIMEOUT_S
 QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "50", "--stop-timeout-ms", "500")
 KEY, VALUE = "greeting", "hello"
 LOOK_S = 0.1
@@ -204,3 +205,7 @@ class Cluster:
     def close(self):
         if self._guard is not None:
             self._guard.kill()
+
+
+def has_run(member, seconds):
+    until(lambda: member.status.get("uptime_s", 0) > seconds, f"has {member.id} run for {seconds} s")

@@ -62,3 +62,13 @@ def leading(nodes):
 
 def endpoints_of(nodes):
     return [node.port.address for node in nodes]
+
+
+def other_cluster(address, id, folder, closing):
+    """Start an unrelated cluster of one member, with its client port at `address`."""
+    folder = folder / f"other-{id}"
+    folder.mkdir()
+    node = closing(ServedNode(id, folder, {}, listen_to_clients=address, seed=1000))
+    node.start(configuration_of([node]))
+    until(lambda: node.actor.cluster)
+    return node

@@ -11,7 +11,7 @@ import pytest
 
 from quorate import Machine, NeedsVersion, Simulation, SimulationFailed, UnknownCommand, command
 from tests.typed.machines import Reservation, SoldOut, Stock
-from tests.typed.test_machine import First, Job, Labeled, Second
+from tests.typed.schedulers import First, Job, Labeled, Second
 
 
 def buy(client):

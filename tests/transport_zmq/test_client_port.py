@@ -16,12 +16,13 @@ from raft.errors import NotLeader
 from raft.machines import kv_commands, kv_history, kv_quota, result_codec
 from raft.machines.session_commands import in_session, plain
 from tests.support.keyring import Keyring
-from tests.support.nodes import CONFIG, leader_of
+from tests.support.nodes import CONFIG
 from tests.support.patience import Stopwatch
 from tests.support.ports import Stranger
+from tests.support.raw_client import PATIENCE_MS, RawClient, one_node
+from tests.support.raw_connections import MEBIBYTE, half_open, resident_bytes
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
 from tests.support.waiting import until
-from tests.transport_zmq.test_hostile import MEBIBYTE, half_open, resident_bytes
 from transport_zmq import Client, ClientLimits, PortOverloaded, Unauthorized
 from transport_zmq.errors import NotAnswerable, NotUnderstood
 from transport_zmq.refusal import (
@@ -61,9 +62,7 @@ from transport_zmq.wire.client_codec import (
     WATCH,
     Request,
     RowPacker,
-    RowReader,
     frame_of,
-    split,
 )
 from transport_zmq.wire.frame import PEER, Header
 
@@ -71,37 +70,6 @@ pytestmark = pytest.mark.contract("C4")
 
 IDS = ("n1", "n2", "n3")
 GET = result_codec.encode(kv_commands.get(b"k"))
-PATIENCE_MS = 5000
-
-
-class RawClient(Stranger):
-    """Speaks to a port as it likes."""
-
-    def __init__(self, address, keys=None, server_key=""):
-        super().__init__(address, keys, server_key, kind=zmq.DEALER)
-        self._reader = RowReader(64 * MEBIBYTE)
-        self._last = 0
-
-    def ask(self, *asked, cluster=0, grace_ms=PATIENCE_MS):
-        """Sends requests, each a kind and an argument, in one frame."""
-        packer = RowPacker()
-        pieces = []
-        for kind, argument in asked:
-            self._last += 1
-            pieces.append(packer.pack(Request(kind, self._last, grace_ms, argument)))
-        self.send(frame_of(REQUESTS, cluster, pieces))
-
-    def answers(self, count):
-        found = []
-
-        def enough():
-            while self.socket.get(zmq.EVENTS) & zmq.POLLIN:
-                _, body = split(self.socket.recv(), ANSWERS)
-                found.extend(self._reader.answers(body))
-            return len(found) >= count
-
-        until(enough, timeout=10)
-        return found
 
 
 class Load:
@@ -154,12 +122,6 @@ def client_of(nodes, ring=None, label=None):
         return Client(endpoints_of(nodes))
     server_keys = [ring.keys[node.id].public for node in nodes]
     return Client(endpoints_of(nodes), keys=ring.keys[label], server_keys=server_keys)
-
-
-def one_node(tmp_path, closing, **settings):
-    (node,) = cluster(closing, tmp_path, ids=("n1",), **settings)
-    until(lambda: leader_of([node]) is not None and node.actor.cluster)
-    return node
 
 
 def counted(nodes, reason):

@@ -1,8 +1,6 @@
 """A cluster whose ports are attacked: it stays available, its memory bounded, and what was refused is counted."""
 
 import random
-import socket
-import struct
 
 import gevent
 import pytest
@@ -16,6 +14,7 @@ from tests.support.keyring import Keyring
 from tests.support.nodes import CONFIG, Node, configuration_of, have, leader_of, put
 from tests.support.patience import Stopwatch
 from tests.support.ports import Stranger
+from tests.support.raw_connections import MEBIBYTE, half_open, resident_bytes
 from tests.support.waiting import until
 from transport_zmq.refusal import (
     CLUSTER,
@@ -29,21 +28,13 @@ from transport_zmq.refusal import (
     VERSION,
 )
 from transport_zmq.sockets import listener
-from transport_zmq.sockets.address import Address
 from transport_zmq.wire.frame import PEER, Header
 from transport_zmq.wire.limits import Limits
 from transport_zmq.wire.versions import SENT_FROM
 
 pytestmark = pytest.mark.contract("C4")
 
-MEBIBYTE = 1 << 20
 IDS = ("n1", "n2", "n3")
-GREETING = b"\xff" + bytes(8) + b"\x7f\x03\x00NULL" + bytes(16) + bytes(32)  # as ZeroMQ begins
-
-
-def resident_bytes():
-    with open("/proc/self/statm", encoding="ascii") as file:
-        return int(file.read().split()[1]) * 4096
 
 
 class Client:
@@ -96,24 +87,6 @@ def curve(tmp_path, closing, ring):
     nodes = [closing(Node(id, tmp_path, security=ring.security(id))) for id in IDS]
     run(nodes, configuration_of(nodes))
     return nodes
-
-
-def half_open(address, greeting=b""):
-    """A TCP connection that says nothing more than this."""
-    connection = socket.create_connection(Address.parse(address))
-    if greeting:
-        connection.sendall(greeting)
-    return connection
-
-
-def greeted(address, kind):
-    """A TCP connection over which ZeroMQ's handshake is done; without keys that needs no more than this."""
-    connection = half_open(address)
-    connection.setblocking(True)
-    ready = b"\x05READY\x0bSocket-Type" + struct.pack(">I", len(kind)) + kind
-    connection.sendall(GREETING + bytes([4, len(ready)]) + ready)
-    assert connection.recv(1000)
-    return connection
 
 
 @pytest.mark.parametrize("kind", ["plain", "curve"])

@@ -11,8 +11,8 @@ from raft.messages import Heartbeat
 from tests.support import wire
 from tests.support.keyring import Keyring
 from tests.support.ports import LIMITS, Port, Stranger, refused
+from tests.support.raw_connections import MEBIBYTE, greeted, half_open
 from tests.support.waiting import until
-from tests.transport_zmq.test_hostile import MEBIBYTE, greeted, half_open
 from transport_zmq.refusal import FLOOD, HANDSHAKE, NOT_OURS, PARTS, REVOKED, TOO_MANY_CONNECTIONS, UNFINISHED
 from transport_zmq.sockets import inbound, listener
 from transport_zmq.sockets.inbound import Inbound

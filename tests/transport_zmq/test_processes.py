@@ -2,16 +2,15 @@
 
 import json
 import sys
-from pathlib import Path
 
 import gevent
 import pytest
 
 from tests.support.children import DEVNULL, PIPE, Child
+from tests.support.daemons import CHECKOUT
 from tests.support.keyring import Keyring
 from tests.support.waiting import until
 
-CHECKOUT = Path(__file__).resolve().parents[2]
 ANSWER_S = 20
 
 

@@ -18,6 +18,7 @@ from quorate.cli.main import cli
 from tests.support.keyring import Keyring
 from tests.support.ports import Stranger, refused
 from tests.support.served import cluster, endpoints_of, leading
+from tests.support.tokens import NEW, OLD, assert_is_locked_out, token
 from tests.support.waiting import T, until
 from transport_zmq.refusal import HANDSHAKE, REVOKED, ROLE, UNKNOWN_KEY
 from transport_zmq.security.allow_list import AllowList
@@ -33,7 +34,6 @@ from transport_zmq.wire.client_codec import HELLO, REQUESTS, RowPacker, frame_of
 
 pytestmark = pytest.mark.contract("A7")
 
-OLD, NEW = generate(), generate()
 MEMBER_KEY = next(iter(Secrets(OLD).member_keys))
 HELLO_FRAME = frame_of(REQUESTS, 0, [RowPacker().pack((HELLO, 1, 1000, None))])
 
@@ -57,24 +57,6 @@ def set_secrets(node, *secrets):
     node.network.security.secrets.reload()
     node.transport.keys_changed()
     node.port.keys_changed()
-
-
-def token(name="web", role="client", secrets=OLD):
-    return Token.create(Secrets(secrets), name, role).encode()
-
-
-def assert_is_locked_out(client, problem="its token was revoked, or comes from a retired secret"):
-    def is_refused():
-        try:
-            client.put("locked out", "no", T)
-        except OutcomeUnknown:
-            return False  # sent before the client noticed that its connection was closed
-        except NotAdmitted as error:
-            assert problem in str(error)
-            return True
-        pytest.fail("the write was accepted")
-
-    until(is_refused)
 
 
 def in_thread(function):

@@ -11,7 +11,7 @@ from pydantic import AwareDatetime, BaseModel, Field, FiniteFloat, NaiveDatetime
 from pydantic.dataclasses import dataclass
 
 from quorate import WrongArgument
-from tests.typed.test_json import call, described, echo_machine
+from tests.typed.json_calls import call, described, echo_machine
 
 
 class Order(BaseModel):

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from quorate import CommandFailed, Machine, command
-from tests.typed.test_machine import do
+from tests.typed.calls import do
 
 pytestmark = pytest.mark.contract("T2")
 

@@ -12,7 +12,7 @@ import pytest
 
 from quorate import Machine, command, query
 from quorate.typed.defaultdicts import DefaultDicts
-from tests.typed.test_machine import copy, do, request, saved
+from tests.typed.calls import copy, do, request, saved
 
 
 @dataclass

@@ -18,7 +18,7 @@ from pydantic import BaseModel, Field
 
 from quorate import CommandFailed, Machine, Refused, command, query
 from quorate.typed.determinism import MAX_EVENTS, WATCHED_CALLS
-from tests.typed.test_machine import do
+from tests.typed.calls import do
 
 
 @dataclass

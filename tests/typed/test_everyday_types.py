@@ -30,7 +30,7 @@ from quorate.typed.encoding import REQUEST_2, VALUE_2, Misfit
 from quorate.typed.hooks import Hooks
 from quorate.typed.json_snapshots import snapshot_as_json
 from quorate.typed.packing import unpack
-from tests.typed.test_json import call, described, echo_machine, validator
+from tests.typed.json_calls import call, described, echo_machine, validator
 
 Colour = Enum("Colour", {"RED": "red", "BLUE": "blue"})
 

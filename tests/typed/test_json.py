@@ -1,6 +1,5 @@
 """Descriptions of typed machines, and the translation between JSON and their values."""
 
-import json
 import math
 from collections import Counter, deque
 from collections.abc import Mapping, Sequence
@@ -14,24 +13,16 @@ from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypedDict
 from uuid import UUID, uuid4
 
 import pytest
-from jsonschema import Draft202012Validator
-from pydantic import BaseModel
 
 from actors.errors import ResultNotKept
 from quorate import CommandFailed, Machine, Refused, Since, UnknownCommand, WrongArgument, command, query
-from quorate.typed.description import DESCRIBE
-from quorate.typed.json_calls import DescribedMachine, error_name
-from quorate.typed.packing import unpack
+from quorate.typed.json_calls import error_name
 from tests.typed import generated
+from tests.typed.json_calls import Cat, Divider, Patch, call, described, echo_machine, validator
 from tests.typed.machines import Stock
 
 Color = Enum("Color", "RED GREEN")
 Mode = Flag("Mode", "READ WRITE")
-
-
-@dataclass(frozen=True)
-class Cat:
-    name: str
 
 
 @dataclass(frozen=True)
@@ -60,41 +51,6 @@ class Point(NamedTuple):
 class Options(TypedDict):
     size: int
     note: NotRequired[str]
-
-
-class Patch(BaseModel):
-    name: str = ""
-    age: int = 0
-
-
-def described(machine):
-    return DescribedMachine(unpack(machine.read(DESCRIBE)))
-
-
-def call(machine, name, arguments, description=None):
-    description = description or described(machine)
-    request = description.request(name, json.loads(json.dumps(arguments)))
-    answer = machine.apply(request) if description.calls[name]["is_command"] else machine.read(request)
-    return json.loads(json.dumps(description.result(name, answer), allow_nan=False))
-
-
-def echo_machine(annotation):
-    """Return a machine whose command `echo` returns its argument, and a list of the arguments it receives."""
-    received = []
-
-    def echo(self, value):
-        received.append(value)
-        return value
-
-    echo.__annotations__ = {"value": annotation, "return": annotation}
-    return type("Echo", (Machine,), {"echo": command(echo)})(), received
-
-
-def validator(description):
-    types = description.types
-    schema = types.schema(description.calls["echo"]["result"], "#/$defs/") | {"$defs": types.record_schemas("#/$defs/")}
-    Draft202012Validator.check_schema(schema)
-    return Draft202012Validator(schema)
 
 
 FORMS = [
@@ -259,33 +215,6 @@ def test_no_json_stops_a_member_or_prevents_a_snapshot(level):
                 assert b"".join(copy.snapshot()) == snapshot, annotation
                 stored += len(copy.kept)
     assert stored > 200
-
-
-@dataclass
-class Share:
-    parts: int
-
-    def __post_init__(self):
-        if self.parts < 1:
-            raise ValueError("parts must be positive")
-
-
-class Divider(Machine):
-    @command
-    def divide(self, shares: list[Share]) -> float:
-        return 1 / shares[0].parts
-
-    @command
-    def patch(self, patch: Patch | None = None) -> None:
-        pass
-
-    @command
-    def whole(self, cat: Cat | None = None) -> Share:
-        return Share(1)
-
-    @query
-    def parts(self, share: Share) -> int:
-        return share.parts
 
 
 class StrictDivider(Divider, stop_on_error=True):

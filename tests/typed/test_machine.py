@@ -4,7 +4,6 @@ import logging
 import re
 import sys
 from collections import deque
-from dataclasses import dataclass
 from datetime import timedelta
 from enum import Enum
 from itertools import count
@@ -28,99 +27,8 @@ from quorate import (
     query,
 )
 from tests.support.logs import captured_log
-
-
-@dataclass
-class Job:
-    id: str
-    owner: str | None = None
-
-
-class NoSuchJob(Refused):
-    pass
-
-
-class First(Machine):
-    """The first version of a scheduler."""
-
-    name = "Scheduler"
-    jobs: dict[str, Job]
-    rung: list[tuple[int, str]]
-    limit: int = 3
-
-    @command
-    def add(self, id: str) -> Job:
-        if len(self.jobs) == self.limit:
-            raise Refused("there are enough")
-        self.jobs[id] = Job(id)
-        return self.jobs[id]
-
-    @command
-    def claim(self, id: str, owner: str, lease_ms: int = 100) -> None:
-        if id not in self.jobs:
-            raise NoSuchJob(f"there is no {id}")
-        self.jobs[id].owner = owner
-        self.alarm(lease_ms, self.free, id)
-
-    def free(self, id: str) -> None:
-        self.jobs[id].owner = None
-        self.rung.append((self.now_ms, id))
-
-    @query
-    def owner(self, id: str) -> str | None:
-        return self.jobs[id].owner
-
-
-@dataclass
-class Labeled(Job):
-    label: Annotated[str, Since(2)] = ""
-
-
-class Second(First):
-    """The second: it has a new command, a new argument, a new field, and a new field of jobs."""
-
-    version = 2
-    jobs: dict[str, Labeled]
-    canceled: Annotated[int, Since(2)] = 0
-
-    @command
-    def add(self, id: str, label: Annotated[str, Since(2)] = "") -> Labeled:
-        self.jobs[id] = Labeled(id, None, label)
-        return self.jobs[id]
-
-    @command(since=2)
-    def cancel(self, id: str) -> bool:
-        self.canceled += 1
-        self.cancel_alarm(self.free, id)
-        return self.jobs.pop(id, None) is not None
-
-    @command
-    def put(self, job: Labeled) -> None:
-        self.jobs[job.id] = job
-
-    def migrate(self, before):
-        self.limit += 100 * before
-
-
-def request(machine, name, *args, **kwargs):
-    return type(machine)._typed.calls[name].encode(args, kwargs)
-
-
-def do(machine, name, *args, **kwargs):
-    """What a caller gets."""
-    declared = type(machine)._typed.calls[name]
-    carry_out = machine.apply if declared.mark.is_command else machine.read
-    return declared.answer(carry_out(declared.encode(args, kwargs)))
-
-
-def saved(machine):
-    return b"".join(machine.snapshot())
-
-
-def copy(machine, make=None):
-    other = (make or type(machine))()
-    other.restore([saved(machine)])
-    return other
+from tests.typed.calls import copy, do, request, saved
+from tests.typed.schedulers import First, Job, Labeled, NoSuchJob, Second
 
 
 def test_command_updates_fields_and_returns_a_result():
@@ -444,7 +352,7 @@ def test_missing_command_of_the_active_version_is_logged_once():
         def add(self, id: str) -> None: ...
 
     with captured_log() as lines:
-        for request in (
+        for encoded in (
             b"1 drop(id)\x91\xa6secret",
             b"1 drop(id)\x91\xa6secret",
             b"1 add(id,by)\x92\xa6secret\x01",
@@ -452,7 +360,7 @@ def test_missing_command_of_the_active_version_is_logged_once():
             b"secret",
             b"1 not secret()\x90",
         ):
-            Old().apply(request)
+            Old().apply(encoded)
 
     assert [line.partition(" as it was sent for version 1,")[0] for line in lines] == [
         "ERROR Old does not know the command drop",

@@ -17,7 +17,8 @@ from quorate.typed.difference import first_difference
 from quorate.typed.packing import pack
 from quorate.typed.type_names import canonical
 from tests.typed import generated
-from tests.typed.test_machine import Job, copy, do, request, saved
+from tests.typed.calls import copy, do, request, saved
+from tests.typed.schedulers import Job
 
 pytestmark = pytest.mark.contract("T1")
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.daemon.test_moving import QUICK, Cluster, elsewhere
+from tests.daemon.moving import QUICK, Cluster, elsewhere
 from tests.support.daemons import Daemon, free_ports, leader_of, trio
 from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from raft.features import FEATURE_LEVEL
-from tests.daemon.test_siege import refused
+from tests.daemon.load import refused
 from tests.support.daemons import Daemon, free_ports, leader_of, trio
 from tests.support.waiting import until
 from tests.upgrade import programs

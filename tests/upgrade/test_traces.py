@@ -5,9 +5,8 @@ from opentelemetry.sdk.trace import TracerProvider
 
 from actors.tracing.client import ClientTracing
 from quorate.client.client import Client
-from tests.daemon.test_siege import refused
-from tests.daemon.test_traces import SOON
-from tests.support.collector import Collector
+from tests.daemon.load import refused
+from tests.support.collector import SOON, Collector
 from tests.support.daemons import leader_of, trio
 from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS

@@ -9,8 +9,8 @@ import pytest
 
 from quorate import LocalCluster, restore
 from raft.features import FEATURE_LEVEL
-from tests.cli.test_client_commands import Shell
 from tests.support.daemons import leader_of, trio
+from tests.support.shell import Shell
 from tests.support.waiting import T, until
 from tests.upgrade.programs import TODAYS
 from tests.upgrade.typed_program import Catalog

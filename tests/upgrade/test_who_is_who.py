@@ -6,8 +6,7 @@ That release cannot diagnose these cases and may need upgrading before the clust
 import pytest
 
 from raft.features import FEATURE_LEVEL
-from tests.daemon.test_who_is_who import LONG_AFTER_S, has_run
-from tests.support.operated import DISK_LOST, IDS, Cluster, quorate
+from tests.support.operated import DISK_LOST, IDS, LONG_AFTER_S, Cluster, has_run, quorate
 from tests.support.waiting import until
 
 HALVES = pytest.mark.parametrize("old", [("n1",), ("n3",), ("n1", "n3")], ids=" and ".join)

@@ -1,0 +1,35 @@
+"""Steady writes to daemons, and the counts of what they rejected meanwhile."""
+
+import gevent
+
+from tests.support.patience import Stopwatch
+from tests.support.waiting import T, until
+
+
+def refused(daemon):
+    return daemon.status.get("transport", {}).get("refused", {})
+
+
+class Writer:
+    """Puts one value after the other, and remembers the longest time that one took."""
+
+    def __init__(self, client):
+        self.writes = 0
+        self.longest_s = 0.0
+        self._client = client
+        self._greenlet = gevent.spawn(self._run)
+
+    def _run(self):
+        while True:
+            stopwatch = Stopwatch()
+            self._client.put("counter", str(self.writes + 1), timeout=T)
+            self.writes += 1
+            self.longest_s = max(self.longest_s, stopwatch.seconds)
+
+    def goes_on(self, writes=10):
+        wanted = self.writes + writes
+        until(lambda: self.writes >= wanted or self._greenlet.dead, "does it serve")
+        assert not self._greenlet.dead
+
+    def close(self):
+        self._greenlet.kill()
