@@ -144,10 +144,8 @@ class Cluster:
             setting.configuration,
             setting.ids,
             config.election_timeout_ms,
-            longest_pause_ms,
             SessionModel(setting.limits, setting.application.machine()),
             heritage,
-            config.heartbeat_interval_ms,
         )
         self.network = Network(self.scheduler, rng, setting.network_conditions, self._deliver)
         self.situations = Situations()
@@ -317,6 +315,9 @@ class Cluster:
 
 class _Unchecked:
     """A no-op checker."""
+
+    def handle(self, host: Host, message: object, receive: Callable[[object], None]) -> None:
+        receive(message)
 
     def __getattr__(self, name: str) -> Callable[..., None]:
         return lambda *_: None

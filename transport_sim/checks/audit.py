@@ -16,6 +16,7 @@ from .evidence import Evidence
 from .health import Health
 from .invariants import Checker
 from .membership_requests import MembershipRequests
+from .rules import Rules
 from .transfers import Transfers
 
 if TYPE_CHECKING:
@@ -39,7 +40,8 @@ class Audit:
         longest_pause_ms: int,
     ) -> None:
         self._ages = Ages(now_us, checker.committed, timeout_ms)
-        self._evidence = Evidence(now_us, hosts, checker.memberships)
+        self._evidence = Evidence(now_us, hosts, checker)
+        self._rules: dict[str, Rules] = {}
         self._requests = MembershipRequests(checker.memberships)
         self._transfers = Transfers(timeout_ms)
         self._health = Health(hosts, timeout_ms, longest_pause_ms)
@@ -58,12 +60,18 @@ class Audit:
         }
 
     def started(self, host: Host) -> None:
+        self._rules[host.id] = Rules(host.node)
         self._ages.started(host)
         self._evidence.started(host)
         self._transfers.started(host)
 
     def sent(self, host: Host, receiver: str, message: Message) -> None:
+        self._rules[host.id].sent(receiver, message)
         self._evidence.sent(host, receiver, message)
+
+    def handle(self, host: Host, message: object, receive: Callable[[object], None]) -> None:
+        """Pass a mailbox message to a node's `receive`, and check what the node does with it."""
+        self._rules[host.id].handle(message, receive)
 
     def delivered(self, host: Host, message: Message) -> None:
         self._evidence.delivered(host, message)
@@ -78,6 +86,7 @@ class Audit:
 
     def turn_ended(self, host: Host) -> None:
         """Check a node after a batch. Must run after `Checker.turn_ended`."""
+        self._rules[host.id].batch_ended()
         self._evidence.turn_ended(host)
         self._ages.turn_ended(host)
         self._requests.turn_ended()

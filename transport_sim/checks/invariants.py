@@ -14,19 +14,7 @@ from raft.entries import CONFIGURATION
 from raft.follower import Follower
 from raft.leader import Leader
 from raft.membership import Configuration
-from raft.messages import (
-    Append,
-    AppendAccepted,
-    Heartbeat,
-    HeartbeatEcho,
-    Message,
-    PreVoteReply,
-    PreVoteRequest,
-    SnapshotChunk,
-    VoteReply,
-    VoteRequest,
-    WrongIncarnation,
-)
+from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, Message, VoteReply, VoteRequest
 from transport_sim.world.checker_state import CheckerState, InvariantError
 from transport_sim.world.membership import Membership, MembershipHistory
 
@@ -43,7 +31,7 @@ from .parts import (
     in_force,
     votes_for,
 )
-from .quorums import is_quorum, voter_sets_of
+from .quorums import is_quorum
 from .session_model import SessionModel
 
 if TYPE_CHECKING:
@@ -51,7 +39,6 @@ if TYPE_CHECKING:
     from raft.ready import Write
     from transport_sim.world.host import Host
 
-_REQUESTS = (PreVoteRequest, VoteRequest, Append, Heartbeat, SnapshotChunk)
 _RECOUNT_EVERY = 16  # batches between recounts of a node's pending bytes, which take linear time
 
 
@@ -60,7 +47,6 @@ class Checker:
 
     Args:
         sessions: decides which committed commands must reach the state machine.
-        heartbeat_interval_ms: needed only if nodes are notified that a process has exited.
 
     Attributes:
         committed: the id of each committed log prefix, starting at index 0.
@@ -73,10 +59,8 @@ class Checker:
         configuration: Configuration,
         ids: Sequence[str],
         election_timeout_ms: int,
-        longest_pause_ms: int,
         sessions: SessionModel,
         heritage: InheritedState,
-        heartbeat_interval_ms: int = 0,
     ) -> None:
         self.elections = 0
         self.installs = 0
@@ -88,8 +72,6 @@ class Checker:
         self._commands_at = self._log.commands_at
         self._first = Membership.read(configuration.encode())
         self._election_timeout_ms = election_timeout_ms
-        self._heartbeat_interval_ms = heartbeat_interval_ms
-        self._longest_pause_ms = longest_pause_ms
         self._hosts: dict[str, Host] = {}
         self._states: dict[str, CheckerState] = {id: CheckerState() for id in ids}
         self._chains = self._log.known
@@ -145,12 +127,7 @@ class Checker:
         state.applied_commands = 0  # so that the whole restored state is checked
         state.leads = None
         state.role = node.role
-        state.refusable.clear()
-        state.replied.clear()
-        state.heard_ms = state.hearing = state.down = None
-        state.asked.clear()
-        state.vote_terms.clear()
-        state.other_terms.clear()
+        state.down = None
         state.reported.clear()
         state.granted.clear()
         check_finishes_removal(host, state)
@@ -163,31 +140,17 @@ class Checker:
 
     def delivered(self, host: Host, message: Message) -> None:
         state = self._states[host.id]
-        if not isinstance(message, _REQUESTS) or not message.cluster or message.cluster != state.membership.cluster:
-            state.refusable.add(message.sender)
-        if isinstance(message, PreVoteRequest):
-            state.asked.add(message.campaign)
-            return
-        if isinstance(message, VoteRequest):
-            # A request that is part of a leadership transfer overrides leader stickiness (contract L3).
-            (state.other_terms if message.transfer else state.vote_terms).add(message.term)
-            return
-        if message.term > state.term and not (isinstance(message, PreVoteReply) and message.granted):
-            state.other_terms.add(message.term)
         if isinstance(message, (Heartbeat, Append)):
-            state.hearing = message.term
-            state.down_spoke = state.down_spoke or message.sender == state.down
-        elif isinstance(message, PreVoteReply):
-            state.replied.add(message.sender)
+            if message.sender == state.down and message.term >= state.term:
+                state.down = None
         elif isinstance(message, VoteReply) and message.granted:
             state.granted.add((message.sender, message.term, message.incarnation))
         elif isinstance(message, HeartbeatEcho) and message.term == state.leads:
             state.echoes[message.sender] = max(host.now_ms, host.node.now)
 
     def reported_down(self, host: Host, member: str) -> None:
-        """Record that a node was told `member`'s process exited, which shortens leader stickiness (contract E13)."""
-        state = self._states[host.id]
-        state.down, state.down_spoke = member, False
+        """Record that a node was told `member`'s process exited (contract E13)."""
+        self._states[host.id].down = member
 
     # Batches
 
@@ -198,25 +161,13 @@ class Checker:
         self._follow_turn(host, state)
         if node.configuration is not state.understood or state.memberships.newest is not state.membership:
             self._follow_membership(host, state)
-        if state.leads is not None:
-            self._check_leader_is_heard(host, state)
-            if not state.votes:
-                check_takes_part(host, state)
+        if state.leads is not None and not state.votes:
+            check_takes_part(host, state)
         if state.misses_commands_of(host):
             self._check_applied(host, state)
-        if state.hearing is not None:
-            if state.hearing == node.term:
-                state.heard_ms = node.now
-                if state.down_spoke:  # only now: a vote request ahead of that message may still be granted
-                    state.down = None
-            state.hearing = None
         if state.down is not None:
             check_campaign_slot(host, state.down)
         self._check_reported(host, state)
-        state.asked.clear()
-        state.refusable.clear()
-        state.vote_terms.clear()
-        state.other_terms.clear()
         state.turns += 1
         if state.turns % _RECOUNT_EVERY == 0:
             self._check_pending(host, state)
@@ -230,8 +181,7 @@ class Checker:
         """Check how a node's term, role, log and commit index changed in this batch."""
         node = host.node
         log = node.log
-        same_term = node.term == state.term
-        if not same_term or node.vote != state.vote:
+        if node.term != state.term or node.vote != state.vote:
             self._check_term(host, state)
         leads = node.term if isinstance(node.role, Leader) else None
         if state.leads is not None and leads != state.leads:
@@ -240,7 +190,7 @@ class Checker:
             self._check_base(host, state)
         length = len(state.entries)
         if log.last_index != length or (length > log.base_index and log.entry(length) is not state.entries[-1]):
-            self._follow_log(host, state, same_term)
+            self._follow_log(host, state)
         if node.role is not state.role:
             if isinstance(state.role, Follower) and not isinstance(node.role, Follower):
                 check_may_campaign(host, state, self.memberships)
@@ -268,39 +218,8 @@ class Checker:
             raise InvariantError("S6", f"{host.id} went back from term {state.term} to {node.term}")
         if node.term == state.term and state.vote is not None:
             raise InvariantError("S6", f"{host.id} retracted its vote for {state.vote} in term {node.term}")
-        if node.term != state.term:
-            self._check_raise(host, state)
-            state.heard_ms = None
         state.term = node.term
         state.vote = node.vote
-
-    def _check_raise(self, host: Host, state: CheckerState) -> None:
-        """Check that a node raised its term only to campaign, or because it received a message with that term."""
-        node = host.node
-        told = state.other_terms | state.vote_terms
-        campaigned = node.vote == host.id and (node.term - 1 == state.term or node.term - 1 in told)
-        if node.term not in told and not campaigned:
-            raise InvariantError(
-                "E3",
-                f"{host.id} raises its term to {node.term} without campaigning or receiving a message with that term",
-            )
-        replied, state.replied = {host.id, *state.replied}, set()
-        quorums = [state.membership.voter_sets, voter_sets_of(node.configuration)]
-        if node.term not in told and not any(is_quorum(replied, voter_sets) for voter_sets in quorums):
-            raise InvariantError(
-                "L3", f"{host.id} raises its term for a campaign, but reaches only {sorted(replied)}, not a quorum"
-            )
-        if not campaigned and not state.other_terms and state.leads is None and self._hears_leader(host, state):
-            raise InvariantError(
-                "E6", f"{host.id} adopts a candidate's term {node.term} while still in contact with its leader"
-            )
-
-    def _hears_leader(self, host: Host, state: CheckerState) -> bool:
-        if state.heard_ms is None or host.node.identity.removal.is_removed:  # a removed node has no leader (M13)
-            return False
-        is_down = state.down is not None and state.down == self._leaders.get(state.term)
-        grace_ms = 2 * self._heartbeat_interval_ms if is_down else self._election_timeout_ms
-        return host.node.now - state.heard_ms < grace_ms
 
     def _check_pending(self, host: Host, state: CheckerState) -> None:
         """Check a node's count of pending bytes: entries that are uncommitted or not yet on the local disk."""
@@ -332,7 +251,7 @@ class Checker:
         state.commit_index = state.applied_index = base
         state.applied_commands = len(host.machine.commands)
 
-    def _follow_log(self, host: Host, state: CheckerState, same_term: bool) -> None:
+    def _follow_log(self, host: Host, state: CheckerState) -> None:
         log = host.node.log
         same = min(len(state.entries), log.last_index)
         while same > log.base_index and log.entry(same) is not state.entries[same - 1]:
@@ -342,9 +261,6 @@ class Checker:
                 raise InvariantError("S2", f"leader {host.id} of term {state.leads} changed its entry {same + 1}")
             if same < state.commit_index:
                 raise InvariantError("R1", f"{host.id} truncates entry {same + 1} below its commit index")
-            # Appends from two leaders in one batch may replace an entry and restore it, so check only within a term.
-            if same_term and (log.last_index == same or log.entry(same + 1) == state.entries[same]):
-                raise InvariantError("R1", f"{host.id} truncates entry {same + 1} without a conflict")
             del state.entries[same:]
             del state.chain[same + 1 :]
             state.memberships.truncate(same + 1)
@@ -379,18 +295,6 @@ class Checker:
         self._leader_chains[term] = state.chain
         state.led_since_ms = host.node.now
         state.echoes = {}
-
-    def _check_leader_is_heard(self, host: Host, state: CheckerState) -> None:
-        """Check that a leader steps down within two election timeouts of losing contact with a majority."""
-        now = host.node.now
-        grace_ms = 2 * (self._election_timeout_ms + 2 * self._longest_pause_ms)
-        if now - max(state.led_since_ms, state.rolled_ms) <= grace_ms:
-            return
-        heard = [voter for voter in self._states if now - state.echoes.get(voter, 0) <= grace_ms or voter == host.id]
-        if not is_quorum(heard, state.membership.voter_sets):
-            raise InvariantError(
-                "E5", f"{host.id} still leads term {state.leads}, but is in contact only with {heard}, not a quorum"
-            )
 
     def _check_commit(self, host: Host, state: CheckerState, led: int | None) -> None:
         log = host.node.log
@@ -490,12 +394,6 @@ class Checker:
         elif isinstance(message, HeartbeatEcho):
             # Checked at the end of the batch, which may still commit entries.
             state.reported.append((message.commit, state.disk_chain[message.commit : message.commit + 1]))
-        elif isinstance(message, PreVoteReply) and message.granted and message.campaign in state.asked:
-            self._check_stickiness(host, state, receiver)
-        elif isinstance(message, WrongIncarnation) and receiver not in state.refusable:
-            raise InvariantError(
-                "E5", f"{host.id} refuses a request from {receiver}, although both are in the same cluster"
-            )
 
     def _check_vote(self, host: Host, state: CheckerState, candidate: str, message: VoteReply) -> None:
         voted = state.disk_term == message.term and state.disk_vote == candidate
@@ -511,12 +409,6 @@ class Checker:
             )
         if self._votes.setdefault((host.id, message.term), candidate) != candidate:
             raise InvariantError("E1", f"{host.id} votes twice in term {message.term}")
-
-    def _check_stickiness(self, host: Host, state: CheckerState, candidate: str) -> None:
-        if host.node.term == state.term and self._hears_leader(host, state):
-            raise InvariantError(
-                "E6", f"{host.id} grants {candidate} a pre-vote while still in contact with its leader"
-            )
 
     def _check_reported(self, host: Host, state: CheckerState) -> None:
         for commit, held in state.reported:

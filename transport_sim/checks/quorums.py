@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from typing import TYPE_CHECKING, TypeAlias
 
 from raft.membership import Configuration
@@ -12,6 +12,9 @@ if TYPE_CHECKING:
     from transport_sim.world.host import Host
 
 VoterSets: TypeAlias = tuple[tuple[str, ...], ...]
+
+NEVER = -1
+FOREVER = 1 << 62
 
 
 def voter_sets_of(configuration: Configuration) -> VoterSets:
@@ -29,6 +32,14 @@ def is_quorum(members: Collection[str], voter_sets: VoterSets) -> bool:
         if 2 * count <= len(half):
             return False
     return True
+
+
+def reached(values: Mapping[str, int], configuration: Configuration) -> int:
+    """Return the highest of the voters' values that a quorum has reached; a missing value counts as `NEVER`."""
+    lowest = FOREVER
+    for voters in voter_sets_of(configuration):
+        lowest = min(lowest, sorted([values.get(voter, NEVER) for voter in voters])[(len(voters) - 1) // 2])
+    return lowest
 
 
 def suffices(configurations: Iterable[Membership], up: Collection[Host]) -> bool:

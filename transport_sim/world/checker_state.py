@@ -66,20 +66,10 @@ class CheckerState:
         self.is_restoring = False
         self.leads: int | None = None  # the node's term, if it was leader after the last batch
         self.role: object = None  # the node's role after the last batch
-        self.refusable: set[str] = set()  # in this batch: senders of anything other than a same-cluster request
-        self.replied: set[str] = set()  # senders of pre-vote replies since the node's term last changed
-        self.heard_ms: int | None = None  # last contact with the current term's leader, before this batch
         self.down: str | None = None  # the peer reported dead, unless it has been heard from since
-        self.down_spoke = False  # whether `down` has sent a heartbeat or an append since the report
         self.granted: set[tuple[str, int, int]] = set()  # votes received: (voter, term, incarnation)
         self.led_since_ms = 0
         self.echoes: dict[str, int] = {}  # while leading: arrival time of each member's last heartbeat response
-        self.hearing: int | None = None  # term of a leader whose message is in this batch
-        # Other messages in this batch: the campaigns of pre-vote requests, the terms of vote requests, and the terms of
-        # all other messages that may raise the node's term.
-        self.asked: set[int] = set()
-        self.vote_terms: set[int] = set()
-        self.other_terms: set[int] = set()
         self.reported: list[tuple[int, list[int]]] = []  # commit indexes reported in this batch, with chains
         self.turns = 0
 

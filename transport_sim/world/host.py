@@ -254,7 +254,15 @@ class Host:
         if world.trace is not None:
             world.trace.started(self, self.disk.incarnation)
         may_wait = (lambda message: False) if world.boards else partial(can_defer, self.node)
-        self.actor = SimActor(behaviour, world.scheduler, may_wait, self._turn_delay, self._turn_ended, self._failed)
+        self.actor = SimActor(
+            behaviour,
+            world.scheduler,
+            lambda message: world.audit.handle(self, message, behaviour.on_receive),
+            may_wait,
+            self._turn_delay,
+            self._turn_ended,
+            self._failed,
+        )
         self.disk.space.begin()
         if world.network.places is not None:
             world.network.places.started(self)

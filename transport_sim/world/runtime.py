@@ -64,6 +64,7 @@ class SimActor(Actor):
     """An actor run by the scheduler, which handles its whole inbox as one batch.
 
     Args:
+        receive: passes a message to the behaviour.
         may_wait: returns whether a message can wait for the next batch instead of triggering one.
         turn_delay_us: returns the delay before each batch, usually 0. Messages that arrive meanwhile join the batch.
         ended: called after each batch.
@@ -74,6 +75,7 @@ class SimActor(Actor):
         self,
         behaviour: RaftActor,
         scheduler: Scheduler,
+        receive: Callable[[object], None],
         may_wait: Callable[[object], bool],
         turn_delay_us: Callable[[], int],
         ended: Callable[[], None],
@@ -84,6 +86,7 @@ class SimActor(Actor):
         self.behaviour = behaviour
         self._scheduler = scheduler
         self._turn_delay_us = turn_delay_us
+        self._receive = receive
         self._ended = ended
         self._failed = failed
         self._turn_is_due = False
@@ -118,7 +121,7 @@ class SimActor(Actor):
         return waiting[-1] if waiting else None
 
     def on_receive(self, message: Any) -> Any:
-        return self.behaviour.on_receive(message)
+        return self._receive(message)
 
     def kill(self) -> None:
         """Stop at once, like a crash: messages in the inbox are lost."""
@@ -145,7 +148,7 @@ class SimActor(Actor):
             while waiting:
                 item = waiting.popleft()
                 if type(item) is not Envelope:
-                    self.behaviour.on_receive(item)
+                    self._receive(item)
                     continue
                 answer = self._handle_receive(item.message)
                 if item.reply_to is not None:

@@ -1,0 +1,216 @@
+"""The rules of voting, campaigning, the election timer and lease promises; see `rules.py`."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+
+from raft import messages as wire
+from raft.candidate import Candidate, PreCandidate
+from raft.follower import Follower
+from raft.members.leader_loss import MemberDown
+
+from .quorums import is_quorum, voter_sets_of
+from .step import Step
+
+
+class ElectionRules:
+    """Checks one node's part in elections. The `on_` methods run after the node has handled the message."""
+
+    def __init__(self, step: Step) -> None:
+        self._step = step
+        self._require = step.require
+        self._node = node = step.node
+        self._timeout_ms = node.config.election_timeout_ms
+        self._max_quiet_ms = 2 * node.config.quiescent_timeouts * self._timeout_ms
+        self._started_ms = node.now
+        self._promised_ms = node.now + node.config.lease_promise_ms if node.term else 0
+        self._heard_ms = 0  # the last contact with a leader
+        self.sticky_ms = 0  # until when that contact, or a leader's with its quorum, rules out elections
+        self._round = (0, 0)  # the newest heartbeat, by term and round
+        self._transfer_term = 0  # the last term in which the node was asked to take over
+        self._marked_term = 0  # the last term in which it campaigned for that reason
+        self._replies: dict[str, bool] = {}  # to the current campaign
+        self._pre_votes: defaultdict[tuple[str, int], list[tuple[str, str] | None]] = defaultdict(list)
+        self._silent = set(node.configuration.members) - {node.id}  # these two matter only before bootstrap
+        self._refusing: set[str] = set()
+        self._require(node.eligibility.promised_until_ms >= self._promised_ms, "E10", "forgets its lease promise")
+
+    # Contact with the leader
+
+    def heard_leader(self, message: wire.Message) -> None:
+        now, role = self._node.now, self._node.role
+        self._require(type(role) is Follower and role.leader == message.sender, "E7", "does not follow its leader")
+        self._heard_ms, self.sticky_ms = now, now + self._timeout_ms
+        self._require(role.hears_leader(self.sticky_ms - 1), "E6", "would help to depose a leader that it hears")
+        self._check_timer_restarted()
+
+    def on_heartbeat(self, message: wire.Heartbeat) -> None:
+        node = self._node
+        self._promised_ms = node.now + node.config.lease_promise_ms
+        self._require(node.eligibility.promised_until_ms == self._promised_ms, "L2", "miscounts its lease promise")
+        self._require(self._step.kept_log(), "R2", "changes its log or its commit index without an append")
+        self._step.owed[message.sender, wire.HeartbeatEcho] = "E11"
+        if (message.term, message.round) > self._round:
+            self._round = (message.term, message.round)
+            if message.pause_ms:
+                self._check_timer_restarted(2 * message.pause_ms)
+
+    def on_member_down(self, message: MemberDown) -> None:
+        role = self._node.role
+        if type(role) is Follower and role.leader == message.member:
+            self.sticky_ms = self._heard_ms + 2 * self._node.config.heartbeat_interval_ms
+            self._require(not role.hears_leader(self.sticky_ms), "E13", "keeps waiting for a leader that has exited")
+        else:
+            self._require(self._step.changed_nothing(), "E13", "reacts to the exit of a member that is not its leader")
+
+    def _check_timer_restarted(self, quiet_ms: int = 0) -> None:
+        node = self._node
+        if node.role.deadline is None:
+            self._require(not node.eligibility.may_campaign, "E7", "has no election timer")
+            return
+        left_ms = node.role.deadline - node.now
+        is_fresh = self._timeout_ms + quiet_ms <= left_ms <= 5 * self._timeout_ms + self._max_quiet_ms
+        self._require(is_fresh, "E7", "must restart its election timer, but it expires in {} ms", left_ms)
+
+    # Voting
+
+    def _objection(self, is_sticky: bool = True) -> tuple[str, str] | None:
+        """Return the promise that forbids the node to help elect anyone now, and why; None if none does."""
+        node = self._node
+        if is_sticky and node.now < self.sticky_ms:
+            return "E6", "while still in contact with its leader"
+        if node.now < self._promised_ms:
+            return "L2", "before its lease promise has expired"
+        is_asking = self._silent and node.now < self._started_ms + 3 * self._timeout_ms
+        if node.eligibility.bootstrapper is not None and (is_asking or self._refusing):
+            return "M12", "although it may have lost its disk"
+        return None
+
+    def _forbid(self, action: str, objection: tuple[str, str] | None) -> None:
+        if objection is not None:
+            self._require(False, objection[0], "{} {}", action, objection[1])
+
+    def _is_free(self) -> bool:
+        """Whether the node certainly has no reason to stay out of an election."""
+        node = self._node
+        is_alone = self._step.role.leader is None or node.now >= self.sticky_ms + self._max_quiet_ms
+        is_bootstrapped = bool(node.configuration.cluster)
+        return is_alone and is_bootstrapped and self._step.role.name != "leader" and node.now >= self._promised_ms
+
+    def on_pre_vote_request(self, message: wire.PreVoteRequest) -> None:
+        node, step = self._node, self._step
+        woke = self._max_quiet_ms and (node.vote, node.role) == (step.vote, step.role)
+        self._require(step.changed_nothing() or woke, "E3", "changes its state or its election timer for a pre-vote")
+        objection = self._objection()
+        if message.term <= step.term or (message.last_term, message.last_index) < step.log_end:
+            objection = "E3", "to a candidate whose term or log is behind its own"
+        objections = self._pre_votes[message.sender, message.campaign]  # a reply may answer any copy of the request
+        objections.append(objection)
+        if not self._is_free():
+            objections.append(objection or ("E6", "while it may have a leader"))
+        if node.outbox.hard_state_is_durable:
+            step.owed[message.sender, wire.PreVoteReply] = "E5"
+
+    def on_vote_request(self, message: wire.VoteRequest) -> None:
+        node, step = self._node, self._step
+        is_new_term = message.term > step.term
+        is_up_to_date = (message.last_term, message.last_index) >= step.log_end
+        configuration = node.configuration
+        is_bound = configuration.incarnations.get(message.sender) == message.incarnation
+        is_marked = message.transfer and message.sender in configuration.voters
+        if node.term > step.term and not is_marked:
+            self._forbid(f"adopts a candidate's term {node.term}", self._objection())
+        if node.vote is not None and (node.term, node.vote) != (step.term, step.vote):
+            self._require(is_up_to_date, "S4", "votes for a log that ends before its (term, index) {}", step.log_end)
+            self._forbid("votes", None if message.transfer else self._objection(is_sticky=False))
+            self._check_timer_restarted()
+        elif type(step.role) is type(node.role) is Follower and node.vote != message.sender:
+            is_kept = node.role.timer_start_ms == step.role.timer_start_ms  # type: ignore[attr-defined]
+            self._require(is_kept if node.term > step.term else step.changed_nothing(), "E7", "restarts its timer")
+        if self._is_free() or (is_marked and is_bound):
+            self._require(node.term == message.term, "E5", "ignores a candidate without a reason")
+            if is_up_to_date and (is_new_term or (step.vote is None and step.role.leader is None)):
+                self._require(node.vote == message.sender, "E5", "withholds its vote without a reason")
+            if is_up_to_date or node.vote != message.sender:
+                step.owed[message.sender, wire.VoteReply] = "E2"
+
+    def on_refusal(self, message: wire.WrongIncarnation | wire.NotMember) -> None:
+        if message.bound != self._node.identity.incarnation:
+            self._refusing.add(message.sender)
+
+    # Campaigning
+
+    def _is_elected_by(self, voters: Iterable[str]) -> bool:
+        return is_quorum({self._node.id, *voters}, voter_sets_of(self._node.configuration))
+
+    def on_timeout_now(self, message: wire.TimeoutNow) -> None:
+        node, role = self._node, self._step.role
+        if type(role) is Follower and self._step.log_end[1] >= message.last_index and node.snapshots.restoring is None:
+            self._transfer_term = message.term
+        if type(role) is Follower and role.pre_vote is not None:
+            self._require(self._transfer_term >= self._step.term, "L3", "obeys without the leader's log and state")
+
+    def on_pre_vote_reply(self, message: wire.PreVoteReply) -> None:
+        node, step = self._node, self._step
+        self._silent.discard(message.sender)
+        self._refusing.discard(message.sender)
+        pre_vote = getattr(step.role, "pre_vote", None)
+        if pre_vote is None or pre_vote.campaign != message.campaign:
+            self._require(step.changed_nothing(), "E2", "counts a reply to another campaign")
+        elif type(step.role) is Follower:
+            self._replies[message.sender] = True  # in a transfer, any reply shows a working link
+        elif message.term > step.term and not message.granted:
+            self._require(node.term == message.term and node.vote is None, "E4", "ignores the term of a rejection")
+        else:
+            self._replies[message.sender] = message.granted
+            has_won = self._is_elected_by(filter(self._replies.get, self._replies))
+            self._require(has_won == (node.term > step.term), "E3", "miscounts the pre-votes {}", self._replies)
+
+    def on_vote_reply(self, message: wire.VoteReply) -> None:
+        node, role, replies = self._node, self._step.role, self._replies
+        if type(role) is not Candidate or message.term != self._step.term:
+            return
+        replies.setdefault(message.sender, message.granted)
+        if node.id in role.votes:  # its own vote is durable
+            can_win = self._is_elected_by(id for id in node.configuration.members if replies.get(id, True))
+            has_won = self._is_elected_by(filter(replies.get, replies))
+            due = "leader" if has_won else "candidate" if can_win else "follower"
+            is_right = node.role.name == due and role.votes == {node.id: True, **replies}
+            self._require(is_right, "E2", "miscounts the votes {}, and is {}", replies, node.role.name)
+
+    def role_changed(self, has_term: bool) -> None:
+        """Check a new role. `has_term` is whether the input, if it is a message, is one that may raise the term."""
+        node, step = self._node, self._step
+        if type(node.role) is PreCandidate:
+            self._forbid("campaigns", self._objection())
+            self._require(node.snapshots.restoring is None, "N7", "campaigns while its state machine is being restored")
+            self._require(not step.is_disk_stalled(), "D4", "campaigns while its disk is stalled")
+            self._require(step.deadline is not None and node.now >= step.deadline, "E7", "campaigns before its timeout")
+        if node.term > step.term and node.vote == node.id:
+            has_quorum = self._is_elected_by(filter(self._replies.get, self._replies))
+            self._require(has_quorum, "L3", "raises its term for a campaign, but reaches only {}", self._replies)
+            if type(step.role) is Follower and step.message is not None:
+                self._marked_term = node.term
+        elif node.term > step.term:
+            has_term = has_term or (type(step.message) is wire.PreVoteReply and not step.message.granted)
+            self._require(has_term and getattr(step.message, "term", 0) == node.term, "E3", "raises its term")
+        # A candidate that times out and must not campaign yet waits for its slot instead.
+        steps_down = type(step.role) is not Follower and (step.message is not None or step.role.name == "leader")
+        if type(node.role) is PreCandidate or (type(node.role) is Follower and steps_down):
+            self._check_timer_restarted()
+        self._replies = {}
+        if type(node.role) is not Follower or node.role.leader is None:
+            self.sticky_ms = 0
+
+    def sent(self, receiver: str, message: wire.Message) -> None:
+        if type(message) is wire.HeartbeatEcho:
+            self._require(message.promise_ms == self._node.config.lease_promise_ms, "L2", "misstates its promise")
+        elif type(message) is wire.VoteRequest:
+            is_right = message.term < self._marked_term or message.transfer == (message.term == self._marked_term)
+            self._require(is_right, "L3", "must mark the vote requests of a transfer, and no others: {}", message)
+        elif type(message) is wire.PreVoteReply:
+            objections = self._pre_votes[receiver, message.campaign]
+            self._require(objections, "E3", "answers a pre-vote that {} has not requested", receiver)
+            self._require(message.granted or any(objections), "E5", "denies {} a pre-vote without a reason", receiver)
+            self._forbid("grants a pre-vote", objections[-1] if message.granted and all(objections) else None)

@@ -1,0 +1,207 @@
+"""The rules of a leader: commitment, check-quorum, leases, flow control, witnesses and transfers; see `rules.py`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from raft import messages as wire
+from raft.entries import COMMAND
+from raft.leader import Leader
+from raft.membership import Configuration
+
+from .quorums import FOREVER, is_quorum, reached, voter_sets_of
+from .step import Step
+
+
+@dataclass(slots=True)
+class _Peer:
+    """What a follower has told the leader in this term. Times are by the leader's clock."""
+
+    heard_ms: int  # when `round` began
+    round: int = 0  # the newest that it has answered
+    promised_ms: int = 0
+    match_index: int = 0
+    matched_round: int = 0  # the leader's round when `match_index` last rose
+    trusted_round: int = 0  # acknowledgements from before it may be of entries that were lost since
+    in_flight: list[tuple[int, int]] = field(default_factory=list)  # the last index and size of each append
+    blocked: tuple[object, int] | None = None  # since when the leader waits for a response, and with which snapshot
+
+
+class LeaderRules:
+    """Checks one term of one leader."""
+
+    def __init__(self, step: Step, leader: Leader) -> None:
+        self._step = step
+        self._require = step.require
+        self._node = node = step.node
+        self._config = node.config
+        self._leader = leader
+        self._first_index = step.log_end[1] + 1
+        self._rounds_ms = [node.now] * (leader.round + 1)  # when each round began
+        self._checked_round = 0
+        self._pause_ms = 0  # as last announced
+        self._sent_timeout_now = False
+        self._peers: dict[str, _Peer] = {}
+        self._follow_configuration()
+
+    def _follow_configuration(self) -> None:
+        node = self._node
+        self._configuration = node.configuration
+        self._since_ms = node.now  # a new quorum gets a full timeout to respond, as after quiescence
+        self._peers = {id: self._peers.get(id) or _Peer(node.now) for id in node.configuration.members if id != node.id}
+
+    def _reached(self, name: str, own: int, configuration: Configuration | None = None) -> int:
+        """Return the highest value of an attribute of `_Peer` that a quorum has reached."""
+        values = {id: getattr(peer, name) for id, peer in self._peers.items()}
+        values[self._node.id] = own
+        return reached(values, configuration or self._node.configuration)
+
+    @property
+    def heard_ms(self) -> int:
+        """When the newest round that a quorum has answered began."""
+        return self._reached("heard_ms", self._node.now)
+
+    # Responses
+
+    def on_response(self, message: wire.Message) -> None:
+        peer, round = self._peers[message.sender], len(self._rounds_ms) - 1
+        if type(message) is wire.HeartbeatEcho:
+            self._on_heartbeat_response(peer, message)
+            return
+        if type(message) is not wire.ReadRequest:
+            peer.blocked = None
+        if type(message) is wire.AppendAccepted:
+            if message.match_index > peer.match_index and message.round >= peer.trusted_round:
+                peer.match_index, peer.matched_round = message.match_index, round
+        elif type(message) is wire.AppendRejected:
+            is_lost = message.prev_index <= peer.match_index and message.round > peer.matched_round
+            if is_lost and self._config.may_lose_acknowledged:
+                peer.match_index, peer.trusted_round, peer.in_flight = 0, round + 1, []
+            elif is_lost:
+                self._peers[message.sender] = _Peer(0)
+                is_bound = self._node.configuration.incarnations[message.sender] == message.incarnation
+                self._require(not is_bound, "D6", "keeps counting a disk that has lost acknowledged entries")
+
+    def _on_heartbeat_response(self, peer: _Peer, message: wire.HeartbeatEcho) -> None:
+        now, timeout_ms, drift = self._node.now, self._config.election_timeout_ms, self._config.max_clock_drift_ppm
+        sent_ms = self._rounds_ms[message.round]
+        if message.round <= peer.round or sent_ms < self._rounds_ms[-1] - 2 * timeout_ms:
+            return
+        peer.round, peer.heard_ms = message.round, sent_ms
+        peer.promised_ms = sent_ms + message.promise_ms * (1_000_000 - drift) // (1_000_000 + drift)
+        progress = self._leader.progress[message.sender]
+        if progress.may_send(self._config):
+            peer.blocked = None
+        elif peer.blocked is None or peer.blocked[0] is not progress.snapshot:
+            peer.blocked = (progress.snapshot, now)
+        else:
+            self._require(now - peer.blocked[1] <= timeout_ms, "R5", "does not resend an unanswered append or chunk")
+
+    # State
+
+    def step_ended(self) -> None:
+        node, step, log = self._node, self._step, self._node.log
+        while len(self._rounds_ms) <= self._leader.round:
+            self._rounds_ms.append(node.now)
+        may_commit = log.durable_index != step.durable_index or node.configuration is not self._configuration
+        message = step.message
+        if type(message) is wire.AppendAccepted and message.sender in self._peers:
+            actual, due = self._leader.progress[message.sender].match_index, self._peers[message.sender].match_index
+            self._require(actual == due, "R2", "records match index {}, but {} is acknowledged", actual, due)
+            may_commit = due > step.commit_index
+        if may_commit or log.commit_index != step.commit_index:
+            self._check_commit()
+        if node.configuration is not self._configuration:
+            self._follow_configuration()
+        if node.transfer is not None and message is not None and log.last_index > step.log_end[1]:
+            self._require(log.entry(log.last_index).kind != COMMAND, "L3", "accepts a proposal during a transfer")
+        if node.leading is None and not isinstance(message, wire.REFUSALS):
+            is_cut_off = node.now - self.heard_ms > self._config.election_timeout_ms
+            has_reason = is_cut_off or step.is_disk_stalled() or node.id not in node.configuration.voters
+            self._require(has_reason, "E5", "steps down although a quorum responds")
+
+    def _check_commit(self) -> None:
+        log = self._node.log
+        index, held = log.commit_index, self._reached("match_index", log.durable_index)
+        self._require(held <= index or held < self._first_index, "M7", "does not commit {}, which a quorum has", held)
+        if index > max(held, self._step.commit_index):
+            held = self._reached("match_index", log.durable_index, self._configuration)  # it may have changed since
+            self._require(index <= held, "R2", "commits entry {}, which no quorum has acknowledged", index)
+
+    def batch_ended(self) -> None:
+        now, leader, config = self._node.now, self._leader, self._config
+        interval_ms = self._pause_ms or config.heartbeat_interval_ms
+        is_on_time = leader.deadline is not None and now <= leader.deadline <= self._rounds_ms[-1] + interval_ms
+        self._require(is_on_time, "E5", "does not send a round of heartbeats every {} ms", interval_ms)
+        if leader.round == self._checked_round:
+            return
+        self._checked_round = leader.round
+        heard_ms = self.heard_ms
+        self._require(leader.quorum_heard_ms(now) == heard_ms, "L5", "misjudges when a quorum last responded")
+        # The leader looks at its quorum once an interval.
+        grace_ms = config.election_timeout_ms + 2 * self._pause_ms + interval_ms
+        is_heard = now - max(heard_ms, self._since_ms) <= grace_ms
+        self._require(is_heard, "E5", "still leads {} ms after the last round that a quorum answered", now - heard_ms)
+        has_committed = self._node.log.commit_index >= self._first_index
+        self._require(leader.has_committed == has_committed, "L1", "misjudges whether its term has committed an entry")
+        has_lease = config.lease_promise_ms and has_committed and not self._sent_timeout_now
+        end_ms = max(now, self._reached("promised_ms", FOREVER)) if has_lease else now
+        self._require(not leader.lease_holds(end_ms), "L2", "would rely on its lease for over {} ms", end_ms - now)
+        self._require(end_ms == now or leader.lease_holds(now), "L2", "does not use its lease")
+        if self._configuration.witnesses:
+            self._check_witness_mode()
+
+    def _check_witness_mode(self) -> None:
+        node, timeout_ms = self._node, self._config.election_timeout_ms
+        full = {id: peer for id, peer in self._peers.items() if peer.round and id not in node.configuration.witnesses}
+        voter_sets, last = voter_sets_of(node.configuration), node.log.last_index
+        if self._leader.witness_mode.degraded:
+            fit = [id for id in full if full[id].match_index == last and node.now - full[id].heard_ms <= timeout_ms]
+            is_needless = node.log.durable_index == last and is_quorum([node.id, *fit], voter_sets)
+            self._require(not is_needless, "M8", "stays in degraded mode, although the full voters have caught up")
+        else:
+            grace_ms = (1 + 2 * self._config.quiescent_timeouts) * timeout_ms
+            heard = [node.id, *(id for id in full if node.now - full[id].heard_ms <= grace_ms)]
+            self._require(is_quorum(heard, voter_sets), "M8", "stays in normal mode with only {}", heard)
+
+    # Sent messages
+
+    def sent(self, receiver: str, message: wire.Message) -> None:
+        peer = self._peers.get(receiver)
+        if type(message) is wire.Heartbeat:
+            self._require(message.commit >= self._first_index, "L5", "calls a state from before its term up to date")
+            if message.pause_ms and not self._pause_ms:
+                due = (message.round - 1, self._step.log_end[1])
+                is_idle = all((each.round, each.match_index) == due for each in self._peers.values())
+                self._require(is_idle, "L4", "becomes quiescent before every member has acknowledged everything")
+            elif self._pause_ms and not message.pause_ms:
+                self._since_ms = self._node.now
+            self._pause_ms = message.pause_ms
+        elif type(message) is wire.Append and peer is not None:
+            self._check_append(receiver, peer, message)
+        elif type(message) is wire.ReadReply:
+            self._require(message.index >= self._first_index, "L1", "confirms a read before its term's first commit")
+        elif type(message) is wire.TimeoutNow:
+            self._sent_timeout_now = True
+            is_ready = peer is not None and peer.match_index == message.last_index == self._node.log.last_index
+            self._require(is_ready, "L3", "asks {} to take over before it has the whole log", receiver)
+
+    def _check_append(self, receiver: str, peer: _Peer, message: wire.Append) -> None:
+        node, config, entries = self._node, self._config, message.entries
+        self._require(message.prev_index >= peer.match_index, "R5", "resends what {} has acknowledged", receiver)
+        if not entries:
+            return
+        last, size_bytes = entries[-1].index, sum([entry.size_bytes for entry in entries])
+        fits = len(entries) <= config.max_append_entries and size_bytes <= config.max_append_bytes
+        self._require(fits or len(entries) == 1, "R6", "sends {} entries, {} bytes, at once", len(entries), size_bytes)
+        ahead = [append for append in peer.in_flight if peer.match_index < append[0] <= message.prev_index]
+        fits = len(ahead) < config.window_messages and sum([size for _, size in ahead]) < config.window_bytes
+        self._require(fits, "R5", "exceeds the window of {}", receiver)
+        peer.in_flight = [*ahead, (last, size_bytes)]
+        witnesses = node.configuration.witnesses
+        if receiver in witnesses:
+            self._require(all(entry.kind != COMMAND for entry in entries), "M8", "sends commands to a witness")
+            full = {id: each.match_index for id, each in self._peers.items() if id not in witnesses}
+            full[node.id] = node.log.durable_index
+            limit = max(full.values()) if self._leader.witness_mode.degraded else reached(full, node.configuration)
+            self._require(last <= limit, "M8", "sends a witness entry {}, ahead of the full voters {}", last, full)

@@ -1,0 +1,149 @@
+"""Checks Raft's rules on every input that a node handles, and on every message that it sends.
+
+Breaking a rule rarely has a visible effect: a lease that is too long serves a stale read only if another leader commits
+at that instant. These checks therefore fail at the first wrong step, even if it does no harm. Most rules go both ways:
+a node must refuse a vote that it may not grant, and grant one that it has no reason to refuse.
+
+What a node may do follows from the checks' own record of its messages, timed by the node's clock, so pauses, drift and
+jumps need no tolerance. The core is asked only what it has concluded. This file has the rules of identity and terms.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from raft import messages as wire
+from raft.members.leader_loss import MemberDown
+from raft.node import Node
+
+from .election_rules import ElectionRules
+from .follower_rules import FollowerRules
+from .leader_rules import LeaderRules
+from .step import Step
+
+_MESSAGES = frozenset(wire.MESSAGES)
+_FROM_LEADER = {wire.Append, wire.Heartbeat, wire.SnapshotChunk}
+_REQUESTS = {*_FROM_LEADER, wire.PreVoteRequest, wire.VoteRequest, wire.TimeoutNow, *wire.REFUSALS}
+_WITHOUT_TERM = {wire.PreVoteRequest, wire.PreVoteReply, *wire.REFUSALS}
+_IDENTITY_DROPS = ("no member", "another cluster", "stranger", "wrong incarnation", "not bound yet")
+
+
+class Rules:
+    """The rules for one node, from its start until it stops. Every method raises `InvariantError` on a violation."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self._step = step = Step(node)
+        self._elections = elections = ElectionRules(step)
+        self._follower = follower = FollowerRules(step)
+        self._leader: LeaderRules | None = None
+        self._durable_term = node.term
+        self._by_message: dict[type, Callable[[Any], None]] = {
+            wire.PreVoteRequest: elections.on_pre_vote_request,
+            wire.PreVoteReply: elections.on_pre_vote_reply,
+            wire.VoteRequest: elections.on_vote_request,
+            wire.VoteReply: elections.on_vote_reply,
+            wire.TimeoutNow: elections.on_timeout_now,
+            wire.WrongIncarnation: elections.on_refusal,
+            wire.NotMember: elections.on_refusal,
+            wire.Heartbeat: elections.on_heartbeat,
+            wire.Append: follower.on_append,
+            wire.SnapshotChunk: follower.on_snapshot_chunk,
+        }
+
+    def handle(self, message: Any, receive: Callable[[object], None]) -> None:
+        """Pass a mailbox message to the node's `receive`, and check what it does."""
+        step, kind = self._step, type(message)
+        step.message = message
+        if kind in _FROM_LEADER:
+            self._follower.prepare(message)
+        if kind not in _MESSAGES:
+            receive(message)
+            if kind is MemberDown:
+                self._elections.on_member_down(message)
+        elif self._admit(message, receive):
+            self._check_message(message)
+        else:
+            step.require(step.changed_nothing(), "M6", "acts on a message that it has refused")
+        self._end_step()
+        step.message = None
+
+    def _admit(self, message: wire.Message, receive: Callable[[object], None]) -> bool:
+        """Deliver a message, check the node's judgement of the sender, and return whether it was admitted (M6, M9)."""
+        node, require = self._node, self._step.require
+        configuration, cluster = node.configuration, node.identity.cluster
+        is_foreign = cluster and message.cluster not in (0, cluster)
+        bound = configuration.incarnations.get(message.sender)
+        is_member = bound == message.incarnation if configuration.cluster else message.sender in configuration.members
+        if is_member and not is_foreign and message.sender != node.id:
+            receive(message)
+            return True
+        dropped = dict(node.dropped)
+        receive(message)
+        reasons = [reason for reason in _IDENTITY_DROPS if node.dropped.get(reason) != dropped.get(reason)]
+        if is_foreign:
+            require(reasons, "M9", "handles a message from another cluster")
+        elif type(message) not in _REQUESTS or (bound and not message.cluster):
+            require(reasons, "M6", "handles a message from a disk that its configuration has not bound")
+        elif message.cluster and message.cluster == (cluster or configuration.cluster) and message.sender != node.id:
+            is_handled = reasons in ([], ["no member"]) or type(message) is wire.NotMember
+            require(is_handled, "E5", "refuses a request from its own cluster")
+        return not reasons
+
+    def _check_message(self, message: wire.Message) -> None:
+        node, step, kind = self._node, self._step, type(message)
+        if message.term < step.term and kind not in _WITHOUT_TERM:
+            step.require(step.changed_nothing(), "S6", "acts on a message from before its term {}", step.term)
+            if kind in _FROM_LEADER or kind is wire.VoteRequest:
+                step.owed[message.sender, wire.HigherTerm] = "E6"
+            return
+        if kind not in _WITHOUT_TERM and kind is not wire.VoteRequest:
+            step.require(node.term >= message.term, "E4", "ignores a higher term")
+        if kind in _FROM_LEADER:
+            self._elections.heard_leader(message)
+        elif self._leader is not None and kind in _REQUESTS:
+            self._elections.sticky_ms = self._leader.heard_ms + node.config.election_timeout_ms
+        rule = self._by_message.get(kind)
+        if rule is not None:
+            rule(message)
+        elif self._leader is not None and message.term == step.term:
+            self._leader.on_response(message)
+
+    def _end_step(self) -> None:
+        node, step = self._node, self._step
+        if self._leader is not None and node.term == step.term:
+            self._leader.step_ended()
+        if node.role is not step.role:
+            step.owed.clear()  # a new role or term discards the responses that wait for the disk
+            self._elections.role_changed(has_term=type(step.message) not in _WITHOUT_TERM)
+            self._leader = None if node.leading is None else LeaderRules(step, node.leading)
+        else:
+            step.require(node.term == step.term, "E3", "keeps its role in a new term")
+        step.remember()
+
+    def sent(self, receiver: str, message: wire.Message) -> None:
+        step, kind = self._step, type(message)
+        if self._node.role is not step.role:
+            self._end_step()
+        if step.owed:
+            step.owed.pop((receiver, kind), None)
+        if kind in _FROM_LEADER or kind is wire.TimeoutNow or kind is wire.ReadReply:
+            if self._leader is not None and message.term == step.term:
+                self._leader.sent(receiver, message)
+        elif isinstance(message, (wire.AppendAccepted, wire.AppendRejected)):
+            self._follower.sent(receiver, message)
+        else:
+            self._elections.sent(receiver, message)
+
+    def batch_ended(self) -> None:
+        node, step = self._node, self._step
+        self._end_step()
+        if self._leader is not None:
+            self._leader.batch_ended()
+        is_writing = node.log.writes.done < node.log.writes.issued
+        if not is_writing:
+            self._durable_term = node.term
+        for (receiver, kind), promise in step.owed.items():
+            may_wait = is_writing and (kind is not wire.HeartbeatEcho or self._durable_term < node.term)
+            step.require(may_wait, promise, "does not send {} the {.__name__} that is due", receiver, kind)
