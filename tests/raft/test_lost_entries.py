@@ -2,10 +2,20 @@
 
 import pytest
 
+from raft.changes import VOTER, Change
 from raft.entries import CONFIGURATION
 from raft.events.observer import AcknowledgedLost
 from raft.membership import Configuration
-from raft.messages import Append, AppendAccepted, AppendRejected, Heartbeat, HeartbeatEcho, WrongIncarnation
+from raft.messages import (
+    Append,
+    AppendAccepted,
+    AppendRejected,
+    Heartbeat,
+    HeartbeatEcho,
+    PreVoteReply,
+    VoteReply,
+    WrongIncarnation,
+)
 from raft.progress import PROBE, REPLICATE, Progress
 from tests.raft.member import Member, entries, leading, only, signed
 
@@ -207,3 +217,31 @@ def test_next_leader_also_rejects_the_member_that_lost_entries():
 
     assert only(WrongIncarnation, answers) != []
     assert follower.node.term == 2
+
+
+@pytest.mark.contract("D6", "M6")
+def test_member_that_lost_entries_stays_out_after_a_change_that_was_in_flight():
+    disks = {"a": 1, "b": 2, "c": 3, "d": 4}
+    member = Member(learners="d", incarnation=1, parts={"incarnations": disks, "cluster": 9})
+    node = member.node
+
+    def hear(*messages):
+        return member.hear(*[signed(each, incarnation=disks[each.sender], cluster=9) for each in messages])
+
+    def respond(ids):
+        for id in ids:
+            hear(AppendAccepted(id, 1, node.log.last_index), HeartbeatEcho(id, 1, node.role.round, 0))
+
+    member.answers_roll_calls = False
+    hear(PreVoteReply("b", 0, member.time_out()[0][1].campaign, True))
+    hear(VoteReply("b", 1, True))
+    respond("bc")
+    ticket = member.change(Change("d", VOTER))  # its target binds b's disk, and waits for d to catch up
+
+    hear(AppendRejected("b", 1, 1, 0, 0, beat(member)))
+    respond("cdcdcd")
+
+    assert member.answered(ticket) == [node.log.last_index]
+    assert node.configuration.voters == ("a", "b", "c", "d")
+    assert node.configuration.incarnations["b"] != disks["b"]
+    assert only(WrongIncarnation, hear(AppendAccepted("b", 1, 1))) != []

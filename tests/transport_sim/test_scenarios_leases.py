@@ -12,6 +12,7 @@ from raft.leader import Leader
 from raft.members.eligibility import Eligibility
 from raft.messages import HeartbeatEcho, TimeoutNow, VoteReply
 from tests.support.scenario import Scenario
+from transport_sim.checks.step import Step
 from transport_sim.checks.tenures import TenureChecker
 from transport_sim.world.checker_state import InvariantError
 
@@ -172,6 +173,7 @@ def test_leader_paused_beyond_its_lease_serves_no_stale_read(seed):
 
 @pytest.mark.contract("L2")
 def test_reads_would_be_stale_without_the_lease_expiry_check(monkeypatch):
+    monkeypatch.setattr(Step, "require", lambda *_: None)  # the rules would notice first
     monkeypatch.setattr(Leader, "lease_holds", lambda self, now: True)
     monkeypatch.setattr(Leader, "quorum_heard_ms", lambda self, now: now)
     monkeypatch.setattr(TenureChecker, "turn_ended", lambda self, host: None)  # it would notice that first (H7)
@@ -205,6 +207,7 @@ def test_restarted_voter_keeps_its_lease_promise(seed):
 
 @pytest.mark.contract("L2", "E10")
 def test_reads_would_be_stale_if_a_voter_forgot_its_lease_promise(monkeypatch):
+    monkeypatch.setattr(Step, "require", lambda *_: None)  # the rules would notice first
     make = Eligibility.__init__
     monkeypatch.setattr(Eligibility, "__init__", lambda self, node, now, has_past: make(self, node, now, False))
     with pytest.raises(InvariantError, match=f"L2: {STALE}"):

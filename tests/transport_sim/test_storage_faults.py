@@ -6,6 +6,7 @@ from raft.driver.actor import StorageBroke
 from raft.errors import OutcomeUnknown
 from tests.support.scenario import Scenario
 from transport_sim import Simulation
+from transport_sim.checks.step import Step
 from transport_sim.world.checker_state import InvariantError
 
 
@@ -37,7 +38,8 @@ def test_checker_detects_a_node_running_after_a_disk_failure():
         cluster.run(1000)
 
 
-def test_checker_detects_node_time_going_backwards():
+def test_checker_detects_node_time_going_backwards(monkeypatch):
+    monkeypatch.setattr(Step, "require", lambda *_: None)  # the rules would notice first
     with pytest.raises(InvariantError, match="E9: time went back from"), Scenario() as cluster:
         cluster.elect("n1")
         node = cluster.node("n2")

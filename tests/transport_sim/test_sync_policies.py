@@ -15,7 +15,7 @@ from raft.ready import Write
 from tests.support.scenario import Scenario
 from transport_sim import Simulation
 from transport_sim.aftermath import Aftermath
-from transport_sim.checks import evidence
+from transport_sim.checks.step import Step
 from transport_sim.faults.kinds import KINDS
 from transport_sim.replay.replaying import Recipe
 from transport_sim.setting import FORGETTING, INTERVALS, _draw_policy
@@ -183,7 +183,7 @@ def test_witness_may_be_ahead_of_the_sole_full_voter_after_a_power_loss():
 @pytest.mark.contract("S4", "S8")
 @pytest.mark.parametrize("sync", ["always", LONG])
 def test_write_lost_without_a_power_loss_is_a_violation(sync, monkeypatch):
-    monkeypatch.setattr(evidence, "_check_vote", lambda *_: None)  # it would report the vote, before anything is lost
+    monkeypatch.setattr(Step, "require", lambda *_: None)  # it would report the vote, before anything is lost
     with (
         pytest.raises(InvariantError, match="S4: n3 leads term [0-9]+ without") as broken,
         Scenario(sync=sync) as cluster,
