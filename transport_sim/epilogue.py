@@ -33,7 +33,8 @@ class Epilogue:
 
     def run(self) -> None:
         """Run the procedures; raise `InvariantError` if the logs do not converge before each one."""
-        procedures = [each for each in (self._replace_member, self._retire_new_leader) if self._rng.happens(SHARE)]
+        possible = (self._replace_member, self._retire_new_leader, self._elect_overloaded, self._add_dead_voter)
+        procedures = [each for each in possible if self._rng.happens(SHARE)]
         if self._cluster.network.places is not None:
             procedures += [self._move_and_return, self._move_past_new_leader]
         for procedure in self._rng.shuffle(procedures):
@@ -55,11 +56,7 @@ class Epilogue:
         replaced = away[0]
         for host in away:
             host.crash()
-        if not self._change(leader, Change(replaced.id, REMOVED)):
-            return
-        replaced.lose_disk(witness=self._rng.happens(0.5))
-        replaced.start()
-        if not self._add(leader, replaced):
+        if not self._replace(leader, replaced, witness=self._rng.happens(0.5)):
             return
         self._cluster.situations.reach("member-replaced")
         self._wait(1)
@@ -71,6 +68,25 @@ class Epilogue:
             host.start()
         self._wait(3)
         network.heal()
+
+    def _elect_overloaded(self, leader: Host, followers: list[Host]) -> None:
+        """Replace a member by an overloaded machine, and make it the leader while it is still applying the log."""
+        if not followers or not self._can_spare(followers[:1]):
+            return
+        replaced = followers[0]
+        replaced.is_overloaded = True
+        if self._replace(leader, replaced, witness=False):
+            self._succeeds(lambda reply: leader.transfer(replaced.id, reply))
+            self._recovery.converge()
+        replaced.is_overloaded = False
+
+    def _add_dead_voter(self, leader: Host, followers: list[Host]) -> None:
+        """Add a standby machine that dies before it has caught up, so that the leader must give up on it (M4)."""
+        for spare in [host for host in self._cluster.hosts if host is not leader and host not in followers][:1]:
+            spare.prepare_to_join()
+            spare.crash()
+            self._add(leader, spare)
+            spare.start()
 
     def _retire_new_leader(self, leader: Host, followers: list[Host]) -> None:
         """Make a new member the leader, have it remove itself, and restart it once the removal is on its disk."""
@@ -109,6 +125,14 @@ class Epilogue:
         """Whether the cluster can run without these hosts (assumption 1 of docs/contract.md)."""
         others = [host for host in self._recovery.settled if host not in hosts]
         return suffices(self._cluster.checker.configurations(), others)
+
+    def _replace(self, leader: Host, host: Host, witness: bool) -> bool:
+        host.crash()
+        if not self._change(leader, Change(host.id, REMOVED)):
+            return False
+        host.lose_disk(witness=witness)
+        host.start()
+        return self._add(leader, host)
 
     def _hand_over_to_spare(self, leader: Host, followers: list[Host]) -> Host | None:
         """Add a standby machine and make it the leader. Return it, or None on failure."""

@@ -1,4 +1,7 @@
-"""Picks the settings of a random run: members, limits, timeouts, network, disks and clocks."""
+"""Picks the settings of a random run: members, limits, timeouts, network, disks and clocks.
+
+The shares below apply where the focus of the run does not decide, see `faults/focus.py`.
+"""
 
 from __future__ import annotations
 
@@ -22,14 +25,14 @@ from .cluster import Setting
 SPARES = 2
 """Number of standby machines that may become members."""
 
-INTERVALS = 0.12
+INTERVALS = 0.06
 """Share of the runs whose disks sync at intervals."""
 FORGETTING = 0.03
 """Share of the runs whose disks never sync. Few: each crash there costs a member, so little else happens."""
 ALL_REPLIES = (1_500, 1 << 26, 1 << 26, 1 << 26)
 """Limits of the bytes of stored replies; above the limit, no command of a session is applied."""
 
-REAL_SHARE = 0.25
+REAL_SHARE = 0.15
 """Share of the runs with the real storage on their disks. They are slower than those with the model."""
 
 PRIORITIES = 0.25
@@ -79,45 +82,51 @@ def draw_setting(
         raise InvalidConfig(
             "storage", storage, "'model' when simulating a custom state machine or disks that never sync"
         )
+    focus = profile.focus
     if sync is None and not of_users and storage != REAL:
-        policy = _draw_policy(rng.fork("policy"))
+        policy = _draw_policy(rng.fork("policy"), focus)
     else:
         policy = SyncPolicy.parse(sync or ALWAYS.text)
     if storage is None:
         may_be_real = policy is not NEVER and not of_users
-        storage = REAL if may_be_real and rng.fork("storage").happens(REAL_SHARE) else MODEL
+        is_real = REAL in focus or (MODEL not in focus and rng.fork("storage").happens(REAL_SHARE))
+        storage = REAL if may_be_real and is_real else MODEL
     # Users' commands must never be too large, and each of their clients must get a session.
     max_entry_bytes, sessions = (1 << 23, 10_000) if of_users else (300, 8)
-    election_timeout_ms = rng.pick((150, 300, 300 if profile.themes else 1000))  # a race takes several timeouts
+    # A race takes several timeouts.
+    election_timeout_ms = rng.pick((150,) if focus else (150, 300, 300 if profile.themes else 1000))
     # Leases assume a bounded clock drift (L2), so no run with jumping clocks uses them.
     min_ms, max_ms = election_timeout_ms // 4, election_timeout_ms
-    promises_ms = (0,) if "clock-jump" in profile.struck else (0, min_ms, max_ms, max_ms)
+    least_ms = min_ms if "leases" in focus else 0
+    promises_ms = (0,) if "clock-jump" in profile.struck else (least_ms, min_ms, max_ms, max_ms)
     config = Config(
         election_timeout_ms=election_timeout_ms,
         commit_delay_ms=rng.fork("news").pick((0, 5, 5, 20)),
-        heartbeat_interval_ms=election_timeout_ms // rng.pick((3, 5, 10)),
+        heartbeat_interval_ms=election_timeout_ms // rng.pick((3, 5) if focus else (3, 5, 10)),
         max_append_entries=rng.pick((1, 4, 1024)),
         max_append_bytes=rng.pick((64, 512, 262_144)),
-        window_messages=rng.pick((1, 3, 64)),
-        window_bytes=rng.pick((200, 1 << 22)),
+        window_messages=rng.pick((3, 64) if focus else (1, 3, 64)),
+        window_bytes=rng.pick((2_000 if focus else 200, 1 << 22)),
         max_entry_bytes=rng.pick((max_entry_bytes, 1 << 23)),
         max_uncommitted_bytes=rng.pick((2_000, 1 << 26)),
         max_apply_entries=rng.pick((2, 4096)),
         snapshot_entries=rng.pick((10, 100, 10_000)),
         snapshot_growth_percent=rng.fork("growth").pick((0, 0, 50)),
         snapshot_tail_entries=rng.pick((0, 10, 1000)),
-        snapshot_chunk_bytes=rng.pick((200, 1000, 262_144)),
+        snapshot_chunk_bytes=rng.pick((4000 if focus else 200, 1000, 262_144)),
         lease_promise_ms=rng.pick(promises_ms),
         max_clock_drift_ppm=rng.pick((10_000, 200_000, 200_000)),
-        quiescent_timeouts=rng.pick((0, 0, 0, 2)),
+        quiescent_timeouts=rng.pick((2,) if "idle" in focus else (0, 0, 0, 2)),
         may_lose_acknowledged=int(policy.may_lose_acknowledged),
     )
     if "replication" in profile.themes:
         config = config.replaced(max_append_entries=min(config.max_append_entries, 4))
     if "snapshots" in profile.themes:
-        config = config.replaced(snapshot_entries=10, snapshot_tail_entries=0)
+        config = config.replaced(snapshot_entries=10, snapshot_tail_entries=0, snapshot_chunk_bytes=1000)
     ids = [f"n{number}" for number in range(1, nodes + 1 + (SPARES if "membership" in kinds else 0))]
     witnesses = _draw_witnesses(rng.fork("witnesses"), ids, nodes, kinds)
+    if "witness" in focus and "membership" in kinds and nodes > 2:
+        witnesses.add(ids[1])
     first = tuple(ids[:nodes])
     timeout_ms = rng.pick((500, 2_000, 10_000, 3_600_000))
     few = rng.pick((sessions, 10_000))
@@ -133,7 +142,8 @@ def draw_setting(
     )
     wanted = _draw_wanted_limits(rng.fork("wanted limits"), ids, limits)
     moving = rng.fork("places")
-    may_move = policy is ALWAYS and not of_users and "crash" in profile.struck and moving.happens(MOVING)
+    can_move = policy is ALWAYS and not of_users and "crash" in profile.struck
+    may_move = can_move and ("moves" in focus or moving.happens(MOVING))
     has_addresses = may_move and moving.happens(0.7)  # a restored cluster may have no addresses
     addresses = {id: initial_address(id) for id in first if has_addresses}
     # A node stops if its release is too old, and under the `never` policy it would lose its data on restart.
@@ -157,7 +167,9 @@ def draw_setting(
         policy=policy,
         storage=storage,
         busy=profile.busy,
-        slow_restores=rng.fork("restores").pick((0.0, 0.0, 0.5)) if "busy" in kinds else 0.0,
+        slow_restores=rng.fork("restores").pick((0.5,) if "snapshots" in focus else (0.0, 0.0, 0.5))
+        if "busy" in kinds
+        else 0.0,
         long_snapshots=rng.fork("long snapshots").pick((0.0, 0.0, 0.0, 0.5))
         if "pause" in kinds and not of_users
         else 0.0,
@@ -170,7 +182,9 @@ def draw_setting(
         may_move=may_move,
         compare_ms=COMPARE_MS if of_users or rng.fork("comparisons").happens(PROMPT_COMPARISONS) else 0,
         boards=not of_users and rng.fork("boards").happens(BOARDS),
-        reserve_bytes=1 << 26 if of_users else rng.fork("reserve").pick((1_000, 10_000, 1 << 26)),
+        reserve_bytes=1 << 26
+        if of_users
+        else rng.fork("reserve").pick((1_000,) if "disks" in focus else (1_000, 10_000, 1 << 26)),
     )
 
 
@@ -194,7 +208,7 @@ def _draw_wanted_limits(rng: RandomSource, ids: Sequence[str], first: SessionLim
 
 def _draw_feature_levels(rng: RandomSource, ids: Sequence[str], nodes: int, profile: FaultProfile) -> dict[str, int]:
     """Draw the initial feature level of each host, in some of the runs with rolling restarts."""
-    if "rolling-restart" not in profile.struck or not rng.happens(0.2):
+    if "rolling-restart" not in profile.struck or not (rng.happens(0.2) or "upgrades" in profile.focus):
         return {}
     oldest = rng.pick((1, 2))
     members = {id: rng.pick((oldest, oldest, 2, 3)) for id in ids[:nodes]}
@@ -208,11 +222,11 @@ def set_power_loss(rng: RandomSource, hosts: Sequence[Host]) -> None:
         host.disk.power_loss = power_loss
 
 
-def _draw_policy(rng: RandomSource) -> SyncPolicy:
+def _draw_policy(rng: RandomSource, focus: Sequence[str]) -> SyncPolicy:
     unit = rng.unit()
-    if unit < FORGETTING:
+    if unit < FORGETTING and "interval" not in focus and REAL not in focus:
         return NEVER
-    if unit < FORGETTING + INTERVALS:
+    if unit < FORGETTING + INTERVALS or "interval" in focus:
         return SyncPolicy.parse(rng.pick(("interval(50)", "interval(500)", "interval(5000)")))
     return ALWAYS
 

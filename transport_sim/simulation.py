@@ -17,6 +17,7 @@ from raft.errors import InvalidConfig
 from raft.reads import GRACE_TIMEOUTS
 from transport_sim.checks.cost import Meter
 from transport_sim.faults.fault_profile import draw_climate, draw_profile
+from transport_sim.faults.focus import focus_of
 from transport_sim.faults.idle_period import IdlePeriods
 from transport_sim.faults.injector import Injector
 from transport_sim.faults.kinds import KINDS
@@ -132,8 +133,9 @@ class Simulation:
         self._user_test = user_test = UserTest(machine, tuple(clients), invariant, at_end, store_workload)
         root = RandomSource(seed, DecisionLog(only))
         rng = root.fork("run")
-        drawn = draw_climate(root.fork("climate"))
-        self._profile = profile = draw_profile(root.fork("mix"), climate or drawn, self._kinds, not user_test)
+        focus = () if user_test else focus_of(seed)
+        drawn = draw_climate(root.fork("climate"), focus)
+        self._profile = profile = draw_profile(root.fork("mix"), climate or drawn, self._kinds, not user_test, focus)
         oracle = Oracle(root.fork("store"))
         application = user_test.application() if user_test else Application(oracle.versions())
         if store_workload and not application.has_side_store:
@@ -164,7 +166,7 @@ class Simulation:
             write_initial_state(
                 root.fork("past"), {host.id: host.disk for host in members}, application.bootstrap_command
             )
-        pauses_us = (50_000, 200_000, 1_000_000)
+        pauses_us = (200_000 if profile.focus else 50_000, 200_000, 1_000_000)  # races bring their own requests
         self._sync = sync
         set_power_loss(root.fork("power"), hosts)
         scheduler = self.scheduler
@@ -215,15 +217,24 @@ class Simulation:
         self._injector = Injector(
             scheduler, root.fork("injector"), self.network, hosts, profile, timeout_us, self.leader, self._replacement
         )
-        if profile.worst_moments or profile.themes:
+        if profile.worst_moments or profile.themes or (profile.focus and "worst-moment" in self._kinds):
             targeted = TargetedFaults(cluster, profile, self._injector, self.operator, self._read_at, self._propose_to)
             cluster.looked_at = targeted.turn_ended
         if "membership" in self._kinds and "crash" in profile.struck and not hosts[0].disk.forgets:
-            Turnover(cluster, root.fork("turnover"), self._injector, self._replacement, "bit-rot" in self._kinds)
+            Turnover(
+                cluster,
+                root.fork("turnover"),
+                self._injector,
+                self._replacement,
+                "bit-rot" in self._kinds,
+                profile.focus,
+            )
         self._lasting: Lasting | None = None
         if profile.lasting and not hosts[0].disk.forgets:
             rng = root.fork("lasting")
-            self._lasting = Lasting(scheduler, rng, self.network, hosts, self.leader, timeout_us, self._hold)
+            self._lasting = Lasting(
+                scheduler, rng, self.network, hosts, self.leader, timeout_us, self._hold, profile.focus
+            )
         self.neighbour = None if user_test else draw_neighbour(cluster, root, seconds)
         cluster.role_changed = self._role_changed
         cluster.storage_failed = self._injector.storage_failed

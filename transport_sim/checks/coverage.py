@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from raft.driver.requests import LEASE
+from raft.driver.requests import LEASE, STALE
 from raft.entries import CONFIGURATION
 from raft.errors import (
     ChangeInProgress,
@@ -28,6 +28,7 @@ from raft.events.observer import (
     LeadershipLost,
     MessageDropped,
     SnapshotOffered,
+    SnapshotTaken,
     TransferBegun,
     TransferEnded,
     Truncated,
@@ -37,12 +38,15 @@ from raft.machines.session_table import AHEAD, EXPIRED, FULL, NOT_KEPT, Reply
 from raft.membership import Configuration
 from raft.messages import Append, HigherTerm, Message, NoRoom, PreVoteReply, SnapshotChunk
 from raft.reads import UNCONFIRMED
+from transport_sim.world.stored_disk import StoredDisk
 
 from .quorums import is_quorum, voter_sets_of
 from .situations import Situations
 
 if TYPE_CHECKING:
     from transport_sim.world.host import Host
+
+FAR_BEHIND = 20  # committed entries that are not applied yet
 
 _SESSION = b"\x02"  # first byte of a session's command; the session and the sequence number follow
 _CLOSE = b"\x05"
@@ -97,6 +101,7 @@ class Coverage:
             Committed: self._commit_advanced,
             Truncated: self._truncated,
             SnapshotOffered: self._snapshot_offered,
+            SnapshotTaken: self._snapshot_taken,
             DownloadBegun: self._download_begun,
             CaughtUp: self._caught_up,
             ChangeEnded: self._change_ended,
@@ -138,6 +143,10 @@ class Coverage:
             self._reach("leader-lost-when-joint")
         if host.disk.is_overtaken:
             self._reach("crash-behind-overtaken")
+        if isinstance(host.disk, StoredDisk) and host.disk.has_unsynced:
+            self._reach("real-storage-crashed-unsynced")
+        if host.node.role.leader not in (None, host.id) and host.now_ms < host.node.eligibility.promised_until_ms:
+            self._reach("crash-with-open-promise")
 
     def reported_down(self, host: Host, member: str) -> None:
         """Observe a report that `member` refuses connections."""
@@ -151,12 +160,16 @@ class Coverage:
 
     def asked_to_read(self, host: Host, consistency: str) -> None:
         leading = host.node.leading
+        if leading is not None and consistency != STALE and host.node.configuration.joint:
+            self._reach("read-when-joint")
         if consistency != LEASE or leading is None or not leading.has_committed:
             return
         if not host.node.config.lease_promise_ms:
             return
         if not leading.lease_holds(host.now_ms):
             self._reach("lease-ended-by-transfer" if leading.transfers.sent_timeout_now else "lease-refused")
+            if host.is_paused and leading.lease_holds(host.node.now):
+                self._reach("lease-ended-in-pause")
         elif not leading.lease_holds(host.now_ms + self._timeout_ms // 100):
             self._reach("lease-at-its-end")
 
@@ -191,6 +204,8 @@ class Coverage:
         term, refused_ms = self._refused.get(host.id, (-1, 0))
         if term == event.term - 1 and host.now_ms - refused_ms < self._timeout_ms // 2:
             self._reach("fast-failover")
+        if host.had_another_disk and self._committed - host.node.log.applied_index >= FAR_BEHIND:
+            self._reach("replacement-elected-behind")
         configuration = host.node.configuration
         if configuration.joint:
             self._reach("elected-when-joint")
@@ -330,6 +345,11 @@ class Coverage:
                 follows = follower.node.role.leader == host.id
                 if follows and download is not None and download.snapshot.index == before:
                     self._reach("snapshot-superseded")
+
+    def _snapshot_taken(self, host: Host, event: SnapshotTaken) -> None:
+        log = host.node.log
+        if host.node.configuration.joint or log.configurations.newest_index > log.commit_index:
+            self._reach("snapshot-during-change")
 
     def _download_begun(self, host: Host, event: DownloadBegun) -> None:
         if event.size_bytes:

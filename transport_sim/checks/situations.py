@@ -33,6 +33,7 @@ SITUATIONS = {
     "append-before-base": "an append arrived with entries that were already compacted (R1)",
     "back-pressure": "a proposal was refused because too many bytes were uncommitted (R7)",
     "crash-behind-overtaken": "a machine crashed after a write finished before an earlier one (R9, D5)",
+    "real-storage-crashed-unsynced": "the real storage crashed with acknowledged entries that were not synced (D6)",
     # Progress during faults
     "able-beside-trouble": "conditions were stable for a period, with a faulty voter beside the working ones (P1)",
     "able-with-slow-disks": "the same, and every write of the working voters took longer than an election timeout (P1)",
@@ -49,6 +50,7 @@ SITUATIONS = {
     "snapshot-over-conflict": "a snapshot replaced a longer log with conflicting entries (N3)",
     "restart-from-snapshot-alone": "a node restarted from a snapshot without entries after it (N5)",
     "append-during-install": "an append arrived during the installation of a snapshot (N3)",
+    "snapshot-during-change": "a snapshot was taken while a configuration was joint or not committed (N4)",
     # Membership
     "joint-change-inherited": "a leader left a joint configuration that another one had entered (M1)",
     "joint-change-truncated": "a joint configuration was truncated, which restored the previous one (M3)",
@@ -60,6 +62,7 @@ SITUATIONS = {
     "removed-leader-handed-over": "a leader removed by a joint configuration transferred leadership first (M5)",
     "removed-leader-stepped-down": "a leader stepped down after its removal was committed (M5)",
     "member-replaced": "on the healed cluster, a member was removed and added again with a new disk (M6)",
+    "replacement-elected-behind": "a replaced member was elected while it was far behind in applying (M4, L3)",
     "spare-took-over": "on the healed cluster, a standby machine was added and became the leader (M4, L3)",
     "wrong-incarnation": "a message from another incarnation was refused (M6)",
     "witness-decided-election": "an election needed the vote of a witness (M8)",
@@ -72,6 +75,9 @@ SITUATIONS = {
     "lease-at-its-end": "a lease read arrived less than a hundredth of an election timeout before the lease ended (L2)",
     "lease-refused": "a lease read arrived at a leader whose lease had expired (L2)",
     "lease-ended-by-transfer": "a lease read arrived at a leader that had asked a successor to campaign (L2)",
+    "lease-ended-in-pause": "a lease read arrived at a suspended leader whose lease had expired meanwhile (L2)",
+    "crash-with-open-promise": "a follower crashed while its lease promise was open (E10)",
+    "read-when-joint": "a read arrived at the leader of a joint configuration (L1, M3)",
     "read-unconfirmed": "a read failed because no leader confirmed it (L1)",
     "transfer-failed": "a leadership transfer started and failed (L3)",
     "proposal-during-transfer": "a proposal was refused during a leadership transfer (L3)",

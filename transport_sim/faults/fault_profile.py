@@ -14,6 +14,8 @@ from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.network import NetworkConditions
 from transport_sim.world.rng import RandomSource
 
+from .focus import NEEDS
+
 STRUCK = (
     "partition",
     "one-way",
@@ -31,7 +33,7 @@ STRUCK = (
 LASTING = 0.3
 """Fraction of runs that have periods of constant conditions. Runs with lease attacks never do."""
 
-THEMES = ("elections", "replication", "snapshots", "reads", "membership")
+THEMES = ("elections", "replication", "snapshots", "reads", "membership", "leases", "disks")
 """The areas of the protocol in which a run may provoke races; see `targeted_faults.py`."""
 
 RACING = 0.6
@@ -188,6 +190,7 @@ class FaultProfile:
         usurper: whether there are lease attacks, where possible.
         lasting: whether there are periods of constant conditions, see `lasting.py`.
         themes: the `THEMES` that the run targets.
+        focus: the features that the run has for certain, see `focus.py`.
     """
 
     climate: str
@@ -203,10 +206,13 @@ class FaultProfile:
     usurper: bool = False
     lasting: bool = False
     themes: tuple[str, ...] = ()
+    focus: tuple[str, ...] = ()
 
 
-def draw_climate(rng: RandomSource) -> str:
-    """Draw the name of a fault profile preset, by weight."""
+def draw_climate(rng: RandomSource, focus: Sequence[str] = ()) -> str:
+    """Draw the name of a fault profile preset: by weight, or the one in `focus`, or a mild one that leaves it time."""
+    if focus:
+        return next((name for name in CLIMATES if name in focus), rng.pick(("lan", "flaky", "flaky")))
     at = rng.between(1, sum(climate.weight for climate in CLIMATES.values()))
     for name, climate in CLIMATES.items():
         at -= climate.weight
@@ -215,7 +221,9 @@ def draw_climate(rng: RandomSource) -> str:
     raise AssertionError("the random number must not exceed the sum of all weights")
 
 
-def draw_profile(rng: RandomSource, name: str, kinds: Sequence[str], may_race: bool = True) -> FaultProfile:
+def draw_profile(
+    rng: RandomSource, name: str, kinds: Sequence[str], may_race: bool = True, focus: tuple[str, ...] = ()
+) -> FaultProfile:
     """Draw a run's fault profile from the preset `name`, using only the enabled `kinds`.
 
     Each part of the profile uses its own fork of `rng`. `may_race` allows the run to provoke protocol races, which are
@@ -249,7 +257,32 @@ def draw_profile(rng: RandomSource, name: str, kinds: Sequence[str], may_race: b
             if races.happens(0.7):  # a cluster that makes no progress triggers few races
                 profile.network_conditions.drop = min(profile.network_conditions.drop, 0.01)
                 profile.pace_us *= 3
+        if focus and name not in focus:
+            _apply_focus(profile, focus, kinds)
     return profile
+
+
+def _apply_focus(profile: FaultProfile, focus: tuple[str, ...], kinds: Sequence[str]) -> None:
+    """Turn on what the focus names, as far as `kinds` allows, and turn off what would mask it."""
+    profile.focus = focus
+    profile.lasting = "lasting" in focus and "lasting" in kinds
+    profile.usurper = "usurper" in focus and "usurper" in kinds
+    themes = tuple(theme for theme in THEMES if theme in focus and (theme != "membership" or theme in kinds))
+    may_race = "worst-moment" in kinds and not (profile.lasting or profile.usurper)
+    profile.themes = (themes or profile.themes[:1]) if may_race else ()
+    struck = set(profile.struck).union(*(NEEDS.get(feature, ()) for feature in focus))
+    if "leases" in focus and len(struck) > 1:
+        struck.discard("clock-jump")
+    profile.struck = tuple(kind for kind in STRUCK if kind in struck and kind in kinds)
+    profile.worst_moments = min(profile.worst_moments, 0.3)
+    if profile.climate == "flaky":  # a cluster that is busy catching up reaches few states
+        network = profile.network_conditions
+        network.drop, network.reorder = min(network.drop, 0.01), min(network.reorder, 0.02)
+        network.usual_us = min(network.usual_us, 3_000)
+        profile.disk_speed.usual_us = min(profile.disk_speed.usual_us, 2_000)
+    if "disks" in focus:
+        profile.tearing = 1.0 if "torn-write" in kinds else 0.0
+        profile.rot = 0.3 if "bit-rot" in kinds else 0.0
 
 
 def _draw_conditions(rng: RandomSource, climate: Climate, kinds: Sequence[str]) -> NetworkConditions:

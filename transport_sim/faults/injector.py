@@ -73,8 +73,8 @@ class Injector:
             "rolling-restart": self._restart_all,
             "pause": self._pause,
             "clock-jump": self._jump,
-            "disk-error": self._break_disk,
-            "disk-full": self._fill_disk,
+            "disk-error": lambda: self.break_disk(self._victim()),
+            "disk-full": lambda: self.fill_disk(self._victim(), self._duration()),
         }
         most = {"bridge": _MIN_BRIDGE_MEMBERS, "ring": _MIN_RING_MEMBERS}
         self._actions = [
@@ -206,6 +206,8 @@ class Injector:
         return self._rng.pick(self._hosts)
 
     def _duration(self) -> int:
+        if self._profile.focus:  # a long outage would leave no time for the focus
+            return self._rng.long_tailed(50_000, 3 * self._timeout_us)
         return self._rng.long_tailed(50_000, 2 * (self._profile.pace_us or 500_000))
 
     # The network
@@ -376,17 +378,12 @@ class Injector:
         self._cut(meeting, duration_us)
         self._replacement.begin(host, comes_back=True)
 
-    def _break_disk(self) -> None:
-        victim = self._victim()
-        if self._rng.strikes("disk-error"):
+    def break_disk(self, victim: Host) -> None:
+        """Make the next sync fail."""
+        if not self._forget and self._rng.strikes("disk-error"):
             victim.disk.fails = True
 
-    def _fill_disk(self) -> None:
-        victim = self._victim()
-        duration_us = self._duration()
-        if self._rng.strikes("disk-full"):
+    def fill_disk(self, victim: Host, duration_us: int) -> None:
+        if not self._forget and self._rng.strikes("disk-full"):
             victim.disk.space.fill()
-            self._scheduler.after(duration_us, self._make_space, victim)
-
-    def _make_space(self, host: Host) -> None:
-        host.disk.make_space()
+            self._scheduler.after(duration_us, victim.disk.make_space)

@@ -43,6 +43,7 @@ class Lasting:
         leader: Callable[[], Host | None],
         timeout_us: int,
         hold: Callable[[bool], None],
+        focus: Sequence[str],
     ) -> None:
         self._scheduler = scheduler
         self._rng = rng
@@ -51,6 +52,7 @@ class Lasting:
         self._leader = leader
         self._timeout_us = timeout_us
         self._hold = hold
+        self._focus = focus
         self._stopped = False
         self._is_in_flight = False
         self._broken: list[Host] = []  # machines to restart when the period ends
@@ -79,11 +81,14 @@ class Lasting:
                 host.disk.retime()
 
     def _again(self) -> None:
-        self._scheduler.after(self._rng.between(200_000, 3_000_000), self._begin)
+        self._scheduler.after(self._rng.between(200_000, 1_000_000 if self._focus else 3_000_000), self._begin)
 
     def _begin(self) -> None:
         """Heal all faults, then inject one persistent fault on each of a few machines."""
         if self._stopped or not self._rng.strikes("lasting"):
+            return
+        if self._focus and self._leader() is None:  # the victims are chosen from a leader's configuration
+            self._scheduler.after(self._timeout_us, self._begin)
             return
         self._is_in_flight = True
         self._hold(True)
@@ -97,7 +102,9 @@ class Lasting:
             reorder=min(network_conditions.reorder, MAX_LATE),
         )
         slowest_us = 0
-        if self._rng.happens(SLOW):
+        if self._focus:  # slower disks would need more time than a short run has
+            slowest_us = self._timeout_us * 11 // 10 if "slow" in self._focus else 0
+        elif self._rng.happens(SLOW):
             slowest_us = self._timeout_us * self._rng.pick((2, 12, 12, 12, 20, 50)) // 10
         for host in self._hosts:
             host.disk.make_space()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 from transport_sim.world.host import Host
@@ -84,13 +84,21 @@ class Operator(Repeated):
         if self._rng.acts("transfer"):
             leader.transfer(target, reply)
 
-    def _change(self, leader: Host) -> None:
+    def swap_voters(self, leader: Host) -> None:
+        """Promote two hosts and demote up to two voters at once, which needs a joint configuration."""
+        voters = leader.node.configuration.voters
+        hosts = self._rng.shuffle(self._hosts)
+        coming = [(host, VOTER) for host in hosts if host.id not in voters and (host.actor or not host.starts)][:2]
+        leaving = [(host, LEARNER) for host in hosts if host.id in voters and not host.is_witness]
+        self._change(leader, coming + leaving[: min(2, len(leaving) - 1)])
+
+    def _change(self, leader: Host, parts: Sequence[tuple[Host, str]] = ()) -> None:
         if self.is_busy or not self._rng.acts("change"):
             return
         # A member whose removal is not committed may become a member again, so it must keep its disk.
         log = leader.node.log
         members = set(log.configurations.at(log.commit_index).members + log.configurations.newest.members)
-        self.ask(leader, self._draw_changes(members))
+        self.ask(leader, self._prepare(parts or self._draw_parts(), members))
 
     @property
     def waits(self) -> bool:
@@ -113,12 +121,16 @@ class Operator(Repeated):
         if leader.change(changes, reply):
             self._asked[number] = (leader, leader.starts, {change.member for change in changes})
 
-    def _draw_changes(self, members: set[str]) -> list[Change]:
+    def _draw_parts(self) -> Iterator[tuple[Host, str]]:
         """Draw up to three changes; the leader may refuse them."""
+        for host in self._rng.shuffle(self._hosts)[: self._rng.pick((1, 1, 2, 3))]:
+            yield host, self._rng.pick((VOTER, VOTER, LEARNER, REMOVED))
+
+    def _prepare(self, parts: Iterable[tuple[Host, str]], members: set[str]) -> list[Change]:
+        """Start the hosts that are to join, and return the changes to ask for."""
         changes = []
         named = set().union(*self._in_flight())  # members that may still be added must keep their disks
-        for host in self._rng.shuffle(self._hosts)[: self._rng.pick((1, 1, 2, 3))]:
-            part = self._rng.pick((VOTER, VOTER, LEARNER, REMOVED))
+        for host, part in parts:
             if part != REMOVED and host.id not in members and host.id in named:
                 continue
             if part != REMOVED and host.id not in members:

@@ -12,8 +12,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
+from itertools import permutations
 
-from raft.changes import LEARNER, VOTER, Change
+from raft.candidate import Candidate
 from raft.driver.requests import LEASE, LINEARIZABLE
 from raft.messages import (
     Append,
@@ -21,6 +22,7 @@ from raft.messages import (
     AppendRejected,
     Heartbeat,
     HeartbeatEcho,
+    HigherTerm,
     Message,
     PreVoteReply,
     ReadReply,
@@ -40,7 +42,7 @@ from .fault_profile import FaultProfile
 from .injector import Injector
 from .operator import Operator
 
-CHOSEN = 0.7  # share of a theme's races that a run uses
+CHOSEN = 0.8  # share of a theme's races that a run uses
 LEASE_READS = 30  # reads sent around the time that a lease expires
 READS = 8  # reads sent during any other race
 
@@ -105,13 +107,17 @@ class TargetedFaults:
             Race("lease ends", self._read_until_lease_expires, likely=profile.worst_moments),
         ]
         if profile.themes:
-            races.append(Race("elected", self._write, rest=4, likely=1))
+            races += [Race(moment, self._snapshot, rest=8, likely=0.2) for moment in ("configuration", "campaign")]
+            races.append(Race("elected", self._write, rest=6, likely=1))
             self._network.remember()
+        if profile.focus:
+            races.append(Race("quiescent", lambda host: injector.switch_off(host, self._lasts_us(7, 9)), likely=1))
         choice = cluster.rng.fork("races")
         for theme in profile.themes:
             races += [race for race in self._themes()[theme] if choice.happens(CHOSEN)]
         self._races: dict[str, list[Race]] = {}
         for race in races:
+            race.due_us = self._lasts_us(0, race.rest) if race.rest else 0  # or all would strike at the first chance
             self._races.setdefault(race.moment, []).append(race)
 
     def _themes(self) -> dict[str, list[Race]]:
@@ -130,7 +136,12 @@ class TargetedFaults:
             "elections": [
                 Race("uncommitted", transfer, rest=4),
                 Race("uncommitted", self._strand, rest=12),
-                Race("campaign", hold_from(VoteRequest), rest=4),
+                Race("campaign", hold_from(VoteRequest, HigherTerm), rest=4),
+                Race("uncommitted", self._split_vote, rest=16),
+                Race("uncommitted", self._injector.switch_off, rest=16),
+                Race("votes", replay(VoteReply), likely=1),
+                Race("voted", self._restart, rest=4),
+                Race("started", replay(VoteRequest), likely=1),
                 Race("campaign", hold_to(VoteReply), rest=8),
                 Race("campaign", replay(VoteReply, PreVoteReply)),
                 Race("unsynced vote", replay(VoteRequest)),
@@ -155,6 +166,9 @@ class TargetedFaults:
                 Race("download", self._stall_install, rest=10),
                 Race("download", hold_to(SnapshotChunk), rest=4),
                 Race("download", self._feed, likely=0.3),
+                Race("chunk", replay(SnapshotChunk), likely=0.2),
+                Race("chunk", self._restart, rest=10, likely=0.1),
+                Race("chunk", self._outdate_download, rest=12, likely=0.2),
                 Race("install", self._feed, likely=1),
                 Race("install", self._interrupt_install),
                 Race("started", replay(SnapshotChunk)),
@@ -170,16 +184,35 @@ class TargetedFaults:
                 Race("transfer", self._delay_timeout_now, rest=2),
             ],
             "membership": [
-                Race("uncommitted", change, rest=2),
-                Race("uncommitted", self._swap_roles, rest=2),
-                Race("elected", change),
+                Race("uncommitted", change, rest=8),
+                Race("uncommitted", self._operator.swap_voters, rest=2),
+                Race("settled", self._operator.swap_voters, rest=2),
+                Race("elected", change, likely=0.3),
                 Race("change", change, rest=2),
-                Race("change", self._strand, rest=8, likely=0.3),
+                Race("change", self._strand, rest=12, likely=0.1),
                 Race("change", hold_to(AppendAccepted), rest=4),
-                Race("joint", self._elect_while_joint, rest=4),
+                Race("joint", self._elect_while_joint, rest=8, likely=0.3),
+                Race("joint", self._strand, rest=12, likely=0.4),
+                Race("joint", self._favour_one_voter_set),
                 Race("joint", hold_from(TimeoutNow)),
                 Race("joint campaign", self._favour_one_voter_set, likely=1),
                 Race("configuration", self._restart, rest=6, likely=0.2),
+            ],
+            "leases": [
+                Race("lease", self._pause_leader, rest=12),
+                Race("lease", hold_to(HeartbeatEcho), rest=6),
+                Race("lease", transfer, rest=6),
+                Race("lease ends", self._read_until_lease_expires),
+                Race("promise", self._restart, rest=6),
+                Race("transfer", self._delay_timeout_now, rest=2),
+                Race("transfer", self._read_everywhere),
+            ],
+            "disks": [
+                Race("unsynced batch", self._restart, rest=4),
+                Race("unsynced entries", self._injector.break_disk, rest=16),
+                Race("unsynced entries", self._queue_vote, rest=5),
+                Race("voted", self._restart, rest=4),
+                Race("uncommitted", self._fill_disks, rest=20),
             ],
         }
 
@@ -209,6 +242,7 @@ class TargetedFaults:
             "overtaken": host.disk.is_overtaken,
             "configuration": log.configurations.newest_index,
             "read": node.reads.wait,
+            "unsynced batch": log.last_index > log.durable_index + 1,
         }
         if leading is None:
             moments["no leader"] = node.role.leader is None and node.term
@@ -217,12 +251,18 @@ class TargetedFaults:
             moments["unsynced vote"] = node.vote not in (None, node.id) and not node.outbox.hard_state_is_durable
             moments["unsynced entries"] = log.last_index > log.durable_index
             moments["download"] = node.snapshots.download is not None
+            moments["chunk"] = node.snapshots.download
+            moments["votes"] = isinstance(node.role, Candidate) and len(node.role.votes)
+            moments["voted"] = node.vote not in (None, node.id) and node.outbox.hard_state_is_durable and node.term
+            moments["promise"] = node.eligibility.promised_until_ms > node.now and node.eligibility.promised_until_ms
             moments["install"] = node.snapshots.installing is not None
             return moments
         timeout_ms = node.config.election_timeout_ms
         moments["elected"] = node.term
         moments["uncommitted"] = leading.first_index <= log.commit_index < log.last_index
         moments["change"] = log.configurations.newest_index > log.commit_index and log.configurations.newest_index
+        moments["settled"] = leading.has_committed and not moments["change"]
+        moments["lease"] = "lease" in self._races and leading.lease_holds(node.now) and leading.round
         moments["joint"] = node.configuration.joint
         moments["transfer"] = node.transfer is not None
         moments["quiescent"] = leading.deadline is not None and leading.deadline - node.now > timeout_ms
@@ -317,6 +357,7 @@ class TargetedFaults:
     def _delay_confirmation(self, host: Host) -> Steps:
         """Delay the messages that would confirm a read, while more reads arrive."""
         self._hold([(other, host.id) for other in self._some_except(host)], (ReadReply, HeartbeatEcho), 0.2, 1)
+        self._write(self._cluster.leader() or host)
         return self._read_for_a_while([host])
 
     def _read_until_lease_expires(self, host: Host) -> Steps:
@@ -336,32 +377,39 @@ class TargetedFaults:
         """Isolate a leader, possibly with one follower, and send it writes and reads so that its log diverges."""
         others = self._rng.shuffle(self._all_but(leader))
         along = self._rng.pick((0, 0, 1))
-        self._injector.cut(partitions.between([leader.id, *others[:along]], others[along:]), self._lasts_us(2, 5))
-        self._scheduler.after(self._lasts_us(0.2, 1.5), self._propose(leader))
-        return self._read_for_a_while([leader])
+        duration_us = self._lasts_us(2, 4)
+        self._injector.cut(partitions.between([leader.id, *others[:along]], others[along:]), duration_us)
+        for _ in range(self._rng.pick((1, 4))):
+            self._write(leader)
+        self._step(self._read_for_a_while([leader]))
+        yield duration_us / self._timeout_us
+        successor = self._cluster.leader()
+        if successor is not None and self._rng.happens(0.3):
+            self._restart(successor)  # the divergent log takes part in an election
+
+    def _split_vote(self, leader: Host) -> Steps:
+        """Restart the leader, and let several members win their pre-votes at the same instant."""
+        self._restart(leader)
+        hold = self._network.hold(set(permutations(self._cluster.setting.ids, 2)), (PreVoteReply,))
+        yield 1.6 + self._rng.unit()
+        self._network.release(hold)
+
+    def _pause_leader(self, leader: Host) -> Steps:
+        """Suspend a leader for longer than its lease. It wakes up to reads, and has not heard of a successor."""
+        duration_us = self._lasts_us(1, 3)
+        leader.pause(duration_us)
+        self._injector.cut(partitions.between([leader.id], self._all_but(leader)), duration_us + self._timeout_us // 4)
+        yield duration_us / self._timeout_us - 0.01
+        yield from self._read_for_a_while([leader])
 
     # Members
 
-    def _swap_roles(self, leader: Host) -> None:
-        """Demote voters and promote learners. This needs no catch-up, and usually needs a joint configuration."""
-        configuration = leader.node.configuration
-        members = [
-            member for member in self._rng.shuffle(configuration.members) if member not in configuration.witnesses
-        ]
-        voters = set(configuration.voters)
-        changes = []
-        for member in members[:3]:
-            if member not in voters or len(voters) > 2:
-                changes.append(Change(member, LEARNER if member in voters else VOTER))
-                voters ^= {member}
-        if not self._operator.is_busy:
-            self._operator.ask(leader, changes)
-
-    def _favour_one_voter_set(self, candidate: Host) -> None:
-        """In a joint configuration, pick one voter set and delay the votes of all other members."""
-        configuration = candidate.node.configuration
-        half = self._rng.pick(configuration.voter_sets)
-        self._hold([(other, candidate.id) for other in self._all_but(candidate) if other not in half], (VoteReply,))
+    def _favour_one_voter_set(self, host: Host) -> Steps:
+        """In a joint configuration, pick one voter set and delay the responses of all other members, during reads."""
+        favoured = self._rng.pick(host.node.configuration.voter_sets)
+        links = [(other, host.id) for other in self._all_but(host) if other not in favoured]
+        self._hold(links, (VoteReply, AppendAccepted, HeartbeatEcho), 0.3, 1)
+        return self._read_for_a_while([host])
 
     def _elect_while_joint(self, leader: Host) -> Steps:
         """Let a joint configuration replicate but not commit, then restart the leader."""
@@ -394,6 +442,30 @@ class TargetedFaults:
         if leader is not None and self._rng.happens(0.5):
             yield self._rng.unit()
             self._injector.switch_off(leader)
+
+    def _snapshot(self, host: Host) -> None:
+        """Ask for a snapshot now, as a board's storage does when it is short of space."""
+        host.node.snapshots.goal = max(host.node.snapshots.goal, host.node.log.applied_index)
+
+    def _outdate_download(self, host: Host) -> None:
+        """Delay a download while the leader takes newer snapshots."""
+        leader = self._cluster.leader() or host
+        self._hold([(leader.id, host.id)], (SnapshotChunk,), 2, 3)
+        self._scheduler.after(self._lasts_us(2, 3), self._propose(leader))
+
+    def _queue_vote(self, host: Host) -> Steps:
+        """Stall a disk during writes and then an election, so that entries and a vote wait for the same sync."""
+        host.disk.stall(self._lasts_us(0.6, 1))
+        leader = self._cluster.leader() or host
+        self._write(leader)
+        yield 0.3
+        leader.transfer(None, lambda error, result: None)
+
+    def _fill_disks(self, leader: Host) -> None:
+        """Fill the disks of the leader and of some or all of its possible successors."""
+        for id in (leader.id, *self._some_except(leader)):
+            self._injector.fill_disk(self._cluster.host(id), self._lasts_us(1, 3))
+        self._scheduler.after(self._lasts_us(1, 2), self._propose(leader))
 
     def _interrupt_install(self, host: Host) -> Steps:
         """Restart a machine during one of the writes that install a snapshot."""

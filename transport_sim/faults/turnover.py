@@ -23,7 +23,13 @@ class Turnover:
     """Starts initial members late and, if `loses_disks`, replaces hosts while another member is down."""
 
     def __init__(
-        self, cluster: Cluster, rng: RandomSource, injector: Injector, replacement: Replacement, loses_disks: bool
+        self,
+        cluster: Cluster,
+        rng: RandomSource,
+        injector: Injector,
+        replacement: Replacement,
+        loses_disks: bool,
+        focus: tuple[str, ...],
     ) -> None:
         self._cluster = cluster
         self._scheduler = cluster.scheduler
@@ -31,9 +37,9 @@ class Turnover:
         self._injector = injector
         self._replacement = replacement
         self._timeout_us = cluster.setting.config.election_timeout_ms * 1000
-        if rng.happens(LATE_STARTS):
+        if rng.happens(LATE_STARTS) or "turnover" in focus:
             self._scheduler.after(0, self._delay_minority)
-        if rng.happens(REPLACEMENTS) and loses_disks:
+        if ("turnover" in focus if focus else rng.happens(REPLACEMENTS)) and loses_disks:
             self._schedule_replacement()
 
     def _delay_minority(self) -> None:

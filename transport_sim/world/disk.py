@@ -128,6 +128,11 @@ class SimDisk(Storage):
         return bool(self._done)
 
     @property
+    def has_unsynced(self) -> bool:
+        """Whether a power loss may drop acknowledged entries."""
+        return self._unsynced > 0
+
+    @property
     def is_new(self) -> bool:
         """Whether the disk has never been written to."""
         return self.term == 0 and not self.snapshots

@@ -137,6 +137,7 @@ class Host:
         changes: counts starts, stops, pauses, clock jumps, transfers and membership changes on this host.
         restoring_us: the duration of a restore; random if None.
         failing_snapshots: overrides `World.failing_snapshots` unless None.
+        is_overloaded: whether every batch is delayed, and applies only one command.
         snapshot_us: the duration of a snapshot; random if None.
     """
 
@@ -158,6 +159,7 @@ class Host:
         self.restoring_us: int | None = None
         self.failing_snapshots: float | None = None
         self.snapshot_us: int | None = None
+        self.is_overloaded = False
         self._world = world
         self.joins = id not in world.configuration.members
         self._earlier_lease_reads = 0
@@ -504,6 +506,8 @@ class Host:
         paused_us = self._paused_until_us - world.scheduler.now_us
         if paused_us > 0:
             return paused_us
+        if self.is_overloaded:
+            return TURN_DELAY_US
         if not world.busy:
             return 0
         delay_us = self._rng.between(1, TURN_DELAY_US)
@@ -511,7 +515,7 @@ class Host:
 
     def _is_late(self) -> bool:
         """Whether the actor should defer its remaining work to the next batch."""
-        return self._lateness.strikes("busy", self._world.busy)
+        return self.is_overloaded or self._lateness.strikes("busy", self._world.busy)
 
     def _turn_ended(self) -> None:
         self._clock.ahead_us = 0
