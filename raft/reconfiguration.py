@@ -129,6 +129,12 @@ class Reconfiguration:
             self._follow_rounds(now)
         if not committed or not leader.has_committed:
             return True
+        if not known.newest.votes(node.id):
+            # This leader's removal from the voters is committed, so it steps down (thesis section 4.2.2).
+            self._answer()
+            leader.transfers.resign(now)
+            node.become_follower(node.term, None, now, "it is no voter any more")
+            return False
         # Binding a late member gives it a vote, so binding has the same preconditions as any other voter change.
         if node.identity.unbound and node.transfer is None and leader.bind(now):
             return True
@@ -143,14 +149,9 @@ class Reconfiguration:
                 self._final_index = self._enter(known.newest.left(), now)
             return True
         self._answer()
-        if known.newest.votes(node.id):
-            if self._target is None and node.transfer is None:
-                self.upgrade.advance(now)
-            return True
-        # This leader's removal from the voters is committed, so it steps down (thesis section 4.2.2).
-        leader.transfers.resign(now)
-        node.become_follower(node.term, None, now, "it is no voter any more")
-        return False
+        if self._target is None and node.transfer is None:
+            self.upgrade.advance(now)
+        return True
 
     def _has_quorum(self, target: "Configuration", now: int) -> bool:
         """Whether a majority of the new voters, with a full member among them, has acknowledged a fresh round (M17).

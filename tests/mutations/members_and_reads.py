@@ -81,8 +81,8 @@ MEMBERS_AND_READS = (
     in_core(
         "removed leader never steps down",
         "reconfiguration",
-        "        if known.newest.votes(node.id):\n",
-        "        if True:\n",
+        "        if not known.newest.votes(node.id):\n",
+        "        if False:\n",
         "tests/raft/test_changes.py",
     ),
     in_core(

@@ -3,10 +3,13 @@
 import pytest
 
 from raft.changes import LEARNER, REMOVED, VOTER, Change
+from raft.entries import CONFIGURATION, Entry
 from raft.errors import OutcomeUnknown, TermNotCommitted
+from raft.membership import Configuration
 from raft.messages import Append, AppendAccepted, PreVoteRequest, TimeoutNow
+from raft.ready import Restored
 from tests.raft.cluster import Cluster
-from tests.raft.member import ELECTION_TIMEOUT_MS, leading, shown
+from tests.raft.member import ELECTION_TIMEOUT_MS, Member, leading, only, shown
 
 REPLACE_TWO = [Change("b", REMOVED), Change("c", REMOVED), Change("d", VOTER), Change("e", VOTER)]
 
@@ -355,3 +358,18 @@ def test_completed_change_is_answered_although_another_starts_immediately():
 
     assert member.answered(first) == [3]
     assert member.answered(second) == [4]
+
+
+@pytest.mark.contract("M5")
+def test_demoted_member_that_is_elected_during_a_later_joint_change_steps_down():
+    demoted = Configuration(("b", "c"), learners=("a", "d", "e"))
+    joint = Configuration(("b", "d", "e"), outgoing=("b", "c"), learners=("a",))
+    log = tuple(Entry(index, 1, CONFIGURATION, each.encode()) for index, each in enumerate((demoted, joint), 1))
+    member = Member("a", restored=Restored(1, None, log))  # it cannot know that its demotion is committed
+    member.lead()
+    member.echo("bcde")
+
+    sent = member.acknowledge("bcde")
+
+    assert member.role == "follower"
+    assert only(TimeoutNow, sent)
