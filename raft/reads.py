@@ -64,7 +64,7 @@ class Reads:
         self._asked_ms = 0
         self._wakes_leader = False  # whether to send a request even without reads
         self.current_ms: "int | None" = None
-        # A commit index learned from a heartbeat, kept until the state machine has applied it.
+        # The commit index as of a heartbeat, kept until the state machine has applied it.
         self._expected: "tuple[int, int, int] | None" = None  # (index, time in milliseconds, leader's term)
         self._heard_round = (0, 0, 0)  # the last heartbeat round received: term, number, time
         self.served = 0
@@ -80,9 +80,17 @@ class Reads:
     def note_current(self, leader: "Leader", now: int) -> None:
         """Record when the leader's state machine was last up to date; this is unknown after it steps down."""
         log = self._node.log
-        if leader.has_committed and log.applied_index >= log.commit_index:
+        if leader.has_committed:
             # A newer leader may have committed more, but only after a quorum last acknowledged this leader.
-            self._is_current_as_of(leader.quorum_heard_ms(now))
+            self._expect(log.commit_index, leader.quorum_heard_ms(now), log.last_term)
+
+    def _expect(self, index: int, moment_ms: int, term: int) -> None:
+        """Count the state machine as up to date as of `moment_ms`, once it has applied the entry at `index`."""
+        if index <= self._node.log.readable_index:
+            self._expected = None
+            self._is_current_as_of(moment_ms)
+        elif self._expected is None or self._expected[2] != term:
+            self._expected = (index, moment_ms, term)
 
     def _is_current_as_of(self, moment_ms: int) -> None:
         if self.current_ms is None or moment_ms > self.current_ms:
@@ -165,11 +173,7 @@ class Reads:
             moment_ms = now
         elif (term, number) != (message.term, message.round - 1):
             return  # this node has restarted since it acknowledged that round
-        if message.commit <= self._node.log.readable_index:
-            self._expected = None
-            self._is_current_as_of(moment_ms)
-        elif self._expected is None or self._expected[2] != message.term:
-            self._expected = (message.commit, moment_ms, message.term)
+        self._expect(message.commit, moment_ms, message.term)
 
     def applied(self, index: int) -> None:
         """Record that the state machine has applied the entries up to `index`."""

@@ -71,8 +71,8 @@ HISTORIES = (
         (
             (
                 "raft/reads.py",
-                "self._is_current_as_of(leader.quorum_heard_ms(now))",
-                "self._is_current_as_of(now)",
+                "log.commit_index, leader.quorum_heard_ms(now),",
+                "log.commit_index, now,",
             ),
         ),
         SILENCE,

@@ -285,7 +285,7 @@ MUTATIONS = (
     in_core(
         "what a heartbeat tells to be committed counts before it is applied",
         "reads",
-        "        if message.commit <= self._node.log.readable_index:\n",
+        "        if index <= self._node.log.readable_index:\n",
         "        if True:\n",
     ),
     Mutation(

@@ -1,6 +1,6 @@
 """Staleness: what a local read may miss."""
 
-from raft.messages import Append, Heartbeat
+from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho
 from tests.raft.cluster import Cluster
 from tests.raft.member import Member, entries, leading
 
@@ -132,3 +132,20 @@ def test_staleness_ignores_the_commit_index_of_a_deposed_leader():
 
     assert member.node.log.applied_index == 4
     assert member.node.staleness_ms(5000) is None
+
+
+def test_leader_that_always_has_entries_to_apply_reports_its_actual_lag():
+    member = leading()
+    node = member.node
+    interval_ms = node.config.heartbeat_interval_ms
+    for _ in range(50):
+        member.now += interval_ms
+        node.tick(member.now)
+        index = node.propose(b"command", member.now)
+        node.step(HeartbeatEcho("b", node.term, node.role.round, index - 1, 0), member.now)
+        node.persisted(node.ready().write.number, member.now)
+        node.step(AppendAccepted("b", node.term, index), member.now)
+        node.applied(index - 1)
+
+    assert node.log.applied_index == node.log.commit_index - 1
+    assert node.staleness_ms(member.now) == interval_ms
