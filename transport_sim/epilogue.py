@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from raft.changes import REMOVED, VOTER, Change
+from raft.machines.session_commands import plain
 from transport_sim.checks.quorums import suffices
 from transport_sim.faults import partitions
 from transport_sim.world.host import Host, Reply
@@ -16,7 +17,8 @@ from transport_sim.world.host import Host, Reply
 from .cluster import Cluster
 from .recovery import HEALING_TIMEOUTS, Recovery
 
-SHARE = 0.15  # share of runs for each membership procedure; address changes happen in all runs that allow them
+SHARE = 0.2  # share of runs for each membership procedure; address changes happen in all runs that allow them
+BACKLOG = 60  # commands that an overloaded member receives just before its election
 
 
 class Epilogue:
@@ -76,6 +78,8 @@ class Epilogue:
         replaced = followers[0]
         replaced.is_overloaded = True
         if self._replace(leader, replaced, witness=False):
+            for number in range(BACKLOG):
+                leader.propose(plain(b"backlog-%d" % number), lambda error, result: None)
             self._succeeds(lambda reply: leader.transfer(replaced.id, reply))
             self._recovery.converge()
         replaced.is_overloaded = False

@@ -116,11 +116,15 @@ def draw_setting(
         snapshot_chunk_bytes=rng.pick((4000 if focus else 200, 1000, 262_144)),
         lease_promise_ms=rng.pick(promises_ms),
         max_clock_drift_ppm=rng.pick((10_000, 200_000, 200_000)),
-        quiescent_timeouts=rng.pick((2,) if "idle" in focus else (0, 0, 0, 2)),
+        quiescent_timeouts=rng.pick((0, 0, 0, 2)),
         may_lose_acknowledged=int(policy.may_lose_acknowledged),
     )
     if "replication" in profile.themes:
         config = config.replaced(max_append_entries=min(config.max_append_entries, 4))
+    if "failover" in focus:
+        config = config.replaced(heartbeat_interval_ms=election_timeout_ms // 10, lease_promise_ms=0)
+    if "idle" in focus or "lasting" in focus:  # with quiescence, the deadline for progress lies beyond a short run
+        config = config.replaced(quiescent_timeouts=2 if "idle" in focus else 0)
     if "snapshots" in profile.themes:
         config = config.replaced(snapshot_entries=10, snapshot_tail_entries=0, snapshot_chunk_bytes=1000)
     ids = [f"n{number}" for number in range(1, nodes + 1 + (SPARES if "membership" in kinds else 0))]
@@ -171,7 +175,7 @@ def draw_setting(
         if "busy" in kinds
         else 0.0,
         long_snapshots=rng.fork("long snapshots").pick((0.0, 0.0, 0.0, 0.5))
-        if "pause" in kinds and not of_users
+        if "pause" in kinds and not of_users and "lasting" not in focus
         else 0.0,
         failing_snapshots=rng.fork("snapshots").pick((0.0, 0.0, 0.0, 0.5)) if "busy" in kinds and not of_users else 0.0,
         drift_ppm=rng.fork("drift").pick((0, config.max_clock_drift_ppm, config.max_clock_drift_ppm))
@@ -222,7 +226,7 @@ def set_power_loss(rng: RandomSource, hosts: Sequence[Host]) -> None:
         host.disk.power_loss = power_loss
 
 
-def _draw_policy(rng: RandomSource, focus: Sequence[str]) -> SyncPolicy:
+def _draw_policy(rng: RandomSource, focus: Sequence[str] = ()) -> SyncPolicy:
     unit = rng.unit()
     if unit < FORGETTING and "interval" not in focus and REAL not in focus:
         return NEVER

@@ -13,13 +13,6 @@ from transport_sim import Simulation
 
 ROOT = Path(__file__).resolve().parents[2]
 SEEDS = int(os.environ.get("QUORATE_SEEDS", "200"))  # the simulator finds every deliberate bug within so many
-RARE = {
-    *("able-beside-trouble", "able-by-witness", "able-with-slow-disks", "append-during-install"),
-    *("command-without-space", "joint-change-truncated", "lease-ended-by-transfer", "quiet-leader-found-dead"),
-    *("removed-leader-stepped-down", "settled-for-long", "snapshot-over-conflict", "snapshot-superseded"),
-    *("split-vote", "voter-too-slow", "wrong-incarnation"),
-}
-"""Situations that come once in some hundred seeds; a thousand must come to each of them."""
 
 
 @pytest.mark.contract("S1", "S2", "S3", "S4", "S5", "S6", "S7", "S8", "E1", "E2", "E5", "E6", "R1", "R2", "R3", "R9")
@@ -34,8 +27,6 @@ def test_many_seeds_pass_under_all_faults():
     assert summary["runs"] == SEEDS
     assert summary["violations"] == []
     never = {name for name, count in summary["situations"].items() if count == 0}
-    if SEEDS < 1000:
-        never -= RARE
     assert never == set(), "a situation that is never reached is never tested: the faults or the workload are too tame"
 
 

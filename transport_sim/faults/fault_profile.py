@@ -212,7 +212,8 @@ class FaultProfile:
 def draw_climate(rng: RandomSource, focus: Sequence[str] = ()) -> str:
     """Draw the name of a fault profile preset: by weight, or the one in `focus`, or a mild one that leaves it time."""
     if focus:
-        return next((name for name in CLIMATES if name in focus), rng.pick(("lan", "flaky", "flaky")))
+        mild = "lan" if "lasting" in focus else rng.pick(("lan", "flaky", "flaky"))
+        return next((name for name in CLIMATES if name in focus), mild)
     at = rng.between(1, sum(climate.weight for climate in CLIMATES.values()))
     for name, climate in CLIMATES.items():
         at -= climate.weight

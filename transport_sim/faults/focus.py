@@ -8,7 +8,7 @@ Runs of a user's state machine have no focus.
 from __future__ import annotations
 
 FOCUSES = (
-    ("elections", "replication"),
+    ("elections", "replication", "failover"),
     ("snapshots", "membership"),
     ("hostile",),
     ("reads", "leases"),
@@ -23,8 +23,8 @@ FOCUSES = (
     ("idle", "moves", "upgrades"),
     ("membership", "reads"),
     ("snapshots", "real", "interval"),
-    ("lasting", "witness", "slow"),
-    ("elections", "turnover", "witness"),
+    ("lasting", "witness", "slow", "model"),
+    ("elections", "turnover", "witness", "failover"),
     (),
     ("disks", "model", "interval"),
     ("elections", "leases", "idle"),
@@ -35,6 +35,7 @@ FOCUSES = (
 - real, model: the storage. interval: disks sync at intervals.
 - lasting: periods of constant conditions. slow: all disks are slow in them.
 - usurper: lease attacks. idle: the leader may become quiescent.
+- failover: frequent heartbeats and no leases, so that a refused connection speeds up the election.
 - turnover: members start late and are replaced. witness: one initial member is a witness.
 - moves: machines change their addresses. upgrades: members begin with older releases.
 """

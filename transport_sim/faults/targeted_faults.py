@@ -137,11 +137,10 @@ class TargetedFaults:
                 Race("uncommitted", transfer, rest=4),
                 Race("uncommitted", self._strand, rest=12),
                 Race("campaign", hold_from(VoteRequest, HigherTerm), rest=4),
-                Race("uncommitted", self._split_vote, rest=16),
+                Race("uncommitted", self._split_vote, rest=12),
                 Race("uncommitted", self._injector.switch_off, rest=16),
                 Race("votes", replay(VoteReply), likely=1),
-                Race("voted", self._restart, rest=4),
-                Race("started", replay(VoteRequest), likely=1),
+                Race("rivals", self._tempt_voter, rest=1),
                 Race("campaign", hold_to(VoteReply), rest=8),
                 Race("campaign", replay(VoteReply, PreVoteReply)),
                 Race("unsynced vote", replay(VoteRequest)),
@@ -192,7 +191,7 @@ class TargetedFaults:
                 Race("change", self._strand, rest=12, likely=0.1),
                 Race("change", hold_to(AppendAccepted), rest=4),
                 Race("joint", self._elect_while_joint, rest=8, likely=0.3),
-                Race("joint", self._strand, rest=12, likely=0.4),
+                Race("joint", self._strand, rest=8),
                 Race("joint", self._favour_one_voter_set),
                 Race("joint", hold_from(TimeoutNow)),
                 Race("joint campaign", self._favour_one_voter_set, likely=1),
@@ -254,6 +253,8 @@ class TargetedFaults:
             moments["chunk"] = node.snapshots.download
             moments["votes"] = isinstance(node.role, Candidate) and len(node.role.votes)
             moments["voted"] = node.vote not in (None, node.id) and node.outbox.hard_state_is_durable and node.term
+            asked = self._network.past(host.id, VoteRequest) if node.role.leader is None and node.vote else ()
+            moments["rivals"] = any(at.message.term == node.term and at.link[0] != node.vote for at in asked)
             moments["promise"] = node.eligibility.promised_until_ms > node.now and node.eligibility.promised_until_ms
             moments["install"] = node.snapshots.installing is not None
             return moments
@@ -393,6 +394,14 @@ class TargetedFaults:
         hold = self._network.hold(set(permutations(self._cluster.setting.ids, 2)), (PreVoteReply,))
         yield 1.6 + self._rng.unit()
         self._network.release(hold)
+
+    def _tempt_voter(self, voter: Host) -> Steps:
+        """Restart a member that has voted, and let the vote requests of that term reach it before the winner does."""
+        self._hold([(other, voter.id) for other in self._all_but(voter)], (Append, Heartbeat), 0.3, 0.5)
+        self._restart(voter)
+        yield 0.25
+        for packet in list(self._network.past(voter.id, VoteRequest))[-3:]:
+            self._network.replay(packet)
 
     def _pause_leader(self, leader: Host) -> Steps:
         """Suspend a leader for longer than its lease. It wakes up to reads, and has not heard of a successor."""
