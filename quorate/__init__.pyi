@@ -111,10 +111,10 @@ from actors.metrics.selection import UnknownMetric as UnknownMetric
 from actors.storage.backup_file import DamagedBackup as DamagedBackup
 from actors.storage.backup_file import FileIsThere as FileIsThere
 from actors.storage.backup_file import NoOrdinaryFile as NoOrdinaryFile
-from actors.storage.bootstrap import MachineFailed as MachineFailed
 from actors.storage.bootstrap import NotImportable as NotImportable
-from actors.storage.member_backup import MachineNeeded as MachineNeeded
-from actors.storage.member_backup import NothingToBackUp as NothingToBackUp
+from actors.storage.member_state import MachineNeeded as MachineNeeded
+from actors.storage.member_state import NothingToBackUp as NothingToBackUp
+from actors.storage.new_cluster import MachineFailed as MachineFailed
 from actors.storage.ownership import DirectoryInTheWay as DirectoryInTheWay
 from actors.storage.policy import InvalidPolicy as InvalidPolicy
 from actors.storage.real_disk import DirectoryInUse as DirectoryInUse

@@ -49,7 +49,7 @@ MOVED = {
     ),
     ("actors.runtime", "actors.runtime"): "home=affinity",
     ("actors.storage", "actors.storage"): (
-        "content=transfers entries=address_file findings=recovery_log founding=bootstrap numbers=bootstrap "
+        "content=transfers entries=address_file findings=recovery_log founding=bootstrap numbers=new_cluster "
         "pace=disk_latency places=factories reading=real_disk upkeep=background_sync"
     ),
     ("quorate", "quorate.cli"): "command_line=main standard_error",

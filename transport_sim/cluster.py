@@ -140,11 +140,12 @@ class Cluster:
         self._digest = hashlib.blake2b(digest_size=16)
         config = setting.config
         longest_pause_ms = config.quiescent_timeouts * config.election_timeout_ms
+        self.sessions = SessionModel(setting.limits, setting.application.machine())
         self.checker = Checker(
             setting.configuration,
             setting.ids,
             config.election_timeout_ms,
-            SessionModel(setting.limits, setting.application.machine()),
+            self.sessions,
             heritage,
         )
         self.network = Network(self.scheduler, rng, setting.network_conditions, self._deliver)

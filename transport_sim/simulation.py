@@ -16,6 +16,7 @@ from raft.driver.requests import LEASE
 from raft.errors import InvalidConfig
 from raft.reads import GRACE_TIMEOUTS
 from transport_sim.checks.cost import Meter
+from transport_sim.checks.session_tables import SessionTables
 from transport_sim.faults.fault_profile import draw_climate, draw_profile
 from transport_sim.faults.focus import focus_of
 from transport_sim.faults.idle_period import IdlePeriods
@@ -180,8 +181,9 @@ class Simulation:
                 root.fork("workload"), oracle, cluster.loop.now_s, allowance_s(self.config), cluster.setting.drift_ppm
             )
         if not user_test:
+            cluster.turn_checks.append(SessionTables(cluster.sessions).turn_ended)
             self.clients = [
-                HostileClient(name, scheduler, root.fork(name), hosts, rng.pick(pauses_us), record)
+                HostileClient(name, scheduler, root.fork(name), hosts, rng.pick(pauses_us), record, admin=True)
                 for name in ("c1", "c2")
             ]
             is_pipelined = root.fork("asker").happens(pipelining.SHARE)

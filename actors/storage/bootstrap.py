@@ -2,43 +2,24 @@
 
 A directory is built under a temporary name and then renamed, so a crash leaves either a complete directory or nothing
 that a node could start from.
-
-A restored cluster must not reuse a number that the old cluster issued after the backup: a revision, a fencing token or
-a lease id. Only the state machine knows these numbers, so the machine is restored here, told to skip ahead, and saved
-again. All members of the new cluster start from that snapshot and need not know about the gap.
-
-A restored cluster must not reuse the numbers of an earlier restore either, which may have used a newer backup. Two
-restores share nothing but the wall clock, so the numbers also skip ahead to the current time.
 """
 
 from __future__ import annotations
 
 import errno
-import inspect
 import secrets
 import shutil
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import BinaryIO, TypeGuard
+from typing import BinaryIO
 
-from actors.errors import ReplayDiffers
-from actors.log import logger
-from actors.machine import is_store, make_machine, takes_snapshots, with_sessions
-from actors.runtime.gevent_actor import describe
+from actors.machine import make_machine, takes_snapshots
 from raft.changes import is_plain
-from raft.errors import FatalError, InvalidConfig, MachineDiffers
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import MalformedCommand, OutOfBounds
-from raft.machines.kv_history import FIRST_REVISION
-from raft.machines.protocols import NumberingMachine, SnapshotMachine, StateMachine
-from raft.machines.session_commands import STORE_LEVEL
-from raft.machines.session_table import SessionLimits
-from raft.machines.sessions import SnapshotSessionMachine
-from raft.machines.snapshot_reader import MalformedSnapshot
-from raft.members.recovery import SKIPPED, found_new_cluster_with_a_backup
-from raft.members.tenure import restored_cluster_id
+from raft.errors import InvalidConfig
+from raft.machines.protocols import StateMachine
+from raft.members.recovery import SKIPPED
 from raft.membership import MAX_INCARNATION, Configuration, is_id
 from raft.snapshot import Snapshot
 from raft.storage.errors import DamagedStorage, StorageError
@@ -48,9 +29,10 @@ from raft.storage.snapshots import PART, counted
 from raft.storage.store import create_from
 
 from .backup_file import BackupFile, opened_backup, path_of, path_or_stream
+from .new_cluster import MachineFailed, NewCluster, load
 from .ownership import DirectoryInTheWay, check_is_vacant, names_a_folder
 from .real_disk import WritableDirectory, make_directory, sync_directory
-from .store_section import Saved, outline, with_store_skipped
+from .store_section import Saved
 
 ProgressCallback = Callable[[int, int], object]
 """A progress callback, called with (bytes done, total bytes)."""
@@ -58,31 +40,9 @@ ProgressCallback = Callable[[int, int], object]
 MAX_GAP = 1_000_000_000_000
 """Exceeds years of writes on any cluster. Revisions end at 2**63, which leaves room for a million restores."""
 
-EPOCH_S = 1_577_836_800  # 2020-01-01 UTC
-MAX_FLOOR = 1 << 52  # reached in 2162; leaves room below 2**53, where JSON readers and floats begin to round
-
 
 class NotImportable(StorageError):
     """The snapshot cannot be imported for this member; nothing was changed."""
-
-
-class MachineFailed(StorageError):
-    """The state machine raised an error while restoring or applying commands.
-
-    Either the cluster runs a different state machine, or the same error also occurs on the cluster's nodes.
-
-    Attributes:
-        problem: what a member would report.
-    """
-
-    def __init__(self, error: Exception) -> None:
-        self.problem = str(error) if isinstance(error, FatalError) else describe(error)
-        # The remedies for a member do not apply to a tool.
-        cause = self.problem.partition(";")[0] if isinstance(error, ReplayDiffers) else describe(error)
-        super().__init__(
-            f"the state machine has failed: {cause}; specify the state machine that the cluster runs, in the "
-            "version that applied these commands"
-        )
 
 
 def import_snapshot(
@@ -174,23 +134,18 @@ def restore(
         _check_id(node)
     if type(gap) is not int or not SKIPPED <= gap <= MAX_GAP:
         raise InvalidConfig("gap", gap, f"an integer from {SKIPPED} to {MAX_GAP}")
-    floor = floor_at(time.time())
-    incarnations = {node: _random_incarnation() for node in sorted(members)}
-    addresses = {node: address for node, address in members.items() if address}
     with opened_backup(path_or_stream(file)) as source:
         _check_is_plain(members, source.snapshot.configuration)
-        cluster = restored_cluster_id(source.snapshot, gap, floor, _random_incarnation())
-        snapshot = found_new_cluster_with_a_backup(source.snapshot, incarnations, addresses, cluster, skipped=gap)
-        first = snapshot.configuration.encode()
+        new = NewCluster(source.snapshot, members, gap, time.time(), _random_incarnation)
         with _complete_or_absent(directory) as folder:
-            content = _renumbered(source.pieces, source.snapshot, gap, machine, floor)
-            for position, node in enumerate(sorted(members)):
-                place = folder / node
+            content = new.content(source.pieces, machine)
+            for position, identity in enumerate(new.identities):
+                place = folder / identity.node
                 place.mkdir(mode=0o700)
                 chunks = counted(content(), told, position * source.size, len(members) * source.size)
-                _create(place, Identity(node, incarnations[node], False, first), snapshot, chunks)
+                _create(place, identity, new.snapshot, chunks)
             sync_directory(folder)
-    return snapshot
+    return new.snapshot
 
 
 def verify_backup(file: str | Path | BinaryIO, *, machine: Callable[[], StateMachine] | None = None) -> BackupFile:
@@ -214,10 +169,10 @@ def verify_backup(file: str | Path | BinaryIO, *, machine: Callable[[], StateMac
     """
     file = path_or_stream(file)
     with opened_backup(file) as source:
-        found_new_cluster_with_a_backup(source.snapshot, {"n1": 1}, {}, _random_incarnation())
+        new = NewCluster(source.snapshot, {"n1": ""}, SKIPPED, time.time(), _random_incarnation)
         if machine is not None:
             _check_loads(machine, source.pieces)
-        for _ in _renumbered(source.pieces, source.snapshot, SKIPPED, machine, floor_at(time.time()))():
+        for _ in new.content(source.pieces, machine)():
             pass
         return BackupFile(path_of(file), source.snapshot, source.size)
 
@@ -228,7 +183,7 @@ def _check_loads(machine: Callable[[], StateMachine], saved: Saved) -> None:
         made = make_machine(machine)
         if not takes_snapshots(made):
             raise InvalidConfig("machine", machine, "a class with the methods snapshot() and restore(chunks)")
-        _restore(made, saved)
+        load(made, saved)
     except (DamagedStorage, InvalidConfig):
         raise
     except Exception as error:
@@ -280,124 +235,3 @@ def _check_is_plain(members: Mapping[str, str], stored: Configuration) -> None:
 
 def _random_incarnation() -> int:
     return 1 + secrets.randbelow(MAX_INCARNATION)
-
-
-def floor_at(unix_time_s: float) -> int:
-    """Return the minimum number from which a cluster restored at this time continues.
-
-    The unit is microseconds because no cluster sustains a million changes a second, so the clock stays ahead.
-
-    Raises:
-        InvalidConfig: the clock is so far ahead that the numbers could never be brought back below 2**53.
-    """
-    floor = max(0, int((unix_time_s - EPOCH_S) * 1_000_000))
-    if floor >= MAX_FLOOR:
-        raise InvalidConfig("clock", time.ctime(unix_time_s), "the current time; set this host's clock and try again")
-    return floor
-
-
-def _renumbered(
-    saved: Saved, snapshot: Snapshot, count: int, machine: Callable[[], StateMachine] | None, floor: int
-) -> Saved:
-    """Like `with_numbers_skipped`, but also for the store beside the state machine."""
-    try:
-        name, has_store = outline(saved)
-    except ValueError:
-        return with_numbers_skipped(saved, count, machine, floor)
-    content = saved if machine is None and has_store else with_numbers_skipped(saved, count, machine, floor)
-    if not has_store:
-        if snapshot.configuration.feature_level < STORE_LEVEL:
-            return content  # older releases must be able to read it
-        looks_like_store = name == KeyValue.name or content is not saved
-        if looks_like_store if machine is None else is_store(machine()):
-            return content
-    try:
-        return with_store_skipped(content, count, floor)
-    except ValueError as error:
-        raise MachineFailed(error) from error
-
-
-def with_numbers_skipped(
-    saved: Saved, count: int, machine: Callable[[], StateMachine] | None = None, floor: int = 0
-) -> Saved:
-    """Return the content of a backup after its state machine has skipped some numbers.
-
-    Args:
-        machine: creates a fresh state machine of the kind that the cluster runs. If None, a non-empty key-value store
-            is detected by its snapshot format, and any other content is returned unchanged.
-        floor: the minimum value from which the state machine's counters continue; see `floor_at`.
-
-    Raises:
-        MachineFailed: the state machine raised an error.
-        DamagedStorage: the backup is damaged.
-    """
-    if machine is None:
-        store = KeyValue()
-        try:
-            core = _restore(store, saved)
-            if store.revision <= FIRST_REVISION and not len(store):
-                return saved
-            store.skip_numbers(count, floor)
-        except (MalformedCommand, MalformedSnapshot, MachineDiffers):
-            return saved
-        except OutOfBounds as error:
-            raise MachineFailed(error) from error
-        return lambda: _content(core)
-    try:
-        made = make_machine(machine)
-        if _can_skip_numbers(made) and "floor" not in inspect.signature(made.skip_numbers).parameters:
-            return _skipped_without_floor(machine, saved, count, floor)
-        return skipped_by(made, saved, count, floor)
-    except (DamagedStorage, InvalidConfig):
-        raise
-    except Exception as error:
-        raise MachineFailed(error) from error
-
-
-def _skipped_without_floor(machine: Callable[[], StateMachine], saved: Saved, count: int, floor: int) -> Saved:
-    """Skip at least `floor` numbers, or just the gap if the machine cannot hold numbers that large."""
-    try:
-        skipped = skipped_by(make_machine(machine), saved, max(count, floor))
-        for _ in skipped():  # a narrow counter overflows only when it is saved
-            pass
-    except Exception as error:
-        skipped = skipped_by(make_machine(machine), saved, count)
-        logger.warning(
-            "the state machine cannot skip {} numbers ({}), so it skips {}; if you have restored this cluster before, "
-            "use a larger gap than last time, or numbers will repeat",
-            floor,
-            describe(error.__cause__ or error),
-            count,
-        )
-    return skipped
-
-
-def skipped_by(machine: StateMachine, saved: Saved, count: int, floor: int | None = None) -> Saved:
-    """Return the content after a fresh machine has skipped some numbers; unchanged if it issues no numbers."""
-    if not _can_skip_numbers(machine):
-        return saved
-    core = _restore(machine, saved)
-    if floor is None:
-        machine.skip_numbers(count)
-    else:
-        machine.skip_numbers(count, floor=floor)
-    return lambda: _content(core)
-
-
-def _content(core: SnapshotSessionMachine) -> Iterator[bytes]:
-    try:
-        yield from core.snapshot()
-    except Exception as error:
-        raise MachineFailed(error) from error
-
-
-def _restore(machine: NumberingMachine | SnapshotMachine, saved: Saved) -> SnapshotSessionMachine:
-    # Limits matter only when applying commands. No commands are applied here, so sessions are saved unchanged.
-    core = with_sessions(machine, SessionLimits())
-    assert isinstance(core, SnapshotSessionMachine), "it has `snapshot` and `restore`"
-    core.restore(saved())
-    return core
-
-
-def _can_skip_numbers(machine: StateMachine) -> TypeGuard[NumberingMachine]:
-    return all(callable(getattr(machine, method, None)) for method in ("skip_numbers", "snapshot", "restore"))

@@ -10,7 +10,7 @@ import pytest
 
 from actors import Compacted, InvalidConfig, KeyValue, LeaseExpired, LocalCluster, restore
 from actors.storage import bootstrap
-from actors.storage.bootstrap import MachineFailed
+from actors.storage.new_cluster import EPOCH_S, MachineFailed
 from actors.storage.real_disk import DirectoryInUse
 from actors.storage.survivor import recover
 from quorate.client import watches
@@ -73,7 +73,7 @@ def test_restore_invalidates_old_leases_tokens_and_watch_revisions(tmp_path):
 def test_restore_applies_the_revision_gap_to_a_store_without_revisions(tmp_path, set_clock, monkeypatch):
     monkeypatch.delattr(KeyValue, "__quorate_level__")  # like the store of release 0.1
     monkeypatch.delattr(KeyValue, "__quorate_setup__")
-    set_clock(bootstrap.EPOCH_S + 1)
+    set_clock(EPOCH_S + 1)
 
     def count(cluster):
         return cluster.txn().put("b", "1").commit(T).revision

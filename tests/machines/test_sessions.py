@@ -340,6 +340,19 @@ def test_restored_session_keeps_its_expiry_time():
     assert len(member.sessions._table) == 1
 
 
+@pytest.mark.contract("N4")
+def test_restored_replies_count_towards_the_limit():
+    member = Member(reply_bytes=100)
+    session = member.register()
+    for sequence in (1, 2):
+        member.apply(in_session(session, sequence, 1, b"a"))
+
+    member.restart()
+
+    assert member.apply(in_session(session, 3, 1, b"b")) == Reply(FULL, 100)
+    assert member.apply(in_session(session, 3, 3, b"b")) == applied(3)
+
+
 def test_snapshot_is_a_point_in_time_view():
     member = Member()
     session = member.register()

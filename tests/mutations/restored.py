@@ -31,12 +31,12 @@ RESTORED = (
     ),
     Mutation(
         "a restore does not read the clock",
-        (("actors/storage/bootstrap.py", "    floor = floor_at(time.time())\n", "    floor = 0\n"),),
+        (("actors/storage/bootstrap.py", "gap, time.time(), ", "gap, 0, "),),
         _LOCAL,
     ),
     Mutation(
         "an older backup that is restored after a newer one repeats its numbers",
-        (("actors/storage/bootstrap.py", "    return floor\n", "    return 0\n"),),
+        (("actors/storage/new_cluster.py", "    return floor\n", "    return 0\n"),),
     ),
     Mutation(
         "a restore trusts a clock that is behind",
@@ -45,7 +45,7 @@ RESTORED = (
     ),
     Mutation(
         "a machine whose skip_numbers has no floor skips only the gap",
-        (("actors/storage/bootstrap.py", "saved, max(count, floor))", "saved, count)"),),
+        (("actors/storage/new_cluster.py", "saved, max(count, floor))", "saved, count)"),),
         _LOCAL,
     ),
     Mutation(

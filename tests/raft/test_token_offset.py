@@ -2,7 +2,8 @@
 
 import pytest
 
-from actors.storage.bootstrap import MAX_FLOOR, MAX_GAP
+from actors.storage.bootstrap import MAX_GAP
+from actors.storage.new_cluster import MAX_FLOOR
 from raft.members.recovery import SKIPPED, found_new_cluster_with_a_backup
 from raft.members.tenure import restored_cluster_id, token_offset
 from raft.membership import Configuration

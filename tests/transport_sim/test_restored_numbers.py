@@ -8,8 +8,8 @@ from raft.machines import kv_history, kv_leases, kv_transactions
 from raft.machines.kv import COMPACTED, DONE, KeyValue
 from raft.machines.kv_commands import PUT
 from transport_sim import Simulation
-from transport_sim.neighbour import restored
 from transport_sim.recovery import Recovery
+from transport_sim.successors import restored
 from transport_sim.workloads.processes import start_processes
 from transport_sim.world.rng import RandomSource
 
@@ -69,7 +69,7 @@ def test_restored_cluster_reuses_no_revision_token_or_lease_id(seed):
     simulation.advance(2)
     recovery = Recovery(cluster)
     for host in cluster.hosts:
-        if host.actor is None:
+        if host.actor is None and host.starts:
             host.start()
     recovery.elect()
     recovery.converge()

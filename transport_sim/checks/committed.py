@@ -28,6 +28,7 @@ class InheritedState:
         membership: the initial members; None if the entries define them.
         skipped: how far the state machine advances its counters, so that it never reissues a number (contract M14).
         floor: the minimum value from which those counters continue.
+        first: the configuration before the inherited entries.
     """
 
     entries: Sequence[Entry] = ()
@@ -35,6 +36,7 @@ class InheritedState:
     membership: Membership | None = None
     skipped: int = 0
     floor: int = 0
+    first: Configuration | None = None
 
 
 NOTHING = InheritedState()
@@ -55,7 +57,7 @@ class CommittedLog:
         self.known = Chains()
         self.chains = [0]
         self.terms = [0]
-        self.memberships = MembershipHistory(0, Membership.read(configuration.encode()))
+        self.memberships = MembershipHistory(0, Membership.read((heritage.first or configuration).encode()))
         self.commands = sessions.applied
         self.commands_at = [0]
         self._sessions = sessions

@@ -6,11 +6,14 @@ contract. The checker compares every node's state machine with the model.
 
 from __future__ import annotations
 
-from typing import Any
+import re
+from bisect import bisect_right
+from typing import Any, NamedTuple
 
 from raft.entries import Entry
 from raft.features import SCHEMA_LEVEL
 from raft.machines import result_codec
+from raft.machines.revocations import REINSTATE, REVOCATION_LEVEL, REVOKE
 from raft.machines.session_commands import (
     CLOCK,
     CLOSE,
@@ -25,12 +28,23 @@ from raft.machines.session_commands import (
     STORE,
     STORE_LEVEL,
     STORE_SESSION,
+    TOKENS,
     Command,
     MalformedCommand,
     decode,
 )
 from raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionLimits
 from transport_sim.world.machine import Machine
+
+_TOKEN_NAME = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
+
+
+class Expected(NamedTuple):
+    """The state after an entry. A session has its last use, lowest sequence number and those of its kept replies."""
+
+    entry: int
+    sessions: dict[int, tuple[int, int, set[int]]]
+    revoked: frozenset[str]
 
 
 class _Client:
@@ -61,6 +75,12 @@ class SessionModel:
         self._level = 0
         self._is_agreed = False  # whether a log entry has set the limits, which enables the feature level 2 rules
         self._clients: dict[int, _Client] = {}
+        self._revoked: frozenset[str] = frozenset()
+        self._history = [Expected(0, {}, self._revoked)]
+
+    def at(self, index: int) -> Expected:
+        """Return the state of a member that has applied the log up to an index."""
+        return self._history[bisect_right(self._history, index, key=lambda state: state.entry) - 1]
 
     def skip_numbers(self, count: int, floor: int) -> None:
         """Advance the state machine's counters, if it has any, as happens after a restore."""
@@ -70,6 +90,14 @@ class SessionModel:
 
     def read(self, entry: Entry, feature_level: int = CLOSING_LEVEL) -> None:
         """Apply the next command in the log to the model; `feature_level` is the level at this entry."""
+        self._read(entry, feature_level)
+        before, sessions = self._history[-1].sessions, {}
+        for id, client in self._clients.items():
+            state = client.used_ms, client.lowest, set(client.kept)
+            sessions[id] = before[id] if before.get(id) == state else state  # shared, to save memory
+        self._history.append(Expected(entry.index, sessions, self._revoked))
+
+    def _read(self, entry: Entry, feature_level: int) -> None:
         latest_ms = entry.stamp_ms - self._limits.timeout_ms
         self._clients = {id: client for id, client in self._clients.items() if client.used_ms >= latest_ms}
         typed, kind = self._machine.typed, int.from_bytes(entry.data[:1])
@@ -88,6 +116,11 @@ class SessionModel:
         has_schema = typed is not None and feature_level >= SCHEMA_LEVEL
         if typed is not None and has_schema and kind == SCHEMA:
             typed.change("change_schema", entry.data[1:])
+        if kind == TOKENS and feature_level >= REVOCATION_LEVEL and _TOKEN_NAME.fullmatch(entry.data[2:]):
+            if entry.data[1:2] == REVOKE:
+                self._revoked |= {entry.data[2:].decode()}
+            elif entry.data[1:2] == REINSTATE:
+                self._revoked -= {entry.data[2:].decode()}
         try:
             command = decode(entry.data)
         except MalformedCommand:

@@ -8,6 +8,7 @@ from functools import partial
 from raft.driver.requests import LEASE, LINEARIZABLE
 from raft.errors import EntryTooLarge, NotLeader, ProposalRefused
 from raft.machines import result_codec
+from raft.machines.revocations import LIST, REINSTATE, REVOKE, token_command
 from raft.machines.session_commands import (
     CLOSING_LEVEL,
     FIRST_CHOSEN,
@@ -34,6 +35,8 @@ LATE_COPY = 0.02  # share of the commands with a duplicate that arrives later
 MAX_DELAY_US = 3_000_000  # maximum delay of such a duplicate
 GIVE_UP_AFTER = 5  # number of attempts after which a client may give up
 CLOSES = (0.02, 0.5)  # probability that a client closes its session instead of using it, even with commands in flight
+TOKEN_SHARE = 0.3  # share of the bursts of an admin that include a command about tokens
+TOKENS = ("alice", "bob", "ci@build-7", "a.b_c", "two words", "")  # the last two are invalid
 
 
 class _Session:
@@ -83,6 +86,7 @@ class HostileClient(Repeated, Ledger):
         mean_pause_us: typical time between two bursts.
         record: called with every answer.
         sessions: whether to send the commands in sessions.
+        admin: whether to revoke and reinstate tokens too.
         readings: if given, send quorum reads and lease reads to random members instead of commands.
 
     Attributes:
@@ -100,12 +104,14 @@ class HostileClient(Repeated, Ledger):
         record: Callable[..., None],
         *,
         sessions: bool = False,
+        admin: bool = False,
         readings: Readings | None = None,
     ) -> None:
         Repeated.__init__(self, scheduler, rng, mean_pause_us)
         Ledger.__init__(self, name)
         self.retries = 0
         self._has_sessions = sessions
+        self._is_admin = admin
         self._readings = readings
         self._hosts = hosts
         self._record = record
@@ -125,6 +131,10 @@ class HostileClient(Repeated, Ledger):
         return self._waiting > 0
 
     def _act(self) -> None:
+        if self._is_admin and self._rng.happens(TOKEN_SHARE):
+            data = token_command(self._rng.pick((REVOKE, REVOKE, REVOKE, REINSTATE, LIST)), self._rng.pick(TOKENS))
+            if self._rng.acts("command"):
+                self._ask(data)
         if self._readings is not None:
             self._read(self._readings)
         elif self._has_sessions:

@@ -127,6 +127,7 @@ class Host:
         actor: the running actor, or None while the node is down.
         node: the running actor's node, or the most recent node while the host is down.
         machine: the node's state machine, without the session wrapper.
+        sessions: that wrapper; None on a witness.
         replay: the check around a typed machine; None for another machine.
         accepted: see `ReplayCheck`.
         may_upgrade: whether the host may start with a later class, see `Application.waits_for_schema`.
@@ -239,6 +240,7 @@ class Host:
             WitnessMachine() if self.is_witness else with_sessions(self.machine, world.limits, wanted, make_store)
         )
         self.replay = None
+        self.sessions = machine if isinstance(machine, SessionMachine) else None
         if isinstance(machine, SessionMachine):
             if machine.side is not None:
                 machine.side.active_level = lambda: self.node.features.level

@@ -264,6 +264,8 @@ class Machine:
             raise result_codec.UnsupportedResult(result.problem)
         return result_codec.encode((result.position, result.encoded))
 
+    decode_result = staticmethod(result_codec.decode)
+
     def read(self, query: Query | None) -> Any:
         """Return the number of applied commands, or the query's result from the state machine under test."""
         self.check_is_whole("is read")

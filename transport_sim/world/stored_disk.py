@@ -32,6 +32,23 @@ from .stored_space import StoredSpace
 if TYPE_CHECKING:
     from raft.storage.disk import Operations
 
+    from .disk import SimDisk
+    from .faulty_disk import FaultyDisk
+
+
+def create_directory(files: FaultyDisk, owner: str, model: SimDisk, segment_bytes: int) -> None:
+    """Write a model disk's newest snapshot, and the entries after it, as a data directory."""
+    identity, entries = Identity(owner, model.incarnation, model.is_witness), model.entries
+    if model.snapshots:
+        snapshot, content = model.snapshots[-1]
+        store.create_from(files, identity, snapshot, [content], segment_bytes)
+        entries = [entry for entry in entries if entry.index > snapshot.index]
+    else:
+        store.create(files, identity, segment_bytes)
+    if entries or (model.term and not model.snapshots):
+        past = Write(1, model.term, model.vote, tuple(entries), cluster=model.cluster)
+        perform(files, Store(files, segment_bytes).write([past])[0])
+
 
 class StoredDisk(ByteDisk):
     """The real storage code running on a simulated disk; see `ByteDisk` for the arguments."""
@@ -77,18 +94,12 @@ class StoredDisk(ByteDisk):
 
     def _create(self) -> None:
         """Create the directory from the model's initial state: possibly a snapshot, and the entries after it."""
-        identity = Identity(self._owner, self.incarnation, self.is_witness)
+        create_directory(self.files, self._owner, self, self._segment_bytes)
         if self.snapshots:
-            snapshot, content = self.snapshots[-1]
-            store.create_from(self.files, identity, snapshot, [content], self._segment_bytes)
+            snapshot, _ = self.snapshots[-1]
             self.snapshots = self.snapshots[-1:]
             self.entries = [entry for entry in self.entries if entry.index > snapshot.index]
             self.base = (snapshot.index, snapshot.term)
-        else:
-            store.create(self.files, identity, self._segment_bytes)
-        if self.entries or (self.term and not self.snapshots):
-            past = Write(1, self.term, self.vote, tuple(self.entries), cluster=self.cluster)
-            perform(self.files, Store(self.files, self._segment_bytes).write([past])[0])
 
     # Writes
 

@@ -12,8 +12,8 @@ import click
 
 from actors.log import loguru_logger
 from actors.storage.backup_file import opened_backup
-from actors.storage.bootstrap import MachineFailed
 from actors.storage.member_backup import backup_directory
+from actors.storage.new_cluster import MachineFailed
 from actors.storage.real_disk import DirectoryInUse, held
 from actors.text import one_line
 from quorate.cli.path_type import PathType

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from actors.machine import make_machine, takes_snapshots, with_sessions
-from actors.storage.bootstrap import MachineFailed
+from actors.storage.new_cluster import MachineFailed
 from actors.storage.store_section import Saved
 from quorate.client.kv_json import as_item
 from quorate.client.kv_types import Item

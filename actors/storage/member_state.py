@@ -1,0 +1,147 @@
+"""Computes the state at the end of one member's log. It opens no file, so the simulator runs it too."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+from actors.machine import make_machine, with_sessions
+from actors.replay_check import Notes, ReplayCheck
+from raft.entries import COMMAND, Entry
+from raft.errors import InvalidConfig
+from raft.log import Log
+from raft.machines.protocols import StateMachine
+from raft.machines.session_table import SessionLimits
+from raft.machines.sessions import SnapshotSessionMachine
+from raft.membership import Configuration
+from raft.node import Node
+from raft.snapshot import Snapshot
+from raft.storage.errors import DamagedStorage, StorageError
+from raft.storage.recovery import Recovered
+from raft.storage.snapshots import SnapshotFile
+
+from .bootstrap import ProgressCallback
+from .new_cluster import MachineFailed
+
+
+class NothingToBackUp(StorageError):
+    """The directory holds no data for a backup; the message says why."""
+
+
+class MachineNeeded(StorageError):
+    """The log has commands after the newest snapshot, and only the cluster's state machine can apply them.
+
+    Attributes:
+        covered: the index of the last entry in the newest snapshot; 0 without a snapshot.
+        last: the index of the last entry in the log.
+    """
+
+    def __init__(self, covered: int, last: int) -> None:
+        super().__init__(
+            f"the log ends at entry {last:,}, but the newest snapshot ends at {covered:,}: name the cluster's state "
+            "machine, so that the later commands can be applied (for the key-value store: --machine actors:KeyValue, "
+            "or machine=KeyValue in Python)" + (", or use quorate snapshot export to leave them out" if covered else "")
+        )
+        self.covered = covered
+        self.last = last
+
+
+def member_state(
+    disk: Any,
+    found: Recovered,
+    machine: Callable[[], StateMachine] | None,
+    settings: Callable[[], tuple[SessionLimits, dict[int, int]]],
+    notes: Notes | None,
+    told: ProgressCallback = lambda done, of: None,
+) -> tuple[Snapshot, Iterable[bytes]]:
+    """Return a backup of a member's disk; see `member_backup.backup_directory` for the arguments and errors.
+
+    Args:
+        settings: returns the first session limits and the skipped entries; called only if there are commands to apply.
+        notes: the member's earlier results, see `ReplayCheck`.
+    """
+    check_is_full_member(found)
+    stored = SnapshotFile(disk, found.snapshots[-1]) if found.snapshots else None
+    covered = stored.snapshot.index if stored is not None else 0
+    entries = [entry for entry in found.restored.entries if entry.index > covered]
+    if stored is not None and not any(entry.kind == COMMAND for entry in entries):
+        return stored.snapshot, stored.pieces()
+    snapshot = described(found)
+    limits, skipped = settings()
+    core = _made(machine, limits)
+    if core is None:
+        raise MachineNeeded(covered, snapshot.index)
+    configurations = _log(found).configurations
+    core.follow_levels(lambda index: configurations.at(index).feature_level)
+    core.skipped = skipped
+    core.state.is_outdated = lambda index, stamp_ms: True  # there are no other replicas to compare with
+    return snapshot, _content(core, stored, entries, told, lambda: _checked(core, found, notes))
+
+
+def check_is_full_member(found: Recovered) -> None:
+    """Raise `NothingToBackUp` for a witness."""
+    if found.identity.is_witness:
+        raise NothingToBackUp(
+            f"{found.identity.node!r} is a witness and stores no commands: use another member's directory"
+        )
+
+
+def described(found: Recovered) -> Snapshot:
+    """Describe the state after the last entry. It has no cluster id, because that entry may be uncommitted."""
+    log = _log(found)
+    configuration = log.configurations.newest
+    if not log.last_index or not configuration.members:
+        raise NothingToBackUp(f"{found.identity.node!r} has stored nothing yet: use another member's directory")
+    return Snapshot(log.last_index, log.last_term, log.last_stamp_ms, configuration.replaced(cluster=0))
+
+
+def _log(found: Recovered) -> Log:
+    first = found.identity.first
+    return Log.restored(found.restored, Configuration.decode(first) if first else Configuration.unknown())
+
+
+def _made(machine: Callable[[], StateMachine] | None, limits: SessionLimits) -> SnapshotSessionMachine | None:
+    if machine is None:
+        return None
+    try:
+        core = with_sessions(make_machine(machine), limits)
+    except InvalidConfig:
+        raise
+    except Exception as error:
+        raise MachineFailed(error) from error
+    return core if isinstance(core, SnapshotSessionMachine) else None
+
+
+def _checked(core: SnapshotSessionMachine, found: Recovered, notes: Notes | None) -> Callable[[Entry], object]:
+    """Return `apply`. For a typed machine it checks the results, or an edited class would rewrite history."""
+    if core.hooks is None:
+        return core.apply
+    core.hooks.checksums.judge = lambda *verdict: False  # a member that has diverged can be read too
+    node = Node(found.identity.node, None, restored=found.restored)
+    return ReplayCheck(node, core, core, wall=None, notes=notes).apply
+
+
+def _content(
+    core: SnapshotSessionMachine,
+    stored: SnapshotFile | None,
+    entries: list[Entry],
+    told: ProgressCallback,
+    checked: Callable[[], Callable[[Entry], object]],
+) -> Iterator[bytes]:
+    """Yield the state machine's snapshot content after restoring the stored snapshot and applying later entries."""
+    done = stored.size if stored is not None else 0
+    of = done + sum(entry.size_bytes for entry in entries)
+    try:
+        apply = checked()
+        if stored is not None:
+            core.restore(stored.pieces())
+        for entry in entries:
+            if entry.kind == COMMAND:
+                apply(entry)
+            done += entry.size_bytes
+            told(done, of)
+        yield from core.snapshot()
+    except DamagedStorage:
+        raise
+    except Exception as error:
+        raise MachineFailed(error) from error

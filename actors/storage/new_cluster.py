@@ -1,0 +1,216 @@
+"""The initial state of a cluster that is restored from a backup. There is no I/O here, so the simulator runs it too.
+
+A restored cluster must not reuse a number that the old cluster issued after the backup: a revision, a fencing token or
+a lease id. Only the state machine knows these numbers, so the machine is restored here, told to skip ahead, and saved
+again. All members of the new cluster start from that snapshot and need not know about the gap.
+
+A restored cluster must not reuse the numbers of an earlier restore either, which may have used a newer backup. Two
+restores share nothing but the wall clock, so the numbers also skip ahead to the current time.
+"""
+
+from __future__ import annotations
+
+import inspect
+import time
+from collections.abc import Callable, Iterator, Mapping
+from typing import TypeGuard
+
+from actors.errors import ReplayDiffers
+from actors.log import logger
+from actors.machine import is_store, make_machine, with_sessions
+from actors.runtime.gevent_actor import describe
+from raft.errors import FatalError, InvalidConfig, MachineDiffers
+from raft.features import FEATURE_LEVEL
+from raft.machines.kv import KeyValue
+from raft.machines.kv_commands import MalformedCommand, OutOfBounds
+from raft.machines.kv_history import FIRST_REVISION
+from raft.machines.protocols import NumberingMachine, SnapshotMachine, StateMachine
+from raft.machines.session_commands import STORE_LEVEL
+from raft.machines.session_table import SessionLimits
+from raft.machines.sessions import SnapshotSessionMachine
+from raft.machines.snapshot_reader import MalformedSnapshot
+from raft.members.recovery import found_new_cluster_with_a_backup
+from raft.members.tenure import restored_cluster_id
+from raft.snapshot import Snapshot
+from raft.storage.errors import DamagedStorage, StorageError
+from raft.storage.identity import Identity
+
+from .store_section import Saved, outline, with_store_skipped
+
+EPOCH_S = 1_577_836_800  # 2020-01-01 UTC
+MAX_FLOOR = 1 << 52  # reached in 2162; leaves room below 2**53, where JSON readers and floats begin to round
+
+
+class MachineFailed(StorageError):
+    """The state machine raised an error while restoring or applying commands.
+
+    Either the cluster runs a different state machine, or the same error also occurs on the cluster's nodes.
+
+    Attributes:
+        problem: what a member would report.
+    """
+
+    def __init__(self, error: Exception) -> None:
+        self.problem = str(error) if isinstance(error, FatalError) else describe(error)
+        # The remedies for a member do not apply to a tool.
+        cause = self.problem.partition(";")[0] if isinstance(error, ReplayDiffers) else describe(error)
+        super().__init__(
+            f"the state machine has failed: {cause}; specify the state machine that the cluster runs, in the "
+            "version that applied these commands"
+        )
+
+
+class NewCluster:
+    """What the members of a restored cluster start from; see `bootstrap.restore` for the arguments and errors.
+
+    Args:
+        draw: returns a random incarnation.
+
+    Attributes:
+        snapshot: the snapshot that every member starts from.
+        identities: the identity of each member's storage, sorted by id.
+    """
+
+    def __init__(
+        self,
+        backup: Snapshot,
+        members: Mapping[str, str],
+        gap: int,
+        unix_time_s: float,
+        draw: Callable[[], int],
+        supported_level: int = FEATURE_LEVEL,
+    ) -> None:
+        self._gap = gap
+        self._floor = floor_at(unix_time_s)
+        incarnations = {node: draw() for node in sorted(members)}
+        addresses = {node: address for node, address in members.items() if address}
+        cluster = restored_cluster_id(backup, gap, self._floor, draw())
+        self.snapshot = found_new_cluster_with_a_backup(backup, incarnations, addresses, cluster, supported_level, gap)
+        first = self.snapshot.configuration.encode()
+        self.identities = [Identity(node, incarnation, False, first) for node, incarnation in incarnations.items()]
+
+    def content(self, saved: Saved, machine: Callable[[], StateMachine] | None) -> Saved:
+        """Return the content of `snapshot`, given that of the backup."""
+        return _renumbered(saved, self.snapshot, self._gap, machine, self._floor)
+
+
+def floor_at(unix_time_s: float) -> int:
+    """Return the minimum number from which a cluster restored at this time continues.
+
+    The unit is microseconds because no cluster sustains a million changes a second, so the clock stays ahead.
+
+    Raises:
+        InvalidConfig: the clock is so far ahead that the numbers could never be brought back below 2**53.
+    """
+    floor = max(0, int((unix_time_s - EPOCH_S) * 1_000_000))
+    if floor >= MAX_FLOOR:
+        raise InvalidConfig("clock", time.ctime(unix_time_s), "the current time; set this host's clock and try again")
+    return floor
+
+
+def _renumbered(
+    saved: Saved, snapshot: Snapshot, count: int, machine: Callable[[], StateMachine] | None, floor: int
+) -> Saved:
+    """Like `with_numbers_skipped`, but also for the store beside the state machine."""
+    try:
+        name, has_store = outline(saved)
+    except ValueError:
+        return with_numbers_skipped(saved, count, machine, floor)
+    content = saved if machine is None and has_store else with_numbers_skipped(saved, count, machine, floor)
+    if not has_store:
+        if snapshot.configuration.feature_level < STORE_LEVEL:
+            return content  # older releases must be able to read it
+        looks_like_store = name == KeyValue.name or content is not saved
+        if looks_like_store if machine is None else is_store(machine()):
+            return content
+    try:
+        return with_store_skipped(content, count, floor)
+    except ValueError as error:
+        raise MachineFailed(error) from error
+
+
+def with_numbers_skipped(
+    saved: Saved, count: int, machine: Callable[[], StateMachine] | None = None, floor: int = 0
+) -> Saved:
+    """Return the content of a backup after its state machine has skipped some numbers.
+
+    Args:
+        machine: creates a fresh state machine of the kind that the cluster runs. If None, a non-empty key-value store
+            is detected by its snapshot format, and any other content is returned unchanged.
+        floor: the minimum value from which the state machine's counters continue; see `floor_at`.
+
+    Raises:
+        MachineFailed: the state machine raised an error.
+        DamagedStorage: the backup is damaged.
+    """
+    if machine is None:
+        store = KeyValue()
+        try:
+            core = load(store, saved)
+            if store.revision <= FIRST_REVISION and not len(store):
+                return saved
+            store.skip_numbers(count, floor)
+        except (MalformedCommand, MalformedSnapshot, MachineDiffers):
+            return saved
+        except OutOfBounds as error:
+            raise MachineFailed(error) from error
+        return lambda: _content(core)
+    try:
+        made = make_machine(machine)
+        if _can_skip_numbers(made) and "floor" not in inspect.signature(made.skip_numbers).parameters:
+            return _skipped_without_floor(machine, saved, count, floor)
+        return skipped_by(made, saved, count, floor)
+    except (DamagedStorage, InvalidConfig):
+        raise
+    except Exception as error:
+        raise MachineFailed(error) from error
+
+
+def _skipped_without_floor(machine: Callable[[], StateMachine], saved: Saved, count: int, floor: int) -> Saved:
+    """Skip at least `floor` numbers, or just the gap if the machine cannot hold numbers that large."""
+    try:
+        skipped = skipped_by(make_machine(machine), saved, max(count, floor))
+        for _ in skipped():  # a narrow counter overflows only when it is saved
+            pass
+    except Exception as error:
+        skipped = skipped_by(make_machine(machine), saved, count)
+        logger.warning(
+            "the state machine cannot skip {} numbers ({}), so it skips {}; if you have restored this cluster before, "
+            "use a larger gap than last time, or numbers will repeat",
+            floor,
+            describe(error.__cause__ or error),
+            count,
+        )
+    return skipped
+
+
+def skipped_by(machine: StateMachine, saved: Saved, count: int, floor: int | None = None) -> Saved:
+    """Return the content after a fresh machine has skipped some numbers; unchanged if it issues no numbers."""
+    if not _can_skip_numbers(machine):
+        return saved
+    core = load(machine, saved)
+    if floor is None:
+        machine.skip_numbers(count)
+    else:
+        machine.skip_numbers(count, floor=floor)
+    return lambda: _content(core)
+
+
+def _content(core: SnapshotSessionMachine) -> Iterator[bytes]:
+    try:
+        yield from core.snapshot()
+    except Exception as error:
+        raise MachineFailed(error) from error
+
+
+def load(machine: NumberingMachine | SnapshotMachine, saved: Saved) -> SnapshotSessionMachine:
+    """Restore a fresh machine from a backup, and return it with its sessions."""
+    # Limits matter only when applying commands. No commands are applied here, so sessions are saved unchanged.
+    core = with_sessions(machine, SessionLimits())
+    assert isinstance(core, SnapshotSessionMachine), "it has `snapshot` and `restore`"
+    core.restore(saved())
+    return core
+
+
+def _can_skip_numbers(machine: StateMachine) -> TypeGuard[NumberingMachine]:
+    return all(callable(getattr(machine, method, None)) for method in ("skip_numbers", "snapshot", "restore"))

@@ -1,0 +1,63 @@
+"""Compares each member's sessions and revoked tokens with the model after every batch (contract C1, C5, N4, A9)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from raft.machines.revocations import Revocations, names_in
+from raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionTable
+from transport_sim.world.checker_state import InvariantError
+
+from .session_model import SessionModel
+
+if TYPE_CHECKING:
+    from transport_sim.world.host import Host
+
+
+class SessionTables:
+    """Finds a wrong table at once. A client would notice only if it retried just the right command."""
+
+    def __init__(self, model: SessionModel) -> None:
+        self._model = model
+        self._checked: dict[str, tuple[int, int]] = {}  # by host: its start count and applied index
+        self._announced: dict[Revocations, set[str]] = {}  # the tokens whose connections a member would have closed
+
+    def turn_ended(self, host: Host) -> None:
+        index = host.node.log.applied_index
+        if host.sessions is None or not host.has_machine or self._checked.get(host.id) == (host.starts, index):
+            return
+        self._checked[host.id] = host.starts, index
+        where, expected = f"at entry {index}, {host.id}", self._model.at(index)
+        table = host.sessions._table
+        found = {id: (each.used_ms, each.lowest, set(each.replies)) for id, each in table._sessions.items()}
+        if found != expected.sessions:
+            id = min(id for id in {*found, *expected.sessions} if found.get(id) != expected.sessions.get(id))
+            raise InvariantError(
+                "C1",
+                f"{where} has {found.get(id)} instead of {expected.sessions.get(id)} "
+                f"as the last use, lowest sequence number and kept replies of session {id}",
+            )
+        _check_bookkeeping(where, table)
+        self._check_revocations(where, host.sessions.revocations, expected.revoked)
+
+    def _check_revocations(self, where: str, revocations: Revocations, expected: frozenset[str]) -> None:
+        found = set(names_in(revocations.encode()))
+        if found != expected or not all(name in revocations for name in expected):
+            raise InvariantError("A9", f"{where} has revoked {sorted(found)} instead of {sorted(expected)}")
+        if missed := found - self._announced.get(revocations, found):
+            raise InvariantError("A9", f"{where} leaves the connections of the revoked tokens {sorted(missed)} open")
+        self._announced[revocations] = found
+        revocations.on_revoked = lambda: found.update(names_in(revocations.encode()))
+
+
+def _check_bookkeeping(where: str, table: SessionTable) -> None:
+    """Check what a table derives from its sessions, and must derive again after a restore."""
+    sessions = table._sessions.values()
+    kept = [sum(REPLY_OVERHEAD_BYTES + len(reply.value) for reply in each.replies.values()) for each in sessions]  # type: ignore[arg-type, misc]
+    counted = [each.reply_bytes for each in sessions]
+    if counted != kept or table.reply_bytes != sum(kept):
+        raise InvariantError(
+            "C5", f"{where} keeps {kept} reply bytes, but counts {counted}, in all {table.reply_bytes}"
+        )
+    if immortal := table._sessions.keys() - {id for _, id in table._by_use}:
+        raise InvariantError("C5", f"{where} would never expire session {min(immortal)}")
