@@ -34,7 +34,8 @@ from tests.contract.blocking_client import BlockingClient
 from tests.contract.local import RealTime, apply_in_session, close_session, open_session
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, VOTERS, Capability, Cluster, Seen, T
 from tests.micropython.interpreters import find, none_found
-from tests.support.daemons import CALM, CHECKOUT, free_ports
+from tests.support.boards import launch
+from tests.support.daemons import free_ports
 from tests.support.machines import CountingStore
 from transport_zmq.security.mesh import BOARD_FILE, Mesh, NewMember
 
@@ -233,14 +234,10 @@ class Board:
     def start(self, loss, deaf_to):
         assert not self.runs
         how = {"loss": loss, "deaf_to": deaf_to, "session_timeout_ms": self._session_timeout_ms}
+        program = ("-X", HEAP, "-m", "tests.contract.board_node", json.dumps(how))
         with self._told.open("ab") as said:
-            self._process = subprocess.Popen(
-                [*self._interpreter, "-X", HEAP, "-m", "tests.contract.board_node", json.dumps(how)],
-                cwd=self._folder,
-                env={**CALM, "MICROPYPATH": f".frozen:{CHECKOUT}"},
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=said,
+            self._process = launch(
+                self._interpreter, self._folder, program, text=False, stdout=subprocess.PIPE, stderr=said
             )
         self._reader = gevent.spawn(self._read, self._process.stdout)
 

@@ -4,15 +4,17 @@ import json
 import re
 import shutil
 import subprocess
-import time
 
 import pytest
 
 from tests.docs.pages import CHECKOUT, Block, blocks, missing, run
 from tests.micro.example import EXAMPLE, MACHINE
-from tests.micro.mixed_cluster import interpreter  # noqa: F401
+from tests.support.boards import (
+    interpreter,  # noqa: F401
+    launch,
+)
 from tests.support.daemons import free_ports
-from tests.support.patience import Patience
+from tests.support.waiting import until
 
 TEXT = "".join((CHECKOUT / "docs" / name).read_text(encoding="utf-8") for name in ("boards.md", "boards-operation.md"))
 PAGES = blocks(TEXT)
@@ -63,13 +65,8 @@ class Mesh:
         (self.place / id / "board.json").write_text(json.dumps(settings), encoding="utf-8")
 
     def start(self, id):
-        self.boards[id] = subprocess.Popen(
-            [*self.interpreter.argv, "-c", START],
-            cwd=self.place / id,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
+        self.boards[id] = launch(
+            self.interpreter.argv, self.place / id, ("-c", START), stdout=subprocess.PIPE, stderr=subprocess.STDOUT
         )
 
     def type(self, id, line):
@@ -90,10 +87,7 @@ class Mesh:
 
     def wait_for(self, id, part):
         """Wait until the status of a board has this part."""
-        patience = Patience(60)
-        while part not in self.type(id, "status()"):
-            assert not patience.is_over
-            time.sleep(0.05)
+        until(lambda: part in self.type(id, "status()"), f"has {id} {part}", 60, pause_s=0.05)
 
     def stop(self, id):
         board = self.boards.pop(id)

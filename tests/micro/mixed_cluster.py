@@ -1,26 +1,16 @@
 """Clusters of daemons and a real MicroPython process as their witness, for tests."""
 
 import json
-import os
 import subprocess
-
-import pytest
 
 from quorate.client.client import Client
 from raft.errors import RaftError
-from tests.micropython.interpreters import find, none_found
+from tests.support.boards import MAIN, launch
 from tests.support.daemons import CHECKOUT, Daemon, free_ports, leader_of, quorate
 from tests.support.operated import QUICK
 from tests.support.waiting import until
 
 TIMES = {"election_timeout_ms": 250, "heartbeat_interval_ms": 50}
-
-
-@pytest.fixture
-def interpreter():
-    """One of the interpreters, since other tests compare them: that of the smallest boards if it is there."""
-    found = {interpreter.name: interpreter for interpreter in find()}
-    return found.get("i386") or next(iter(found.values()), None) or none_found()
 
 
 class Board:
@@ -44,12 +34,10 @@ class Board:
     def edit(self, **changes):
         (self.folder / "board.json").write_text(json.dumps(self.settings | changes))
 
-    def start(self, modules=CHECKOUT, program=("-m", "micro.main")):
-        environment = {**os.environ, "MICROPYPATH": f"{modules}:.frozen"}
+    def start(self, modules=CHECKOUT, program=MAIN):
         with open(self.folder / "log", "a") as log:
-            command = [*self._interpreter.argv, *program]
-            self._process = subprocess.Popen(
-                command, cwd=self.folder, env=environment, stdin=subprocess.PIPE, stdout=log, stderr=log, text=True
+            self._process = launch(
+                self._interpreter.argv, self.folder, program, modules=modules, stdout=log, stderr=log
             )
         return self
 

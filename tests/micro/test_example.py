@@ -3,7 +3,8 @@
 import signal
 
 from tests.micro.example import EXAMPLE, MACHINE
-from tests.micro.mixed_cluster import interpreter, mesh_of_three  # noqa: F401
+from tests.micro.mixed_cluster import mesh_of_three
+from tests.support.boards import interpreter  # noqa: F401
 from tests.support.daemons import CHECKOUT
 from tests.support.socket_fixtures import closing, nothing_left_behind  # noqa: F401
 from tests.support.waiting import until

@@ -1,8 +1,8 @@
 """`quorate put`, `get`, `delete`, `watch` and `status` with --mesh, against boards that are MicroPython processes."""
 
 import json
-import os
 import signal
+import socket
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -13,7 +13,8 @@ from click.testing import CliRunner
 from quorate.cli.main import cli
 from tests.micro.packages import CHECKOUT
 from tests.micropython.interpreters import find, none_found
-from tests.support.boards import free_udp_ports
+from tests.support.boards import launch
+from tests.support.daemons import free_ports
 
 PATIENT = ("--timeout", "60")
 
@@ -23,8 +24,8 @@ def quorate(*arguments, **environment):
     return result.exit_code, result.output
 
 
-def start(stack, argv, **options):
-    process = stack.enter_context(subprocess.Popen(argv, stdin=subprocess.PIPE, text=True, **options))
+def owned(stack, process):
+    stack.enter_context(process)
     stack.callback(process.kill)
     return process
 
@@ -32,7 +33,7 @@ def start(stack, argv, **options):
 @pytest.mark.system
 def test_laptop_writes_reads_and_watches_a_mesh_that_loses_its_leader(tmp_path, monkeypatch):
     interpreter = (find() or none_found())[0]
-    addresses = [f"{id}=127.0.0.1:{port}" for id, port in zip("abc", free_udp_ports(3), strict=True)]
+    addresses = [f"{id}=127.0.0.1:{port}" for id, port in zip("abc", free_ports(3, socket.SOCK_DGRAM), strict=True)]
     assert quorate("boards", "create", "--directory", str(tmp_path), "--client", "laptop", *addresses)[0] == 0
     monkeypatch.setenv("QUORATE_MESH", str(tmp_path / "laptop" / "client.json"))
     command = [sys.executable, "-m", "quorate"]
@@ -42,12 +43,11 @@ def test_laptop_writes_reads_and_watches_a_mesh_that_loses_its_leader(tmp_path, 
         return ran.returncode, ran.stdout + ran.stderr
 
     with ExitStack() as stack:
-        environment = {**os.environ, "MICROPYPATH": f".frozen:{CHECKOUT}"}
-        argv = [*interpreter.argv, "-m", "micro.main"]
-        boards = {id: start(stack, argv, cwd=tmp_path / id, env=environment) for id in "abc"}
+        boards = {id: owned(stack, launch(interpreter.argv, tmp_path / id)) for id in "abc"}
 
         assert run("put", "setpoint", "21.5", *PATIENT) == (0, "ok\n")
-        watch = start(stack, [*command, "watch", "--prefix", "--initial", "set", "--json", *PATIENT], stdout=-1)
+        watching = [*command, "watch", "--prefix", "--initial", "set", "--json", *PATIENT]
+        watch = owned(stack, subprocess.Popen(watching, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
         assert json.loads(watch.stdout.readline())["value"] == "21.5"
         assert run("put", "--value-json", "setpoint", "21.7", *PATIENT) == (0, "ok\n")
         assert json.loads(watch.stdout.readline())["value"] == 21.7

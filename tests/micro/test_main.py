@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import os
 import queue
 import subprocess
 import textwrap
@@ -10,8 +9,7 @@ import threading
 
 import pytest
 
-from tests.micro.packages import CHECKOUT
-from tests.micropython.interpreters import find, none_found
+from tests.support.boards import launch, smallest_interpreter
 from tests.support.patience import Patience
 
 SETTINGS = {"id": "a", "link": "udp://127.0.0.1:0", "peers": {}, "config": {"election_timeout_ms": 300}}
@@ -56,13 +54,11 @@ class Program:
     """A board's `main.py`, running on the unix port."""
 
     def __init__(self, folder, source):
-        interpreters = {interpreter.name: interpreter for interpreter in find()}
-        interpreter = interpreters.get("i386") or next(iter(interpreters.values()), None) or none_found()
-        self.process = subprocess.Popen(
-            [*interpreter.argv, "-c", PRELUDE + textwrap.dedent(source)],
-            cwd=folder,
-            env={**os.environ, "MICROPYPATH": f".frozen:{CHECKOUT}"},
-            stdin=subprocess.PIPE,
+        self.process = launch(
+            smallest_interpreter().argv,
+            folder,
+            ("-c", PRELUDE + textwrap.dedent(source)),
+            text=False,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             bufsize=0,

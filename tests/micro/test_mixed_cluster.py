@@ -2,15 +2,8 @@
 
 import subprocess
 
-from tests.micro.mixed_cluster import (
-    Board,
-    Writer,
-    addresses,
-    create,
-    interpreter,  # noqa: F401
-    leader_that_hears_the_board,
-    servers,
-)
+from tests.micro.mixed_cluster import Board, Writer, addresses, create, leader_that_hears_the_board, servers
+from tests.support.boards import interpreter  # noqa: F401
 from tests.support.daemons import free_ports, leader_of, quorate
 from tests.support.socket_fixtures import closing, nothing_left_behind  # noqa: F401
 from tests.support.waiting import until

@@ -2,8 +2,8 @@
 
 import ast
 import json
-import os
 import shutil
+import socket
 import subprocess
 import time
 
@@ -11,10 +11,11 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.commands.boards import command
-from tests.micro.packages import CHECKOUT
 from tests.micropython.interpreters import find, none_found
-from tests.support.boards import free_udp_ports
+from tests.support.boards import launch
+from tests.support.daemons import free_ports
 from tests.support.patience import Patience
+from tests.support.waiting import until
 
 CONFIG = {"election_timeout_ms": 300}
 
@@ -25,7 +26,9 @@ class RunningMesh:
     def __init__(self, folder, interpreter):
         self.folder, self.interpreter = folder, interpreter
         self.processes = {}
-        self.addresses = {id: f"127.0.0.1:{port}" for id, port in zip("abc", free_udp_ports(3), strict=True)}
+        self.addresses = {
+            id: f"127.0.0.1:{port}" for id, port in zip("abc", free_ports(3, socket.SOCK_DGRAM), strict=True)
+        }
         self.run("create", *(f"{id}={address}" for id, address in self.addresses.items()))
         for file in folder.glob("mesh/*/board.json"):
             file.write_text(json.dumps(json.loads(file.read_text()) | {"config": CONFIG}))
@@ -44,14 +47,7 @@ class RunningMesh:
         (self.folder / id).mkdir(exist_ok=True)
         text = (self.folder / "mesh" / id / "board.json").read_text()
         (self.folder / id / "board.json").write_text(text.replace("0.0.0.0", "127.0.0.1"))
-        self.processes[id] = subprocess.Popen(
-            [*self.interpreter.argv, "-m", "micro.main"],
-            cwd=self.folder / id,
-            env=os.environ | {"MICROPYPATH": f".frozen:{CHECKOUT}"},
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-        )
+        self.processes[id] = launch(self.interpreter.argv, self.folder / id, stdout=subprocess.PIPE)
 
     def stop(self, id):
         if process := self.processes.pop(id, None):
@@ -73,11 +69,9 @@ class RunningMesh:
         except (ValueError, SyntaxError):
             return answer
 
-    def until(self, expected, id, line):
-        patience = Patience(60)
-        while (answer := self.ask(id, line)) != expected:
-            assert not patience.is_over, answer
-            time.sleep(0.05)
+    def expect(self, answer, id, line):
+        """Repeat a line until it has this answer."""
+        until(lambda: self.ask(id, line) == answer, lambda: f"{line}: {self.ask(id, line)}", 60, pause_s=0.05)
 
     def change(self, line, members):
         """Type a membership change on the leader, again if leadership moves, until it is in force."""
@@ -87,7 +81,7 @@ class RunningMesh:
                 if self.ask(id, "status()['role']") == "leader":
                     answer = self.ask(id, line)
                     if self.ask(id, "status()['members']") == members:
-                        return self.until(None, id, "await put('changed', 'yes')")
+                        return self.expect(None, id, "await put('changed', 'yes')")
                     assert not patience.is_over, answer
             assert not patience.is_over, "no leader"
             time.sleep(0.05)
@@ -104,7 +98,7 @@ def mesh(tmp_path):
         for id in "abc":
             mesh.start(id)
         for id in "abc":
-            mesh.until(None, id, "await put('greeting', 'hello')")
+            mesh.expect(None, id, "await put('greeting', 'hello')")
         yield mesh
     finally:
         for id in list(mesh.processes):
@@ -116,14 +110,14 @@ def mesh(tmp_path):
 def test_erased_board_is_replaced_without_restarting_the_others(mesh, moves):
     mesh.erase("c")
 
-    mesh.run("replace", f"c=127.0.0.1:{free_udp_ports(1)[0]}" if moves else "c")
+    mesh.run("replace", f"c=127.0.0.1:{free_ports(1, socket.SOCK_DGRAM)[0]}" if moves else "c")
     mesh.change("await remove('c')", ["a", "b"])
     mesh.start("c")
     mesh.add("c", ["a", "b", "c"])
 
     mesh.stop("a")  # now every write needs c
-    mesh.until(None, "c", "await put('after', 'yes')")
-    mesh.until("hello", "c", "await get('greeting')")
+    mesh.expect(None, "c", "await put('after', 'yes')")
+    mesh.expect("hello", "c", "await get('greeting')")
 
 
 def test_erased_board_that_started_with_its_old_file_can_be_added_again(mesh):
@@ -134,7 +128,7 @@ def test_erased_board_that_started_with_its_old_file_can_be_added_again(mesh):
     mesh.add("c", ["a", "b", "c"])
 
     mesh.stop("a")
-    mesh.until("hello", "c", "await get('greeting')")
+    mesh.expect("hello", "c", "await get('greeting')")
 
 
 def test_removed_board_gives_its_address_to_a_board_with_new_keys(mesh):
@@ -148,5 +142,5 @@ def test_removed_board_gives_its_address_to_a_board_with_new_keys(mesh):
     mesh.add("d", ["a", "b", "d"])
 
     mesh.stop("a")
-    mesh.until(None, "d", "await put('after', 'yes')")
-    mesh.until("hello", "d", "await get('greeting')")
+    mesh.expect(None, "d", "await put('after', 'yes')")
+    mesh.expect("hello", "d", "await get('greeting')")

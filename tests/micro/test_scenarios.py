@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 
-from tests.micro.mixed_cluster import interpreter  # noqa: F401
 from tests.micro.scripts import SCENARIOS, SOURCE
+from tests.support.boards import interpreter  # noqa: F401
 
 
 @pytest.mark.parametrize("name", SCENARIOS)

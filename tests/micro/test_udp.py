@@ -1,6 +1,5 @@
 """The same transport on boards and on CPython, over real sockets."""
 
-import os
 import socket
 import subprocess
 import sys
@@ -9,19 +8,18 @@ import pytest
 
 from micro.udp import Socket, address_of
 from tests.micro.packages import CHECKOUT
-from tests.support.boards import free_udp_ports
+from tests.support.boards import launch
+from tests.support.daemons import free_ports
 
 
 def start(interpreter, *arguments):
-    return subprocess.Popen(
-        [*interpreter, "-m", "tests.micro.udp_member", *arguments], cwd=CHECKOUT,
-        env={**os.environ, "PYTHONDONTWRITEBYTECODE": "1"}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-    )  # fmt: skip
+    program = ("-m", "tests.micro.udp_member", *map(str, arguments))
+    return launch(interpreter, CHECKOUT, program, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
 
 @pytest.mark.parametrize("other", ["the same interpreter", "CPython"])
 def test_two_processes_exchange_messages_also_after_a_restart(micropython, other):
-    port_a, port_b = free_udp_ports(2)
+    port_a, port_b = free_ports(2, socket.SOCK_DGRAM)
     a = start((sys.executable,) if other == "CPython" else micropython.argv, "a", port_a, port_b)
     try:
         for _ in range(2):

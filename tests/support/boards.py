@@ -1,13 +1,37 @@
 """Boards as processes of MicroPython's unix port."""
 
-import socket
+import subprocess
+
+import pytest
+
+from tests.micropython.interpreters import find, none_found
+from tests.support.daemons import CALM, CHECKOUT
+
+MAIN = ("-m", "micro.main")
 
 
-def free_udp_ports(count):
-    sockets = [socket.socket(socket.AF_INET, socket.SOCK_DGRAM) for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [str(each.getsockname()[1]) for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
+def smallest_interpreter():
+    """One of the interpreters, since other tests compare them: that of the smallest boards if it is there."""
+    found = {interpreter.name: interpreter for interpreter in find()}
+    return found.get("i386") or next(iter(found.values()), None) or none_found()
+
+
+@pytest.fixture
+def interpreter():
+    return smallest_interpreter()
+
+
+def launch(argv, folder, program=MAIN, *, modules=CHECKOUT, text=True, **settings):
+    """Start a board and return its process, whose standard input is a pipe to the prompt.
+
+    Args:
+        argv: the command that starts the interpreter.
+        folder: the board's file system, with its `board.json`.
+        program: the interpreter's arguments.
+        modules: where it finds modules, as in `MICROPYPATH`.
+        settings: for `subprocess.Popen`.
+    """
+    environment = {**CALM, "MICROPYPATH": f".frozen:{modules}"}
+    return subprocess.Popen(
+        [*argv, *program], cwd=folder, env=environment, stdin=subprocess.PIPE, text=text, **settings
+    )

@@ -5,7 +5,8 @@ import subprocess
 
 import pytest
 
-from tests.micro.mixed_cluster import Board, Writer, addresses, create, interpreter, mesh_of_three, servers  # noqa: F401
+from tests.micro.mixed_cluster import Board, Writer, addresses, create, mesh_of_three, servers
+from tests.support.boards import interpreter  # noqa: F401
 from tests.support.daemons import CHECKOUT, Daemon, free_ports, quorate
 from tests.support.operated import QUICK
 from tests.support.waiting import until
