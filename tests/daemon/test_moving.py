@@ -8,17 +8,16 @@ import pytest
 
 from quorate.client.client import Client
 from tests.daemon.keys import Keys
-from tests.daemon.moving import QUICK, Cluster, elsewhere, known, members_of
-from tests.support.daemons import Daemon, free_ports, leader_of, quorate, trio
+from tests.support.daemon_cluster import IDS, Daemons
+from tests.support.daemons import Daemon, free_ports, leader_of, quorate, ready, trio
 from tests.support.waiting import until
 
 T = 30.0
+QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "100")
 
 
-def ready(*daemons):
-    for daemon in daemons:
-        until(lambda daemon=daemon: daemon.is_ready or not daemon.runs, daemon.told)
-        assert daemon.runs, daemon.told
+def members_of(daemons):
+    return ",".join(f"{daemon.id}={daemon.address}" for daemon in daemons)
 
 
 class Watched:
@@ -49,71 +48,70 @@ def port_of(address):
 
 
 @pytest.fixture(params=["plain", "with keys"])
-def cluster(request, tmp_path, closing):
+def keys(request, tmp_path):
+    if request.param == "plain":
+        return None
+    keys = Keys(tmp_path)
+    for id in IDS:
+        keys.make(id, "peer")
+    keys.make("ann", "client")
+    return keys
+
+
+def connect(cluster, keys):
+    if keys is None:
+        return Client(cluster.endpoints)
+    return Client(cluster.endpoints, keys=keys.pairs["ann"], server_keys=[keys.pairs[id].public for id in IDS])
+
+
+@pytest.fixture
+def cluster(keys, tmp_path, closing):
     """Three members that serve, and have stored something."""
-    keys = None
-    if request.param == "with keys":
-        keys = Keys(tmp_path)
-        for id in ("n1", "n2", "n3"):
-            keys.make(id, "peer")
-        keys.make("ann", "client")
-    cluster = Cluster(trio(tmp_path), keys)
-    for id, daemon in cluster.daemons.items():
-        daemon.arguments += cluster.options(id)
-        closing(daemon.start())
-    ready(*cluster.daemons.values())
-    with cluster.client() as client:
+
+    def options(id):
+        return QUICK if keys is None else (*QUICK, "--allow-list", keys.allowed, "--key-file", keys.folder / id)
+
+    cluster = closing(Daemons(tmp_path, options))
+    cluster.start()
+    cluster.ready()
+    with connect(cluster, keys) as client:
         client.put("kept", "1", T)
     return cluster
 
 
 @pytest.mark.contract("M11")
-def test_cluster_survives_simultaneous_rolling_and_swapped_address_changes(cluster, closing):
+def test_cluster_survives_simultaneous_rolling_and_swapped_address_changes(cluster, keys, closing):
     # All at once. Where they were, nobody comes any more.
-    before = list(cluster.daemons.values())
-    for daemon in before:
-        daemon.kill()
-    after = [elsewhere(daemon, options=cluster.options(daemon.id)) for daemon in before]
-    watched = closing(Watched([daemon.address for daemon in before]))
-    for daemon in after:
-        daemon.arguments += ["--peers", members_of(after)]
-        closing(daemon.start())
-    ready(*after)
-    cluster.daemons = {daemon.id: daemon for daemon in after}
-    until(cluster.is_known, "do all know where all are")
-    with cluster.client() as client:
+    cluster.kill()
+    watched = closing(Watched([daemon.address for daemon in cluster.members.values()]))
+    cluster.move()
+    cluster.start()
+    cluster.ready()
+    until(cluster.knows_addresses, "do all know where all are")
+    with connect(cluster, keys) as client:
         assert client.get("kept", T) == b"1"
     assert watched.visits() == 0
 
     # One alone: it has the new list, the others run on and have never seen it.
-    n1, n2, n3 = after
-    n3.kill()
-    n3 = cluster.daemons["n3"] = elsewhere(n3, options=cluster.options("n3"))
-    n3.arguments += ["--peers", cluster.members]
-    closing(n3.start())
-    until(cluster.is_known, "do all know where n3 is")
+    cluster.kill("n3")
+    cluster.move("n3")
+    cluster.start("n3")
+    until(cluster.knows_addresses, "do all know where n3 is")
 
     # Two in each other's place, and nobody else hears of it but from them.
-    n2.kill()
-    n3.kill()
-    places = {"n2": n3.address, "n3": n2.address}
-    for old in (n2, n3):
-        cluster.daemons[old.id] = elsewhere(old, address=places[old.id], options=cluster.options(old.id))
-    for id in ("n2", "n3"):
-        cluster.daemons[id].arguments += ["--peers", cluster.members]
-        closing(cluster.daemons[id].start())
-    ready(*cluster.daemons.values())
-    until(cluster.is_known, "do all know that they have swapped")
+    cluster.kill("n2", "n3")
+    cluster.move("n2", "n3", ports=[[cluster.ports(id)[0], *free_ports(2)] for id in ("n3", "n2")])
+    cluster.start("n2", "n3")
+    cluster.ready()
+    until(cluster.knows_addresses, "do all know that they have swapped")
 
     # All start again by the very command lines that they have: that of n1 has an old list, which does no harm.
-    assert places["n2"] not in n1.arguments[-1]
-    for daemon in cluster.daemons.values():
-        daemon.kill()
-    for daemon in cluster.daemons.values():
-        daemon.start()
-    ready(*cluster.daemons.values())
-    assert cluster.is_known()
-    with cluster.client() as client:
+    assert cluster.members["n2"].address not in cluster.members["n1"].arguments[-1]
+    cluster.kill()
+    cluster.start()
+    cluster.ready()
+    assert cluster.knows_addresses()
+    with connect(cluster, keys) as client:
         assert client.get("kept", T) == b"1"
 
 
@@ -144,7 +142,7 @@ def test_copied_member_does_not_contact_the_original_cluster(tmp_path, closing):
     for copy in others:
         closing(copy.start())
     ready(*copies)
-    until(lambda: all(set(known(copy).values()) == {each.address for each in copies} for copy in copies))
+    until(lambda: all(set(copy.known_addresses.values()) == {each.address for each in copies} for copy in copies))
     for copy in copies:
         copy.kill()
     for copy in copies:
@@ -165,7 +163,7 @@ def test_copied_member_does_not_contact_a_peer_missing_from_its_log(tmp_path, cl
 
     ready(closing(copy.start(options=(*QUICK, "--peers", members_of([copy, later])))))
 
-    until(lambda: known(copy) == {"n1": copy.address})
+    until(lambda: copy.known_addresses == {"n1": copy.address})
     assert watched.visits() == 0
 
 
@@ -191,7 +189,7 @@ def test_restored_cluster_uses_the_addresses_in_peers(tmp_path, closing, given):
         closing(each.start())
     ready(*restored)
 
-    until(lambda: set(known(restored[0]).values()) == {each.address for each in restored})
+    until(lambda: set(restored[0].known_addresses.values()) == {each.address for each in restored})
     with Client([each.client_address for each in restored]) as client:
         assert client.get("kept", T) == b"1"
 
@@ -206,5 +204,5 @@ def test_cluster_continues_when_two_members_advertise_the_same_address(tmp_path,
 
     leader = until(lambda: leader_of(daemons))
     until(lambda: any("restart each with its own address" in daemon.told for daemon in daemons), leader.told)
-    assert known(leader) == {daemon.id: daemon.address for daemon in daemons}
+    assert leader.known_addresses == {daemon.id: daemon.address for daemon in daemons}
     assert sum(daemon.told.count("restart each with") for daemon in daemons) <= 6

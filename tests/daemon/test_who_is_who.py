@@ -6,7 +6,8 @@ import pytest
 
 from actors.errors import Compacted
 from quorate.client.client import Client
-from tests.support.operated import DISK_LOST, IDS, KEY, LONG_AFTER_S, Cluster, has_run, quorate
+from tests.support.daemon_cluster import IDS
+from tests.support.operated import DISK_LOST, KEY, LONG_AFTER_S, Cluster, has_run, quorate
 from tests.support.waiting import until
 
 T = 30.0
@@ -72,7 +73,7 @@ def test_cluster_survives_member_replacement_followed_by_address_changes(serving
     home = [serving.ports(id) for id in IDS]
     for ports in ((), home):
         serving.stop()
-        serving.move(ports)
+        serving.move(ports=ports)
         serving.start()
         serving.ready()
         addresses = {id: member.address for id, member in serving.members.items()}

@@ -76,6 +76,10 @@ class Pages:
         return json.loads(text) if code == 200 else {}
 
     @property
+    def known_addresses(self):
+        return self.status.get("configuration", {}).get("addresses")
+
+    @property
     def is_ready(self):
         return self.ask("/readyz")[0] == 200
 
@@ -159,7 +163,12 @@ def bootstrapper(folder, *options):
     return Daemon("n1", folder, ports, f"n1=127.0.0.1:{ports[0]}", (*FAST, *options))
 
 
-def ready(daemon):
-    until(lambda: daemon.is_ready or not daemon.runs)
-    assert daemon.runs, daemon.told
-    return daemon
+def ready(*daemons):
+    """Wait until daemons are ready, and return the first; fail at once if one exits."""
+    for daemon in daemons:
+        until(
+            lambda daemon=daemon: daemon.is_ready or not daemon.runs,
+            lambda daemon=daemon: f"is {daemon.id} ready:\n{daemon.told[-3000:]}",
+        )
+        assert daemon.runs, daemon.told[-3000:]
+    return daemons[0]

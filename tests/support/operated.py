@@ -1,7 +1,6 @@
 """Three daemons run as an operator would, with the README's command lines and replaceable disks and hosts."""
 
 import re
-import shutil
 from contextlib import contextmanager
 
 import gevent
@@ -10,10 +9,9 @@ from click.testing import CliRunner
 from quorate.cli.main import cli
 from quorate.client.client import Client
 from raft.errors import RaftError
-from tests.support.daemons import Daemon, free_ports
+from tests.support.daemon_cluster import IDS, Daemons
 from tests.support.waiting import until
 
-IDS = ("n1", "n2", "n3")
 ELECTION_TIMEOUT_S = 0.25
 LONG_AFTER_S = 8 * ELECTION_TIMEOUT_S
 QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "50", "--stop-timeout-ms", "500")
@@ -30,7 +28,7 @@ def quorate(*arguments, code=0):
     return done.output
 
 
-class Cluster:
+class Cluster(Daemons):
     """Three members, and what was written to them.
 
     From the first write on a guard reads it at every member that says it is ready, all the time: where it is missing,
@@ -40,70 +38,15 @@ class Cluster:
         folder: where data directories and logs are.
         closing: closes what is left open.
         programs: what runs the members, by id; today's program runs those that are not named.
-
-    Attributes:
-        members: the daemons by id, at the addresses that they have at present.
-        peers: what their command lines say of --peers.
     """
 
     def __init__(self, folder, closing, programs=()):
-        self.folder = folder
-        self.members = {}
-        self.peers = ""
-        self._closing = closing
-        self.programs = dict(programs)
-        self._logged = {}  # how long logs were when members started last
+        super().__init__(folder, QUICK, programs)
         self._guard = None
         self._missing = []
-        folder.mkdir(exist_ok=True)
-        self.move()
         closing(self)
 
-    # Hosts and disks
-
-    def move(self, ports=()):
-        """Have the command lines of other hosts; the disks move along. Nobody may run.
-
-        Args:
-            ports: of each member: for members, clients, HTTP; free ones when not given.
-        """
-        assert not any(member.runs for member in self.members.values())
-        free = free_ports(3 * len(IDS))
-        places = dict(zip(IDS, ports or (free[:3], free[3:6], free[6:]), strict=True))
-        self.peers = ",".join(f"{id}=127.0.0.1:{place[0]}" for id, place in places.items())
-        self.members = {id: self.member(id, place, self.peers) for id, place in places.items()}
-
-    def member(self, id, ports, peers="", *options):
-        """A member at a place, with these options; its disk is the one that it had, if it had one."""
-        return self._closing(Daemon(id, self.folder, ports, peers, (*options, *QUICK)))
-
-    def ports(self, id):
-        member = self.members[id]
-        return [int(address.rpartition(":")[2]) for address in (member.address, member.client_address, member.http)]
-
-    def lose_disk(self, *ids):
-        for id in ids:
-            self.members[id].close()
-            shutil.rmtree(self.members[id].data)
-
-    # Processes
-
-    def start(self, *ids):
-        for id in ids or IDS:
-            member, program = self.members[id], self.programs.get(id)
-            self._logged[id] = member.log.stat().st_size if member.log.exists() else 0
-            member.start(**(program.place if program else {}))
-
-    def stop(self, *ids):
-        """Ask all of them to end at the same time, and wait for them."""
-        stopping = [self.members[id] for id in ids or IDS]
-        for member in stopping:
-            member.signal(15)
-        assert [member.wait() for member in stopping] == [0] * len(stopping)
-
-    def kill(self, *ids):
-        for id in ids or IDS:
-            self.members[id].kill()
+    # Procedures
 
     def wait_to_join(self, *ids):
         """Start members as before, with --join beside --peers; the released program takes only one of them."""
@@ -138,8 +81,7 @@ class Cluster:
         for id in ids or IDS:
             member = self.members[id]
             with self.explaining(id):
-                until(lambda member=member: member.is_ready or not member.runs, "ready")
-                assert member.runs
+                super().ready(id)
             assert self.read(member) == VALUE.encode(), f"{id} is ready and has not what was acknowledged"
         self.nothing_missing()
 
@@ -164,10 +106,6 @@ class Cluster:
             until(lambda: re.search(logged or pattern, self.log(id)), f"logs {logged or pattern!r}")
         self.nobody_ready(id)
 
-    def log(self, id):
-        """What a member has logged since it was started last."""
-        return self.members[id].log.read_bytes()[self._logged[id] :].decode()
-
     def read(self, member, timeout=30):
         with Client(member.client_address, discover=False) as client:
             return client.get(KEY, timeout)
@@ -175,10 +113,6 @@ class Cluster:
     def command(self, *arguments, code=0, timeout=30):
         """What a command prints that asks the cluster."""
         return quorate(*arguments, "--endpoints", self.endpoints, "--timeout", timeout, code=code)
-
-    @property
-    def endpoints(self):
-        return ",".join(member.client_address for member in self.members.values())
 
     def write(self):
         """Write what must be there from now on."""
@@ -205,6 +139,7 @@ class Cluster:
     def close(self):
         if self._guard is not None:
             self._guard.kill()
+        super().close()
 
 
 def has_run(member, seconds):

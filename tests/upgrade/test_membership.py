@@ -2,8 +2,9 @@
 
 import pytest
 
+from tests.support.daemon_cluster import IDS
 from tests.support.daemons import leader_of, trio
-from tests.support.operated import DISK_LOST, IDS, QUICK, Cluster, quorate
+from tests.support.operated import DISK_LOST, QUICK, Cluster, quorate
 from tests.support.waiting import until
 from tests.upgrade.programs import PREVIOUS_LEVEL, TODAYS
 

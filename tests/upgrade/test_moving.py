@@ -2,20 +2,21 @@
 
 import pytest
 
-from tests.daemon.moving import QUICK, Cluster, elsewhere
-from tests.support.daemons import Daemon, free_ports, leader_of, trio
+from quorate import Client
+from tests.support.daemon_cluster import IDS, Daemons
+from tests.support.daemons import Daemon, free_ports, ready, trio
 from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS
 from transport_zmq.refusal import FRAME_KIND, MALFORMED, VERSION
+
+QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "100")
 
 
 def start(daemons, programs, serving=3):
     """Starts them, and waits until the first ones serve."""
     for daemon, program in zip(daemons, programs, strict=True):
         daemon.start(**program.place)
-    for daemon in daemons[:serving]:
-        until(lambda daemon=daemon: daemon.is_ready or not daemon.runs, daemon.id)
-        assert daemon.runs, daemon.told
+    ready(*daemons[:serving])
 
 
 @pytest.mark.contract("M11", "M10")
@@ -45,35 +46,33 @@ def test_mixed_version_members_reconnect_after_all_have_moved(released, tmp_path
         daemon.kill()
     start(after, [TODAYS] * 3)
     wanted = {daemon.id: daemon.address for daemon in after}
-    until(lambda: all(daemon.status.get("configuration", {}).get("addresses") == wanted for daemon in after))
+    until(lambda: all(daemon.known_addresses == wanted for daemon in after))
 
 
 @pytest.mark.contract("M11", "M10")
 @pytest.mark.parametrize("upgraded", [("n1",), ("n1", "n2")], ids=["one upgraded", "two upgraded"])
 def test_members_move_in_a_cluster_with_the_previous_release(previous, upgraded, tmp_path, closing):
-    cluster = Cluster(map(closing, trio(tmp_path, QUICK)))
-    programs = {id: TODAYS if id in upgraded else previous for id in cluster.daemons}
-    start(list(cluster.daemons.values()), programs.values())
-    with cluster.client() as client:
+    cluster = closing(Daemons(tmp_path, QUICK, {id: previous for id in IDS if id not in upgraded}))
+    cluster.start()
+    cluster.ready()
+    with Client(cluster.endpoints) as client:
         client.put("kept", "1", 30)
 
     def move(*ids):
-        for id in ids:
-            cluster.daemons[id].kill()
-            cluster.daemons[id] = closing(elsewhere(cluster.daemons[id], options=QUICK))
-        for id in ids:
-            cluster.daemons[id].arguments += ["--peers", cluster.members]
-        start([cluster.daemons[id] for id in ids], [programs[id] for id in ids])
-        until(cluster.is_known, f"do all know the new address of {ids}")
+        cluster.kill(*ids)
+        cluster.move(*ids)
+        cluster.start(*ids)
+        cluster.ready(*ids)
+        until(cluster.knows_addresses, f"do all know the new address of {ids}")
 
     # A leader of either release commits the move of a member of the other one.
     for leader, mover in (("n1", "n3"), ("n3", "n1")):
-        if until(lambda: leader_of(cluster.daemons.values())).id != leader:
-            with cluster.client() as client:
+        if until(cluster.leader).id != leader:
+            with Client(cluster.endpoints) as client:
                 client.transfer(leader, 30)
         move(mover)
     move("n1", "n2", "n3")
 
-    with cluster.client() as client:
+    with Client(cluster.endpoints) as client:
         assert client.get("kept", 30) == b"1"
-    assert [reason for reason in (FRAME_KIND, MALFORMED, VERSION) if reason in cluster.daemons["n3"].told] == []
+    assert [reason for reason in (FRAME_KIND, MALFORMED, VERSION) if reason in cluster.members["n3"].told] == []

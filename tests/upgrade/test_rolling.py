@@ -7,7 +7,8 @@ import pytest
 
 from raft.features import FEATURE_LEVEL
 from tests.daemon.load import refused
-from tests.support.daemons import Daemon, free_ports, leader_of, trio
+from tests.support.daemon_cluster import IDS, Daemons
+from tests.support.daemons import leader_of
 from tests.support.waiting import until
 from tests.upgrade import programs
 from tests.upgrade.programs import LEVELS, TODAYS
@@ -15,7 +16,6 @@ from transport_sim.histories import KV, check, read_history
 from transport_zmq.refusal import VERSION
 
 OPTIONS = ("--log-format", "json", "--snapshot-entries", "100", "--snapshot-tail-entries", "10")
-FOUNDERS = ("n1", "n2", "n3")
 CLIENTS = Path(__file__).with_name("clients.py")
 CHECK_S = 120.0
 
@@ -26,7 +26,7 @@ class Clients:
     def __init__(self, program, first, folder, endpoints, keys):
         self.history = folder / f"{first}.ndjson"
         self._log = folder / f"clients-{first}.log"
-        server_keys = " ".join(keys.public[id] for id in FOUNDERS)
+        server_keys = " ".join(keys.public[id] for id in IDS)
         arguments = (endpoints, keys.folder / "ann", server_keys, first, self.history)
         with open(self._log, "w", encoding="utf-8") as log:
             self._process = program.start_file(CLIENTS, *arguments, stdout=log, stderr=log)
@@ -49,45 +49,36 @@ class Clients:
             self._process.wait()
 
 
-class Cluster:
+class Cluster(Daemons):
     """Members of two programs, and clients of both."""
 
     def __init__(self, folder, closing, released, keys):
-        self.initial_members = [closing(member) for member in trio(folder, OPTIONS)]
-        self.programs = {}
-        self._folder = folder
+        super().__init__(folder, lambda id: (*OPTIONS, *keys.of_member(id)), dict.fromkeys(IDS, released))
+        closing(self)
+        self.initial_members = list(self.members.values())
         self._closing = closing
         self._keys = keys
-        self._endpoints = ",".join(member.client_address for member in self.initial_members)
-        for member in self.initial_members:
-            self.start(member, released)
-        for member in self.initial_members:
-            self.ready(member)
+        self._endpoints = self.endpoints  # without the members that join for a while
+        self.start()
+        self.ready()
         self.clients = []
         self.connect(released, 100)
         self.connect(TODAYS, 200)
 
     def connect(self, program, first):
         """Begin to write and read with more clients, numbered from `first` on."""
-        self.clients.append(self._closing(Clients(program, first, self._folder, self._endpoints, self._keys)))
-
-    def start(self, member, program):
-        self.programs[member.id] = program
-        member.start(options=self._keys.of_member(member.id), **program.place)
-
-    def ready(self, member):
-        until(lambda: member.is_ready or not member.runs, f"is {member.id} ready")
-        assert member.runs, member.told[-3000:]
+        self.clients.append(self._closing(Clients(program, first, self.folder, self._endpoints, self._keys)))
 
     def restart(self, member, program):
         """Give a member a program, in good order."""
-        assert member.stop() == 0
-        self.start(member, program)
-        self.ready(member)
+        self.stop(member.id)
+        self.programs[member.id] = program
+        self.start(member.id)
+        self.ready(member.id)
 
     def command(self, program, *arguments):
         """Let somebody who may do so change the cluster."""
-        asked = ("--endpoints", self._endpoints, *self._keys.of_client("root", FOUNDERS), "--timeout", "30")
+        asked = ("--endpoints", self._endpoints, *self._keys.of_client("root", IDS), "--timeout", "30")
         program.run(*arguments, *asked)
 
     def go_on(self, writes=30):
@@ -113,13 +104,13 @@ class Cluster:
             lambda: all(member.status["first_index"] > first[member.id] for member in self.initial_members), "snapshots"
         )
 
-        new = self._closing(Daemon(id, self._folder, free_ports(3), "", ("--join", *OPTIONS)))
-        self.start(new, joining)
+        self.programs[id] = joining
+        new = self.join(id)
         until(lambda: "waits to be added" in new.ask("/readyz")[1], f"does {id} wait")
         self.command(
             program, "member", "add", id, "--client-endpoint", new.client_address, "--node-key", self._keys.public[id]
         )
-        self.ready(new)
+        self.ready(id)
         assert new.status["first_index"] > 1, "it was sent a snapshot"
         assert leader_of(self.initial_members) is leader
         self.command(joining, "member", "remove", id)
@@ -128,8 +119,8 @@ class Cluster:
         leader.kill()
         until(lambda: leader_of(self.initial_members), "does another lead")
         self.go_on()
-        self.start(leader, program)
-        self.ready(leader)
+        self.start(leader.id)
+        self.ready(leader.id)
 
 
 @pytest.mark.contract("M10", "C3", "N6", "M4")

@@ -6,7 +6,8 @@ That release cannot diagnose these cases and may need upgrading before the clust
 import pytest
 
 from raft.features import FEATURE_LEVEL
-from tests.support.operated import DISK_LOST, IDS, LONG_AFTER_S, Cluster, has_run, quorate
+from tests.support.daemon_cluster import IDS
+from tests.support.operated import DISK_LOST, LONG_AFTER_S, Cluster, has_run, quorate
 from tests.support.waiting import until
 
 HALVES = pytest.mark.parametrize("old", [("n1",), ("n3",), ("n1", "n3")], ids=" and ".join)
@@ -107,7 +108,7 @@ def test_moved_members_keep_their_data_and_reconnect_after_moving_back(mixed):
     mixed.ready()
 
     mixed.stop()
-    mixed.move(home)
+    mixed.move(ports=home)
     mixed.start()
     mixed.ready()
 
