@@ -112,8 +112,8 @@ class Recovery:
         # The leader needs all members to respond to the same query, and backs off between queries.
         messages = 2 * len(self._members())
         self.run_while_alive(
-            self._machine_is_upgraded,
-            "the version or the schema of the state machine does not take effect",
+            lambda: not self._upgrade_waits_for(),
+            lambda: f"the machine's version or schema, which waits for {self._upgrade_waits_for()}, takes no effect",
             "M15",
             standstill_timeouts=(1 + self._tries(messages)) * MAX_PAUSE,
         )
@@ -125,17 +125,24 @@ class Recovery:
         supported = [self._cluster.host(id).node.config.feature_level for id in leader.node.configuration.members]
         return leader.node.features.level == min(supported)
 
-    def _machine_is_upgraded(self) -> bool:
+    def _upgrade_waits_for(self) -> str:
+        """Describe the members that the version or the schema of the machine waits for; "" once both are in force."""
         cluster = self._cluster
         leader = cluster.leader()
         if leader is None or leader.node.features.level < MACHINE_LEVEL:
-            return leader is not None
+            return "a leader" if leader is None else ""
         configuration = leader.node.configuration
         full = [cluster.host(id) for id in configuration.members if id not in configuration.witnesses]
         is_uniform = len({type(host.machine.inner) for host in full}) == 1
         if is_uniform and any(host.replay and not host.replay.sessions.hooks.schema.is_settled for host in full):
-            return leader.node.features.level < SCHEMA_LEVEL
-        return leader.machine.in_force == min(getattr(host.machine, "version", 0) for host in full)
+            if leader.node.features.level < SCHEMA_LEVEL:
+                return ""
+        elif leader.machine.in_force == min(getattr(host.machine, "version", 0) for host in full):
+            return ""
+        late = [
+            host for host in full if host.actor is None or host.node.log.applied_index < leader.node.log.commit_index
+        ]
+        return f"{', '.join(map(_described, late or full))}; {leader.id} leads at entry {leader.node.log.commit_index}"
 
     def answer(self) -> None:
         """Run until every membership change and leadership transfer has a reply; fail if one never does.
@@ -207,7 +214,7 @@ class Recovery:
     def run_while_alive(
         self,
         done: Callable[[], bool],
-        complaint: str,
+        complaint: str | Callable[[], str],
         promise: str = "R5",
         backlog: int | None = None,
         standstill_timeouts: int = STALL_TIMEOUTS,
@@ -227,12 +234,13 @@ class Recovery:
         reached: list[tuple[int, int, int]] = []
         while not scheduler.run_until(scheduler.now_us + standstill_timeouts * self._timeout_us, done):
             before, reached = reached, [_reached(host, backlog) for host in cluster.hosts]
+            text = complaint if isinstance(complaint, str) else complaint()
             if reached == before:
                 raise InvariantError(
-                    promise, f"{complaint}, and no node made progress within {standstill_timeouts} election timeouts"
+                    promise, f"{text}, and no node made progress within {standstill_timeouts} election timeouts"
                 )
             if scheduler.now_us > latest_us:
-                raise InvariantError(promise, f"{complaint} within {MAX_RECOVERY_S} s")
+                raise InvariantError(promise, f"{text} within {MAX_RECOVERY_S} s")
 
     def _majority_has_leader(self) -> bool:
         """Whether a majority follows one leader in its term; a leader from before the healing may have no followers."""
@@ -264,6 +272,11 @@ class Recovery:
         return [
             self._cluster.host(id) for id in self._cluster.checker.memberships.newest.members if id not in self._gone
         ]
+
+
+def _described(host: Host) -> str:
+    state = "down" if host.actor is None else f"at entry {host.node.log.applied_index}"
+    return f"{host.id} ({type(host.machine.inner).__name__}, {state})"
 
 
 def _reached(host: Host, backlog: int | None = None) -> tuple[int, int, int]:

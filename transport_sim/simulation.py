@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
+from actors.log import MUTED
 from actors.storage.policy import ALWAYS
 from raft.driver.requests import LEASE
 from raft.errors import InvalidConfig
@@ -30,7 +31,7 @@ from transport_sim.faults.rolling import RollingRestart
 from transport_sim.faults.targeted_faults import TargetedFaults
 from transport_sim.faults.turnover import Turnover
 from transport_sim.traces.recording import SIMULATOR_VERSION, TRACE_VERSION, Line
-from transport_sim.workloads import lock_users, mirroring, pipelining
+from transport_sim.workloads import bank, lock_users, mirroring, pipelining
 from transport_sim.workloads.hostile_client import HostileClient
 from transport_sim.workloads.ledger import Ledger
 from transport_sim.workloads.processes import ClientProcess, Process, start_processes
@@ -51,6 +52,7 @@ from transport_sim.world.stopwatch import COMPARISON, SIMULATOR
 
 from .aftermath import Aftermath
 from .cluster import Cluster, described, place_of
+from .deploys import Deploys, draw_typed
 from .epilogue import Epilogue
 from .hash_seed_check import HashSeedCheck
 from .neighbour import draw_neighbour
@@ -141,15 +143,19 @@ class Simulation:
         application = user_test.application() if user_test else Application(oracle.versions())
         if store_workload and not application.has_side_store:
             raise InvalidConfig("store_workload", True, "False, unless `machine` is a machine other than the store")
-        if store_workload:
-            application.make_store = oracle.side_store
         newest = machine[-1] if isinstance(machine, Sequence) else machine
         self._hash_seeds = HashSeedCheck(application, newest) if newest is not None and second_process else None
-        self._versions = application.versions if user_test else 1
         self._upgrades: list[RollingRestart] = []
         setting = draw_setting(
             root.fork("setting"), nodes, self._kinds, profile, application, bool(user_test), sync, storage
         )
+        if not user_test and "rolling-restart" in self._kinds:
+            setting = draw_typed(root.fork("typed"), setting, profile)
+        application = setting.application
+        is_typed = not user_test and application.has_side_store
+        if store_workload or is_typed:
+            application.make_store = oracle.side_store
+        self._versions = application.versions if user_test or is_typed else 1
         self.cluster = cluster = Cluster(root, setting)
         self._meter = meter
         if meter is not None:
@@ -199,9 +205,9 @@ class Simulation:
             self.real_clients += self.lock_users.clients
         if self.workload is not None and root.fork("mirror").happens(mirroring.SHARE):
             self.real_clients.append(mirroring.MirrorClient(cluster, oracle))
-        self.processes = start_processes(user_test.clients, cluster)
+        self.processes = start_processes([bank.teller] if is_typed else user_test.clients, cluster)
         if self.workload is not None:
-            self.processes += start_processes(self.workload.clients, cluster, store_workload)
+            self.processes += start_processes(self.workload.clients, cluster, application.has_side_store)
         pause_us = rng.pick(pauses_us)
         self.readings = readings = Readings(self._acknowledged_commands, record)
         self.reader = HostileClient("r", scheduler, root.fork("reader"), hosts, pause_us, record, readings=readings)
@@ -237,7 +243,8 @@ class Simulation:
             self._lasting = Lasting(
                 scheduler, rng, self.network, hosts, self.leader, timeout_us, self._hold, profile.focus
             )
-        self.neighbour = None if user_test else draw_neighbour(cluster, root, seconds)
+        self.deploys = Deploys(cluster, self._injector) if is_typed else None
+        self.neighbour = None if user_test or is_typed else draw_neighbour(cluster, root, seconds)
         cluster.role_changed = self._role_changed
         cluster.storage_failed = self._injector.storage_failed
         if trace is not None:
@@ -339,6 +346,8 @@ class Simulation:
         self.cluster.setting.application.ended(recovery.settled)
         if self.workload is not None:
             self.workload.ended(next(host.machine.store for host in recovery.settled if not host.is_witness))
+        if self.deploys is not None:
+            self.deploys.diverge(recovery.settled)
 
     def close(self) -> None:
         """Stop every node."""
@@ -354,6 +363,7 @@ class Simulation:
         """Run to the end, or to the first violation."""
         violation = None
         stopwatch = self.cluster.setting.application.stopwatch
+        muted = MUTED.set(self.deploys is not None)
         try:
             if self._meter is None:
                 stopwatch.run(SIMULATOR, self._play)
@@ -369,6 +379,7 @@ class Simulation:
             else:
                 violation = self._violation("failure", f"failed with {described(error)}", place=place_of(error))
         finally:
+            MUTED.reset(muted)
             self.close()
         digest = self.cluster.final_digest()
         if self.cluster.trace is not None:
@@ -404,8 +415,11 @@ class Simulation:
 
     def _play(self) -> None:
         self.start()
-        self._begin_upgrades()
+        if self._user_test:
+            self._begin_upgrades()
         try:
+            if self.deploys is not None:
+                self.deploys.warm_up()
             self.advance(self._seconds)
             self.recover()
         except CommittedLost as loss:
@@ -517,6 +531,8 @@ class Simulation:
             self._usurper.stop()
         if self._lasting is not None:
             self._lasting.stop()
+        if self.deploys is not None:
+            self.deploys.stop()
         for rolling in self._upgrades:
             rolling.stop()
         self._fall_silent(False)
@@ -560,5 +576,7 @@ class Simulation:
         recovery.adopt_schema()
         self._upgrade_all()
         recovery.raise_level(has_versions=self._versions > 1)
+        if self.deploys is not None:
+            self.deploys.finish(recovery)
         # Converge last: members that are still catching up may become voters, and voters must have every entry.
         recovery.converge()

@@ -17,11 +17,11 @@ FOCUSES = (
     ("membership", "upgrades"),
     ("turnover", "moves"),
     ("calm",),
-    ("snapshots", "replication"),
+    ("snapshots", "replication", "deploys"),
     ("usurper", "leases"),
     ("replication", "disks", "real"),
     ("idle", "moves", "upgrades"),
-    ("membership", "reads"),
+    ("membership", "reads", "deploys"),
     ("snapshots", "real", "interval"),
     ("lasting", "witness", "slow", "model"),
     ("elections", "turnover", "witness", "failover"),
@@ -38,6 +38,7 @@ FOCUSES = (
 - failover: frequent heartbeats and no leases, so that a refused connection speeds up the election.
 - turnover: members start late and are replaced. witness: one initial member is a witness.
 - moves: machines change their addresses. upgrades: members begin with older releases.
+- deploys: a typed machine runs beside the store, see `deploys.py`.
 """
 
 NEEDS = {

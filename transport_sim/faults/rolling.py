@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from transport_sim.world.host import Host
 from transport_sim.world.scheduler import Scheduler
@@ -11,11 +11,20 @@ POLL_US = 5_000
 
 
 class RollingRestart:
-    """Restarts machines one after another, allowing `timeout_us` for a leadership transfer."""
+    """Restarts machines one after another, allowing `timeout_us` for a leadership transfer.
 
-    def __init__(self, scheduler: Scheduler, hosts: Sequence[Host], timeout_us: int) -> None:
+    `install` is called with each machine while it is down.
+    """
+
+    def __init__(
+        self,
+        scheduler: Scheduler,
+        hosts: Sequence[Host],
+        timeout_us: int,
+        install: Callable[[Host], None] = Host.upgrade,
+    ) -> None:
         self._scheduler = scheduler
-        self._hosts = hosts
+        self._install = install
         self._timeout_us = timeout_us
         self._left: list[Host] = []
         self._is_graceful = True
@@ -72,6 +81,6 @@ class RollingRestart:
         if self._stopped:
             return
         if host.actor is None:
-            host.upgrade()
+            self._install(host)
             host.start()
         self._scheduler.after(self._pause_us, self._next)

@@ -244,6 +244,8 @@ class Process:
 
     def _violation(self, error: Exception) -> InvariantError:
         self._is_over = True
+        if isinstance(error, InvariantError):
+            return InvariantError(error.invariant, f"{self.name}: {error.message}")
         kind = "" if isinstance(error, (AssertionError, NotYielded, NotARequest)) else f"{type(error).__name__}: "
         failure = self._application.last_failure()
         cause = f" (the last exception in the machine was {failure})" if failure else ""

@@ -138,6 +138,8 @@ class RealClient(Ledger):
     async def wait_for_store(self) -> None:
         """Wait until the cluster has enabled the store, however long that takes."""
         while not self._is_enabled:
+            while not self._rng.acts("read"):  # shrinking leaves it out
+                await self.loop.sleep(1.0)
             with suppress(Unavailable):
                 await self._find_store(self.deadline(1.0), True)
 

@@ -49,7 +49,7 @@ class Application:
         make_store: creates that store.
         journal: optionally records the calls to the reference replica.
         follows_levels: whether a typed machine follows the cluster's feature level, rather than using the newest.
-        last_failure: returns the last exception that a typed machine caught, as a string.
+        reference: the reference replica's typed machine, or None.
     """
 
     def __init__(
@@ -65,7 +65,7 @@ class Application:
         self.stopwatch = Stopwatch()
         self.journal: Journal | None = None
         self.follows_levels = False
-        self.last_failure: Callable[[], str] = str
+        self.reference: Any = None
         self._makes = () if make is None else tuple(make) if isinstance(make, (list, tuple)) else (make,)
         self._invariant = invariant
         self._at_end = at_end
@@ -125,6 +125,15 @@ class Application:
         """Whether a node's machine has an earlier class than the newest."""
         return any(type(machine.inner) is type(each) is not type(self.example) for each in self.examples)
 
+    def release_with(self, version: int | None) -> int:
+        """Return the number of the first release that has a machine version, or of the last release."""
+        versions = [getattr(each, "version", 1) for each in self.examples] or range(1, MACHINES + 1)
+        return next((number for number, each in enumerate(versions, 1) if each == version), self.versions)
+
+    def last_failure(self) -> str:
+        """Return the last exception that a typed machine caught, as a string."""
+        return "" if self.reference is None else str(self.reference.__quorate__.last_failure)
+
     def text_of(self, command: bytes) -> str:
         return text_of(self.example, command)
 
@@ -141,10 +150,13 @@ class Application:
     def _can(self, method: str) -> bool:
         return callable(getattr(self.example, method, None))
 
-    def machine(self, owner: str = _MODEL, *, agrees: bool = True, version: int = MACHINES) -> Machine:
+    def machine(
+        self, owner: str = _MODEL, *, agrees: bool = True, version: int = MACHINES, make: Any = None
+    ) -> Machine:
         """Return a new state machine for a node or for the checker's model.
 
-        If `agrees` is true, the machine is compared with the other replicas. Versions start at 1.
+        If `agrees` is true, the machine is compared with the other replicas. Versions start at 1. `make` replaces
+        that version's factory.
         """
         journal = self.journal if owner == _MODEL else None
         versions = self._versions if agrees else None
@@ -153,7 +165,7 @@ class Application:
             machine.has_versions("commands", 1, version, versions)
             return machine
         program = min(version, len(self._makes)) - 1
-        inner = self._makes[program]()
+        inner = (make or self._makes[program])()
         if agrees:
             self._agreement.started(owner, program)
         machine = self._machine(inner, owner, self._agreement if agrees else None, self.stopwatch, journal)
@@ -165,7 +177,7 @@ class Application:
                 machine.checks_restores = True
                 if self.waits_for_schema and machine.typed is not None:
                     machine.typed.change("assume", self.examples[0]._typed.extraction.schema.plain())  # type: ignore[attr-defined]
-                self.last_failure = lambda: inner.__quorate__.last_failure
+                self.reference = inner
         if callable(getattr(inner, "use_version", None)):
             newest, oldest = getattr(inner, "version", 1), getattr(inner, "oldest", 1)
             machine.has_versions(getattr(inner, "name", ""), oldest, newest, versions)

@@ -21,12 +21,14 @@ class DecisionLog:
         faults: number of injected faults, by kind.
         keys: keys of the decisions that took effect before `allow_all`, in order.
         watch: replaceable hook, called as watch(kind, key) for each decision that takes effect.
+        is_calm: whether all faults are suppressed for now.
     """
 
     def __init__(self, only: Collection[str] | None = None) -> None:
         self.faults: Counter[str] = Counter()
         self.keys: list[str] = []
         self.watch: Callable[[str, str], None] | None = None
+        self.is_calm = False
         self._only = None if only is None else frozenset(only)
         self._all_may = False
 
@@ -36,7 +38,7 @@ class DecisionLog:
 
     def strikes(self, kind: str, key: str) -> bool:
         """Decide whether a fault may be injected, and count it if so."""
-        if not self.acts(kind, key):
+        if self.is_calm or not self.acts(kind, key):
             return False
         self.faults[kind] += 1
         return True

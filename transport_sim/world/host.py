@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from actors.errors import SchemaDiffers
+from actors.errors import ReplayDiffers, SchemaDiffers
 from actors.machine import with_sessions
 from actors.replay_check import SKIPPED, ReplayCheck
 from actors.storage.policy import SyncPolicy
@@ -24,6 +24,7 @@ from raft.log import Log
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SessionMachine
 from raft.members.leader_loss import MemberDown
+from raft.members.state_comparison import PROMPT_LEVEL
 from raft.members.witness import WitnessMachine
 from raft.membership import Configuration
 from raft.messages import Message
@@ -85,6 +86,7 @@ class World:
         has_clients: whether hosts serve requests.
         compare_ms: the interval between state comparisons, see `StateDigest.every_ms`.
         boards: whether members behave like microcontroller boards, without the optional features of `RaftActor`.
+        may_refuse: returns whether a member is right to refuse its class; None if only an outdated one is.
     """
 
     scheduler: Scheduler
@@ -118,6 +120,7 @@ class World:
     has_clients: bool = True
     compare_ms: int = 0
     boards: bool = False
+    may_refuse: Callable[[Host, Exception], bool] | None = None
 
 
 class Host:
@@ -131,6 +134,7 @@ class Host:
         replay: the check around a typed machine; None for another machine.
         accepted: see `ReplayCheck`.
         may_upgrade: whether the host may start with a later class, see `Application.waits_for_schema`.
+        release: a class to start in place of the installed one, until the member refuses it; or None.
         starts: how often the node has started.
         joins: whether the node starts without a configuration and waits to be added.
         had_another_disk: whether the host's disk was ever replaced.
@@ -155,6 +159,7 @@ class Host:
         self.replay: ReplayCheck | None = None
         self.accepted: tuple[str, ...] = (SKIPPED,)  # before there is a schema, the class that wrote the log replays it
         self.may_upgrade = not world.application.waits_for_schema
+        self.release: type[Any] | None = None
         self.starts = 0
         self.changes = 0
         self.restoring_us: int | None = None
@@ -165,6 +170,7 @@ class Host:
         self.joins = id not in world.configuration.members
         self._earlier_lease_reads = 0
         self._paused_until_us = 0
+        self._stop_index = 0  # the applied index when a clean stop began
         self._latest_ms = 0  # the node's time after its last batch
         self._rng = world.rng.fork(id)
         self._clock = SimClock(world.scheduler, self._rng.between(0, 3_600_000_000), drift_ppm)
@@ -200,6 +206,15 @@ class Host:
         return not self.is_witness and self.node.snapshots.restoring is None
 
     @property
+    def has_left_old_entries(self) -> bool:
+        """Whether a snapshot covers the entries that a later class of a typed machine need not understand."""
+        return self.replay is not None and self.replay.sessions.version.raised_index <= self._snapshot_index
+
+    @property
+    def _snapshot_index(self) -> int:
+        return 0 if self.node.snapshots.newest is None else self.node.snapshots.newest.index
+
+    @property
     def address(self) -> str:
         places = self._world.network.places
         return initial_address(self.id) if places is None else places.of(self.id)
@@ -208,8 +223,8 @@ class Host:
         """Return how much virtual time passes while the host's clock advances by `milliseconds`."""
         return self._clock.lasts_us(milliseconds)
 
-    def start(self) -> None:
-        """Start the node from its disk, unless the disk is corrupt."""
+    def start(self, agrees: bool = True) -> None:
+        """Start the node from its disk, unless the disk is corrupt. For `agrees`, see `Application.machine`."""
         world = self._world
         if self.disk.forgets and self.starts and not self.disk.is_new:
             self.lose_disk()
@@ -226,9 +241,8 @@ class Host:
         self._check_downgrade_refused(restored, known)
         self.node = Node(self.id, known, world.programs.config(self.id), restored, seed, self._clock.now_ms())
         self._latest_ms = self.node.now
-        self.machine = world.application.machine(
-            self.id, version=world.programs.machine(self.id) if self.may_upgrade else 1
-        )
+        version = world.programs.machine(self.id) if self.may_upgrade else 1
+        self.machine = world.application.machine(self.id, agrees=agrees, version=version, make=self.release)
         if isinstance(self.machine, SnapshotMachine):
             self.machine.trouble = self._snapshot
         if world.application.sets_up and world.programs.has_setup(self.id):
@@ -247,7 +261,16 @@ class Host:
             machine.state.every_entries = COMPARE_ENTRIES
             machine.state.every_ms = world.compare_ms
             if machine.hooks is not None:
-                machine = self.replay = ReplayCheck(self.node, machine, machine, self._wall, self.notes, self.accepted)
+                try:
+                    self.replay = ReplayCheck(self.node, machine, machine, self._wall, self.notes, self.accepted)
+                except SchemaDiffers as error:
+                    if not self._may_refuse(error):
+                        raise
+                    self.disk.crash(loses_power=False)
+                    self._replace_class(error)
+                    self.start()
+                    return
+                machine = self.replay
         self._timer = timer = SimTimer(world.scheduler, self._clock, self.tell)
         self._restorer = SimRestorer(world.scheduler, self._restore_duration_us, self.machine, self.tell)
         ports = (self.node, self._clock, timer, self, self.disk, machine, self)
@@ -313,7 +336,18 @@ class Host:
     def take_last_snapshot(self) -> bool:
         """Prepare a typed machine for a clean stop; return whether to wait, and call this again."""
         behaviour = None if self.actor is None else self.actor.behaviour
-        return isinstance(behaviour, TypedActor) and behaviour.take_last_snapshot()
+        if not isinstance(behaviour, TypedActor) or behaviour.snapshots is None:
+            return False
+        node, snapshots = self.node, behaviour.snapshots
+        if not snapshots.is_last:
+            self._stop_index = node.log.applied_index
+        if behaviour.take_last_snapshot():
+            return True
+        is_allowed = self.replay is not None and self.replay.allows_snapshot(True)
+        is_possible = snapshots.failure is None and is_allowed and node.snapshots.installing is None
+        if is_possible and node.features.level >= PROMPT_LEVEL and self._snapshot_index < self._stop_index:
+            raise InvariantError("T5", f"{self.id} stops cleanly without a snapshot of entry {self._stop_index}")
+        return False
 
     def stop(self) -> None:
         """Shut the node down cleanly, so that all its writes are durable."""
@@ -344,6 +378,7 @@ class Host:
             self.disk.is_witness = witness
         self.disk.format()
         self.notes.replace(b"")
+        self.release = None
         self.may_upgrade = not self._world.application.waits_for_schema
         self._world.programs.put_back(self.id)
         self._world.checker.disk_lost(self)
@@ -530,8 +565,7 @@ class Host:
         if self.disk.has_failed and not failed_in_turn:
             raise InvariantError("D2", f"{self.id} keeps running although its disk has failed")
         if not self.may_upgrade and self.replay is not None and self.replay.sessions.hooks.schema.schema is not None:
-            newest = self.node.snapshots.newest
-            self.may_upgrade = self.replay.sessions.version.raised_index <= (0 if newest is None else newest.index)
+            self.may_upgrade = self.has_left_old_entries
         self._world.turn_ended(self)
 
     def _restore_duration_us(self) -> int:
@@ -563,19 +597,16 @@ class Host:
         self._restorer.close()
         self._world.leadership.forget(self.id)
         too_old = isinstance(error, ProgramTooOld) and self.node.config.feature_level < error.level
-        too_old = too_old or (isinstance(error, MachineDiffers) and self.machine.version < error.version)
-        too_old = too_old or (isinstance(error, SchemaDiffers) and self._world.application.is_outdated(self.machine))
-        if not too_old and not (isinstance(error, StorageFailed) and self.disk.has_failed):
+        is_refused = isinstance(error, MachineDiffers | SchemaDiffers | ReplayDiffers) and self._may_refuse(error)
+        if not (too_old or is_refused) and not (isinstance(error, StorageFailed) and self.disk.has_failed):
             self._world.broke(self.id, error)
             return
         self._world.checker.stopped(self)
         if self._world.trace is not None:
             self._world.trace.record("crash", node=self.id, why=str(error))
         self._world.faults["lost-write"] += self.disk.crash()
-        if isinstance(error, MachineDiffers | SchemaDiffers):
-            self._world.faults["old-machine"] += 1
-            self.may_upgrade = True
-            self._world.programs.upgrade_machine(self.id, getattr(error, "version", self._world.application.versions))
+        if is_refused:
+            self._replace_class(error)
             self._world.scheduler.after(UPGRADE_US, self._start_if_down)
         elif isinstance(error, ProgramTooOld):
             self._world.levels.stopped(self, error.level)
@@ -584,6 +615,21 @@ class Host:
             self._world.scheduler.after(UPGRADE_US, self._start_if_down)
         else:
             self._world.storage_failed(self)
+
+    def _may_refuse(self, error: Exception) -> bool:
+        if self._world.may_refuse is not None:
+            return self._world.may_refuse(self, error)
+        if isinstance(error, MachineDiffers):
+            return self.machine.version < error.version
+        return isinstance(error, SchemaDiffers) and self._world.application.is_outdated(self.machine)
+
+    def _replace_class(self, error: Exception) -> None:
+        """After a refusal, go back to the installed class, or install a later one."""
+        world = self._world
+        world.faults["old-machine"] += 1
+        if self.release is None and not isinstance(error, ReplayDiffers):
+            world.programs.upgrade_machine(self.id, world.application.release_with(getattr(error, "version", None)))
+        self.release, self.may_upgrade = None, True
 
     def _start_if_down(self) -> None:
         if self.actor is None:

@@ -1,0 +1,209 @@
+"""Deploys releases of a typed machine amid the other faults, and judges each refusal (contract T4, T5, M15, M16)."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from actors.errors import ReplayDiffers, SchemaDiffers
+from actors.storage.policy import NEVER
+from raft.errors import StateDiffers
+from raft.machines.session_commands import plain
+from raft.members.checksum_comparison import CHECK_MS
+from transport_sim.faults.fault_profile import FaultProfile
+from transport_sim.faults.injector import Injector
+from transport_sim.faults.rolling import RollingRestart
+from transport_sim.workloads.bank import Extended, First, Migrated, Trimmed, Undeclared, edited
+from transport_sim.world.application import Application
+from transport_sim.world.checker_state import InvariantError
+from transport_sim.world.host import Host
+from transport_sim.world.machine import addressed
+from transport_sim.world.rng import RandomSource
+
+from .cluster import Cluster, Setting
+from .recovery import ANSWER_TIMEOUTS, Recovery
+
+SHARE = 0.22  # of the runs with another focus that can have a typed machine; about a fifth of all runs have one
+RELEASES = (First, Extended, Migrated, Trimmed)
+SCHEMA_BYTES = 2_000  # an entry and a disk's reserve must be able to hold a schema
+WARM_SHARE = 0.85
+MAX_WARM_UP_US = 4_000_000
+DETECTION_CHECKS = 10  # allows for an election
+PAUSE_US = 400_000  # maximum time between two deploys
+PAUSE_ENTRIES = 5  # committed between two deploys, which would otherwise keep a slow cluster from working
+
+
+def draw_typed(rng: RandomSource, setting: Setting, profile: FaultProfile) -> Setting:
+    """Return the settings, in some runs with the typed machine in place of the store."""
+    is_drawn = profile.pace_us and not (profile.lasting or profile.usurper) and rng.happens(SHARE)
+    if setting.boards or setting.programs or setting.policy is NEVER or not (is_drawn or "deploys" in profile.focus):
+        return setting
+    return replace(
+        setting,
+        application=Application(RELEASES[:-1]),
+        config=setting.config.replaced(max_entry_bytes=max(setting.config.max_entry_bytes, SCHEMA_BYTES)),
+        reserve_bytes=max(setting.reserve_bytes, SCHEMA_BYTES),
+    )
+
+
+class Deploys:
+    """Rolls releases out and back, and starts members with classes that they must refuse."""
+
+    def __init__(self, cluster: Cluster, injector: Injector) -> None:
+        self._cluster = cluster
+        self._injector = injector
+        self._rng = cluster.rng.fork("deploys")
+        self._rolling = RollingRestart(
+            cluster.scheduler, cluster.hosts, cluster.setting.config.election_timeout_ms * 1000, self._install
+        )
+        self._release = 1
+        self._next_index = 0
+        self._stopped = False
+        cluster.world.may_refuse = self._may_refuse
+        cluster.turn_checks.append(_check_replay)
+        cluster.scheduler.after(PAUSE_US, self._act)
+
+    def warm_up(self) -> None:
+        """In most runs, hold faults back until there is a schema. Like the store, it needs all members up at once."""
+        cluster = self._cluster
+        if self._rng.happens(WARM_SHARE):
+            cluster.rng.decision_log.is_calm = True
+            cluster.scheduler.run_until(MAX_WARM_UP_US, lambda: any(host.may_upgrade for host in cluster.hosts))
+            cluster.rng.decision_log.is_calm = False
+
+    def stop(self) -> None:
+        self._stopped = True
+        self._rolling.stop()
+
+    def finish(self, recovery: Recovery) -> None:
+        """Deploy the last release to the healed cluster, whose members have the one before it."""
+        recovery.converge()
+        recovery.run_while_alive(
+            lambda: all(host.is_witness or host.has_left_old_entries for host in recovery.settled),
+            "a member takes no snapshot after the version has risen",
+            "M15",
+            standstill_timeouts=ANSWER_TIMEOUTS,  # a member whose snapshots have failed backs off
+        )
+        self._release = len(RELEASES)
+        self._restart_together(recovery.settled)
+        recovery.raise_level(has_versions=True)
+        recovery.run_while_alive(
+            lambda: not any(host.actor is None or _why_not_ready(host) for host in recovery.settled),
+            "a member does not become ready after a deploy",
+            "T4",
+            standstill_timeouts=ANSWER_TIMEOUTS,
+        )
+
+    def diverge(self, members: list[Host]) -> None:
+        """Make one replica compute other results; a member must soon stop, or cease to be ready. This ends the run."""
+        cluster, full = self._cluster, [host for host in members if host.replay is not None]
+        victim = self._rng.pick(full)
+        cluster.setting.application.stop_comparing()
+        cluster.network.network_conditions.drop = 0.0
+        cluster.world.broke = lambda id, error: (
+            None if id == victim.id and isinstance(error, StateDiffers) else cluster.report_failure(id, error)
+        )
+
+        def is_noticed() -> bool:
+            return len(full) == 1 or victim.actor is None or any(map(_why_not_ready, full))
+
+        request = First._typed.calls["add"].encode((1,), {})
+        for number in range(DETECTION_CHECKS):
+            victim.machine.inner.cents += 100
+            (cluster.leader() or victim).propose(plain(addressed(f"last-{number}", request)), lambda *_: None)
+            if cluster.scheduler.run_until(cluster.scheduler.now_us + CHECK_MS * 1000, is_noticed):
+                return
+        raise InvariantError("M16", f"{victim.id} computes other results than the other members, and nobody notices")
+
+    def _act(self) -> None:
+        if self._stopped:
+            return
+        rng = self._rng
+        self._cluster.scheduler.after(rng.between(1, PAUSE_US), self._act)
+        hosts = [host for host in rng.shuffle(self._cluster.hosts) if host.actor is not None and host.may_upgrade]
+        for host in self._cluster.hosts if hosts else ():
+            host.accepted = ()  # once there is a schema, no member needs to be told to accept a skipped call
+        committed = len(self._cluster.checker.committed)
+        if self._injector.held or self._rolling.is_in_flight or committed < self._next_index or not hosts:
+            return
+        is_mistake = rng.happens(0.25)
+        is_done = any(
+            type(host.machine.inner) is RELEASES[self._release - 1] and _schema(host).is_settled for host in hosts
+        )
+        if not rng.strikes("deploy"):
+            return
+        self._next_index = committed + PAUSE_ENTRIES
+        if is_mistake:
+            self._start_mistake(hosts[0])
+            return
+        if is_done or rng.happens(0.3):
+            steps = (1, 1, 2) if self._release == 1 else (1, 1, -1)
+            self._release = min(self._release + rng.pick(steps), len(RELEASES))
+        hosts = [host for host in hosts if type(host.machine.inner) is not self._release_for(host)]
+        if rng.happens(0.3):
+            self._restart_together(hosts)
+        else:
+            self._rolling.begin(hosts, rng.happens(0.6), rng.between(1, 20_000), rng.between(1, 50_000))
+
+    def _restart_together(self, hosts: list[Host]) -> None:
+        for host in hosts:
+            host.crash(loses_power=False)
+            self._install(host)
+            host.start()
+
+    def _release_for(self, host: Host) -> type[Any]:
+        """Return the class to install. As the manual says, `oldest` rises once the log has no earlier version."""
+        release = RELEASES[self._release - 1]
+        is_early = release is Trimmed and not (host.machine.in_force == Trimmed.oldest and host.has_left_old_entries)
+        return Migrated if is_early else release
+
+    def _install(self, host: Host) -> None:
+        self._cluster.programs.put_back(host.id)
+        self._cluster.programs.upgrade_machine(host.id, self._release)
+        host.release = Trimmed if host.may_upgrade and self._release_for(host) is Trimmed else None
+
+    def _start_mistake(self, host: Host) -> None:
+        """Kill a member just after it has written its notes, and start it once with a class that contradicts them."""
+        before, release = host.machine.inner, host.release
+        if host.replay is None or not host.replay.is_verified() or type(before) not in RELEASES:
+            return
+        if _schema(host).schema is None:
+            return
+        host.replay.flush()
+        host.crash(loses_power=False)
+        host.release = Undeclared if self._rng.happens(0.4) else edited(before.__class__)
+        host.start(agrees=False)
+        host.release = release
+        host.machine.inner._inside.edited = before.payments
+        if type(host.machine.inner) is Undeclared:
+            raise InvariantError("T4", f"{host.id} starts with a class that does not fit the schema")
+
+    def _may_refuse(self, host: Host, error: Exception) -> bool:
+        """Whether a member is right to refuse its class, to judge by the committed log."""
+        machine, reference = host.machine.inner, self._cluster.setting.application.reference
+        if host.replay is not None:
+            self._cluster.checker.stopped(host)  # the reference replica applies what this batch has committed
+        if isinstance(error, ReplayDiffers):
+            return _has_rewritten_history(host)
+        if machine.version < reference.version_in_force or isinstance(machine, Undeclared):
+            return True
+        if isinstance(machine, First):
+            return "gift" in reference.__quorate__.schema.view.calls
+        return machine.oldest > 1 and isinstance(error, SchemaDiffers) and "in the log has used it" in str(error)
+
+
+def _schema(host: Host) -> Any:
+    return host.machine.inner.__quorate__.schema
+
+
+def _why_not_ready(host: Host) -> str:
+    return "" if host.replay is None else host.replay.why_not_ready()
+
+
+def _has_rewritten_history(host: Host) -> bool:
+    return getattr(host.machine.inner._inside, "edited", 0) < 0
+
+
+def _check_replay(host: Host) -> None:
+    if _has_rewritten_history(host):
+        raise InvariantError("T5", f"{host.id} keeps running although its edited class has changed a result")
