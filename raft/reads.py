@@ -168,6 +168,8 @@ class Reads:
         used.
         """
         term, number, moment_ms = self._heard_round
+        if term == message.term and number >= message.round:
+            return  # a late heartbeat, which looks new to a follower that has campaigned in between
         self._heard_round = (message.term, message.round, now)
         if not message.pause_ms:
             moment_ms = now

@@ -1,5 +1,7 @@
 """Staleness: what a local read may miss."""
 
+import pytest
+
 from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho
 from tests.raft.cluster import Cluster
 from tests.raft.member import Member, entries, leading
@@ -149,3 +151,21 @@ def test_leader_that_always_has_entries_to_apply_reports_its_actual_lag():
 
     assert node.log.applied_index == node.log.commit_index - 1
     assert node.staleness_ms(member.now) == interval_ms
+
+
+@pytest.mark.contract("L5")
+@pytest.mark.parametrize("has_campaigned", [False, True])
+@pytest.mark.parametrize("late_round", [1, 2])
+def test_late_heartbeat_does_not_make_a_follower_current(has_campaigned, late_round):
+    member = Member("a", term=2, log=(1, 2, 2))
+    member.hear(Append("b", 2, 3, 2, 2, ()))
+    member.now = 40
+    member.hear(Heartbeat("b", 2, 2, commit=2))
+    if has_campaigned:
+        member.time_out()
+        assert member.role == "pre-candidate"
+    member.now += 100
+
+    member.hear(Heartbeat("b", 2, late_round, commit=2))
+
+    assert member.node.staleness_ms(member.now) == member.now - 40
