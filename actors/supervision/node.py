@@ -6,7 +6,6 @@ proposal fails with an unknown outcome, or is rejected if it was still in the ma
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from types import TracebackType
@@ -28,16 +27,14 @@ from raft.driver.deferred_responses import can_defer
 from raft.driver.server import TypedActor, server_actor
 from raft.machines.kv import KeyValue
 from raft.machines.protocols import StateMachine
-from raft.machines.revocations import Revocations
 from raft.machines.session_table import SessionLimits
 from raft.machines.side_store import new_store
-from raft.members.checksum_comparison import ChecksumReport
 from raft.members.tenure import Tenure, Tenures
 from raft.members.witness import WitnessMachine
 from raft.membership import Configuration
 from raft.node import Node
-from raft.status import Status
 
+from .node_view import NodeView
 from .restorer import GeventRestorer
 from .state_lock import StateLock
 
@@ -45,7 +42,7 @@ if TYPE_CHECKING:
     from actors.tracing.member import MemberTracing
 
 
-class NodeActor(GeventActor):
+class NodeActor(GeventActor, NodeView):
     """The actor that runs one Raft node.
 
     Args:
@@ -70,7 +67,6 @@ class NodeActor(GeventActor):
             not block or raise.
         machine: the user's state machine; None for a witness.
         state_lock: lets other threads read the state machine.
-        has_replayed: whether the state machine has become at least as new as it was before the node restarted.
     """
 
     on_turn: Callable[[], object] | None = None
@@ -130,10 +126,7 @@ class NodeActor(GeventActor):
             applies = self._replay = ReplayCheck(self._node, applies, self._sessions, SystemWall(), notes, accepted)
         self.machine: Any = machine
         self.state_lock = StateLock()
-        # Entries are applied only once they are on disk, so an earlier run got no further than this. A node that waits
-        # to be added may be replacing a lost disk, and has to catch up with the leader instead.
-        self._stored_index = max(1, self._node.log.last_index) if self._node.configuration.members else math.inf
-        self.has_replayed = False
+        self._note_stored()
         self._restorer = GeventRestorer(self.actor_ref.tell, self.state_lock)
         ports = (clock, self._timer, transport, storage, applies, observer, self._restorer)
         self._raft = server_actor(self._node, *ports, self.is_late, self.state_lock)
@@ -143,14 +136,6 @@ class NodeActor(GeventActor):
         if metrics is not None:
             metrics.begin(self, self._node)
 
-    def status(self) -> Status:
-        """Return the node's status, which is never mid-update: no other greenlet runs during a batch."""
-        return self._node.status()
-
-    def staleness_ms(self) -> int | None:
-        """Return the time since the state machine was last known to be up to date; None if it never was."""
-        return self._node.staleness_ms(self._clock.now_ms())
-
     def update_tenure(self, has_jobs: bool) -> Tenure | None:
         """Return the node's tenure as leader, if it has one. Call this after each batch; see `Tenures.update`."""
         if self._tenures.update(self._clock.now_ms(), has_jobs):
@@ -158,92 +143,9 @@ class NodeActor(GeventActor):
         return self._tenures.current
 
     @property
-    def is_removed(self) -> bool:
-        """Whether the node knows that it was removed from the cluster."""
-        return self._node.identity.removal.is_removed
-
-    @property
-    def leader(self) -> str | None:
-        """The leader of the current term, if this node knows it."""
-        return self._node.role.leader
-
-    @property
-    def configuration(self) -> Configuration:
-        """The latest configuration in the log, which takes effect even before it is committed (contract M3)."""
-        return self._node.configuration
-
-    @property
-    def committed(self) -> tuple[int, Configuration]:
-        """The commit index, and the configuration as of that entry."""
-        log = self._node.log
-        return log.commit_index, log.configurations.at(log.commit_index)
-
-    @property
-    def commit_index(self) -> int:
-        """The index of the last entry that this node knows to be committed."""
-        return self._node.log.commit_index
-
-    def has_applied(self, index: int) -> bool:
-        """Whether the state machine reflects the entry at this index; False during a restore."""
-        return self._node.log.readable_index >= index
-
-    def announce_commit(self) -> None:
-        """Send the followers a delayed commit notice in the next batch, because one of them is waiting for it."""
-        leader = self._node.leading
-        if leader is not None and leader.commit_notice.due_ms is not None and not self.actor_stopped.is_set():
-            leader.commit_notice.hurry(self._node.now)
-            self.actor_inbox.put(Tick())
-
-    @property
-    def committed_on_disk(self) -> tuple[int, Configuration]:
-        """Like `committed`, but limited to what is durable on the local disk."""
-        log = self._node.log
-        return log.appliable_index, log.configurations.at(log.appliable_index)
-
-    @property
-    def cluster(self) -> int:
-        """The cluster id; 0 until the node knows that the id is committed (contract M9)."""
-        return self._node.identity.cluster
-
-    @property
-    def incarnation(self) -> int:
-        """The id of this member's storage, by which peers detect a replaced disk; 0 if it has none (contract M6)."""
-        return self._node.identity.incarnation
-
-    @property
-    def feature_level(self) -> int:
-        """The active feature level, as far as the node knows (contract M10)."""
-        return self._node.features.level
-
-    @property
-    def machine_version(self) -> dict[str, Any] | None:
-        """The state machine's name, active version and newest supported version; None for a witness."""
-        if self._sessions is None:
-            return None
-        version = self._sessions.version
-        return {"name": version.name or None, "version": version.in_force, "newest": version.newest}
-
-    @property
-    def machine_failures(self) -> int:
-        """The number of commands and alarms whose exception the state machine caught."""
-        return 0 if self._sessions is None else self._sessions.failures
-
-    @property
     def store(self) -> KeyValue | None:
         """The key-value store: the machine itself, or the one beside it. None for a witness or a wrapped store."""
         return self._store
-
-    @property
-    def diverged(self) -> tuple[str, ...]:
-        """The members that failed their last state comparison; known only to the leader (contract M16)."""
-        if self._sessions is None or self._node.leading is None:
-            return ()
-        diverged = [*self._sessions.state.diverged, *getattr(self._node.extensions.get(ChecksumReport), "diverged", ())]
-        return tuple(id for id in self._node.configuration.members if id in diverged)
-
-    def why_machine_not_ready(self) -> str:
-        """Return why a typed machine keeps this member from being ready, or ""."""
-        return "" if self._replay is None else self._replay.why_not_ready()
 
     def take_last_snapshot(self) -> bool:
         """Ask for a snapshot of a typed machine, so that the next start replays nothing; return whether to wait."""
@@ -258,32 +160,6 @@ class NodeActor(GeventActor):
         """Raise `EntryTooLarge` if a command exceeds the state machine's decoding limits (contract A3)."""
         if self._hooks is not None:
             self._hooks.check(command)
-
-    @property
-    def session_limits(self) -> SessionLimits | None:
-        """The session limits as of the last applied entry; None for a witness."""
-        return None if self._sessions is None else self._sessions.limits
-
-    @property
-    def sessions(self) -> int | None:
-        """The number of client sessions as of the last applied entry; None for a witness."""
-        return None if self._sessions is None else self._sessions.sessions
-
-    @property
-    def revocations(self) -> Revocations | None:
-        """The revoked client tokens as of the last applied entry; None for a witness."""
-        return None if self._sessions is None else self._sessions.revocations
-
-    @property
-    def is_current(self) -> bool:
-        """Whether the state reflects all earlier terms and, on a follower, has recently been up to date."""
-        node = self._node
-        if self._sessions is None or node.log.term_at(node.log.readable_index) != node.term:
-            return False
-        if node.leading is not None:
-            return True
-        staleness_ms = self.staleness_ms()
-        return staleness_ms is not None and staleness_ms <= 2 * node.config.election_timeout_ms
 
     @property
     def snapshot_failure(self) -> Exception | None:
@@ -327,8 +203,8 @@ class NodeActor(GeventActor):
     def on_drained(self) -> None:
         """Flush the batch's writes, messages and replies."""
         self._raft.on_drained()
-        if not self.has_replayed and self._node.snapshots.restoring is None:
-            self.has_replayed = self._node.log.applied_index >= self._stored_index or self.staleness_ms() is not None
+        if not self.has_replayed:
+            self.check_replayed()
         if self._metrics is not None:
             self._metrics.after_turn(self._node, self._until_s - MAX_TURN_S)
         if self.on_turn is not None:
@@ -361,6 +237,10 @@ class NodeActor(GeventActor):
         """Stop immediately, as in a power failure: the mailbox and unfinished writes are lost."""
         self._take_down(f"node {self.id} was killed")
         super().crash()
+
+    def _tick(self) -> None:
+        if not self.actor_stopped.is_set():
+            self.actor_inbox.put(Tick())
 
     def _take_down(self, reason: str) -> None:
         self._restorer.close()

@@ -86,7 +86,8 @@ class State:
         if self._is_witness:
             return ""  # a witness serves only other members
         staleness_ms = self._actor.staleness_ms()
-        if staleness_ms is None or staleness_ms > 2 * self._settings.election_timeout_ms:
+        is_stale = staleness_ms is None or staleness_ms > 2 * self._settings.election_timeout_ms
+        if is_stale or not self._actor.has_replayed:
             return f"it has not caught up with {status.leader}"
         return self._actor.why_machine_not_ready()
 
