@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import repeat
@@ -201,6 +200,7 @@ class NodeConnection:
         self.is_elsewhere = False
         self.carries_backup = False
         self._network = network
+        self._now_s = network.loop.now_s
         self._cluster = cluster
         self._on_change = on_change
         self._packer = RowPacker()
@@ -235,7 +235,7 @@ class NodeConnection:
         if self.about is None:
             return unknown_names(self._channel.unresolved) or self._problem
         until_s = self._avoid_until_s
-        return "it does not answer" if until_s and time.monotonic() < until_s else None
+        return "it does not answer" if until_s and self._now_s() < until_s else None
 
     @property
     def is_trusted(self) -> bool:
@@ -356,7 +356,7 @@ class NodeConnection:
             messages[0].reply(EntryTooLarge(len(arguments[0] or b""), largest), None)
 
     def _ask(self, kind: int, arguments: Sequence[Argument], timeout_s: float, replies: Iterable[Reply]) -> None:
-        until_s = time.monotonic() + timeout_s
+        until_s = self._now_s() + timeout_s
         if kind == WATCH:
             until_s += SLACK_S  # the node itself times out the wait
             self._late_alarm.set()
@@ -502,7 +502,7 @@ class NodeConnection:
 
         While large frames are in transit, requests and responses queue behind them, so the timeouts pause.
         """
-        now_s = time.monotonic()
+        now_s = self._now_s()
         if self._channel.carries_bulk:
             self._bulk_s = now_s
         for number, (kind, reply, due_s) in list(self._pending.items()):

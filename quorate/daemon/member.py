@@ -112,6 +112,7 @@ class MemberRuntime:
         has_metrics: bool = False,
     ) -> None:
         self.settings = settings
+        self.clock = MonotonicClock()
         self.actor: NodeActor | None = None
         self.after_turn: list[Callable[[], object]] = []
         self.failure: BaseException | None = None
@@ -129,6 +130,7 @@ class MemberRuntime:
         self._spans = spans_of(settings)
         self._keys = MemberKeys(settings)
         self._network = Network(self._keys.security, insecure_bind=settings.insecure_bind)
+        self.loop = self._network.loop
         limits = Limits.of(settings.config)
         self._addresses = MemberAddresses(settings, self._configuration, reachable(settings.listen))
         self._boards = _boards(settings, self._network, self._keys.boards)
@@ -375,7 +377,7 @@ class MemberRuntime:
             self._configuration,
             self.settings.config,
             secrets.randbits(SEED_BITS),
-            clock=MonotonicClock(),
+            clock=self.clock,
             storage=self._storage,
             transport=self._transport,
             machine=machine,
@@ -442,6 +444,8 @@ class MemberRuntime:
             self._next_check_s = now_s + self.settings.election_timeout_ms / 1000 / CHECKS_PER_TIMEOUT
             self._addresses.look()
             self._disk_watch.look()
+            if self.actor is not None:
+                self.actor.staleness_ms()  # a busy leader measures from one call to the next, and probes are rare
 
 
 def names_of(settings: Settings) -> set[str]:

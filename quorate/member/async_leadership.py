@@ -7,7 +7,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from .leadership import BaseJobs, BaseLost, Job, Restarts, TenureWatch, name_of
+from raft.members.tenure import Tenure
+
+from .leadership import BaseJobs, BaseLost, Job, TenureWatch, name_of
 
 
 class AsyncLost(BaseLost):
@@ -57,43 +59,33 @@ class AsyncJobs(BaseJobs):
         if not await _wait(self._watch, self._is_idle, self._stop_timeout_s):
             self._warn_of_stragglers()
 
-    async def _supervise(self, watch: TenureWatch) -> None:
-        while await _wait(watch, partial(self._can_begin, watch)) and not watch.is_closed:
-            if tenure := watch.current():
-                await self._run_all(watch, AsyncLead(tenure.token, AsyncLost(watch, tenure)))
-                if not await _wait(watch, lambda: watch.is_closed or self._is_idle(), self._stop_timeout_s):
-                    self._warn_of_stragglers()
+    async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
+        return await _wait(watch, condition, timeout)
 
-    async def _run_all(self, watch: TenureWatch, lead: AsyncLead) -> None:
-        tasks: list[asyncio.Task[None]] = []
-        try:
-            while not lead.lost:
-                for job in self._jobs[len(tasks) :]:
-                    task = asyncio.create_task(self._run(job, lead), name=name_of(job))
-                    self._running[task] = job
-                    task.add_done_callback(self._finished)
-                    tasks.append(task)
-                await _wait(watch, partial(self._has_news, lead.lost, len(tasks)))
-        finally:
-            for task in tasks:
-                if task in self._running:
-                    task.cancel()
+    def _lead(self, watch: TenureWatch, tenure: Tenure) -> AsyncLead:
+        return AsyncLead(tenure.token, AsyncLost(watch, tenure))
 
-    async def _run(self, job: Job, lead: AsyncLead) -> None:
-        restarts = Restarts(self._member, job, lead.lost)
+    def _spawn(self, job: Job, watch: TenureWatch, lead: AsyncLead) -> None:
+        task = asyncio.create_task(self._run(job, watch, lead), name=name_of(job))
+        self._running[task] = job
+        task.add_done_callback(self._finished)
+
+    def _cancel(self) -> None:
+        for task in self._running:
+            task.cancel()
+
+    async def _attempt(self, job: Job, lead: AsyncLead) -> BaseException | None:
         task = asyncio.current_task()
         assert task is not None
-        while not lead.lost:
-            try:
-                await job(lead)
-                return
-            except asyncio.CancelledError as error:
-                if task.cancelling():
-                    raise
-                delay_s = restarts.failed(error)  # the job has awaited something that was cancelled
-            except (Exception, SystemExit) as error:
-                delay_s = restarts.failed(error)
-            await lead.lost.wait(delay_s)
+        try:
+            await job(lead)
+        except asyncio.CancelledError as error:
+            if task.cancelling():
+                raise
+            return error  # the job has awaited something that was cancelled
+        except (Exception, SystemExit) as error:
+            return error
+        return None
 
 
 async def _wait(watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 
 from actors.client.deadline import Deadline
 from actors.errors import NotAppliedHere, TookEffect
-from actors.runtime.default_loop import GEVENT
 from quorate.client.client_core import LinkedCore
 from raft.driver.requests import LINEARIZABLE, Read
 from raft.machines.kv import KeyValue
@@ -27,7 +26,7 @@ class MemberCore(LinkedCore[MemberLinks]):
     """Implements `dispatch.Core` for a running member. Create and use it on the background thread."""
 
     def __init__(self, runtime: MemberRuntime, machine: Callable[[], Any] | None) -> None:
-        super().__init__((machine or KeyValue)(), GEVENT, MemberLinks(runtime.forwarding))
+        super().__init__((machine or KeyValue)(), runtime.loop, MemberLinks(runtime.forwarding))
         self._runtime = runtime
         runtime.after_turn.append(self.links.after_turn)
 

@@ -9,13 +9,12 @@ from __future__ import annotations
 
 from contextlib import closing
 from itertools import cycle
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import TYPE_CHECKING
 
-import gevent
 from gevent import get_hub
 
 from actors.log import logger
-from actors.runtime.gevent_actor import GeventFuture
 from actors.runtime.loop import TimedOut
 from actors.storage.ownership import JOINING
 from actors.storage.real_disk import WritableDirectory
@@ -42,46 +41,38 @@ class Joining:
         problem: why the member has not joined yet; empty once it has, or if it is not joining.
     """
 
-    def __init__(self, runtime: MemberRuntime) -> None:
+    def __init__(self, runtime: MemberRuntime, file: ProgressFile) -> None:
         assert runtime.actor is not None
-        self.problem = ""
         self._runtime = runtime
+        self._loop = runtime.loop
         self._actor = runtime.actor
         self._settings = settings = runtime.settings
         self._transport = runtime.forwarding.transport
-        self._file = settings.data_dir / JOINING
+        self._file = file
         self._peers = {id: at for id, at in settings.peers.items() if id != settings.name and not is_board(at)}
         self._step = self._unfinished_step() if settings.join and self._peers else None
         self._answers: dict[str, str] = {}  # each member's last answer
         self._refusal = ""  # as last logged
-        self._greenlet: Any = None
-        if self._step is not None:
-            self.problem = "it is joining the cluster"
-            self._greenlet = gevent.spawn(self._join)
-
-    def close(self) -> None:
-        """Stop asking. The leader may still complete a change that it has begun."""
-        if self._greenlet is not None:
-            self._greenlet.kill()
+        self.problem = "" if self._step is None else "it is joining the cluster"
 
     def _unfinished_step(self) -> str | None:
-        try:
-            step, _, incarnation = self._file.read_text(encoding="ascii").partition(" ")
-        except (OSError, ValueError):
-            step = incarnation = ""
+        step, _, incarnation = self._file.read().partition(" ")
         if step in (_ADD, _PROMOTE) and incarnation == f"{self._actor.incarnation:x}":
             return step
         return None if self._actor.configuration.members else _ADD
 
-    def _join(self) -> None:
+    async def run(self) -> None:
+        """Join, if there is a need. If this is cancelled, the leader may still complete a change that it has begun."""
+        if self._step is None:
+            return
         try:
             if self._step == _ADD:
-                self._record(_ADD)
-                self._add()
-                self._record(_PROMOTE)
+                await self._record(_ADD)
+                await self._add()
+                await self._record(_PROMOTE)
                 logger.info("{} has been added to the cluster, and is catching up", self._settings.name)
-            self._promote()
-            self._record(None)
+            await self._promote()
+            await self._record(None)
         except OSError as error:
             self.problem = f"it cannot record its progress in joining the cluster: {error}; fix that, then restart it"
             logger.error("{}: {}", self._settings.name, self.problem)
@@ -89,14 +80,14 @@ class Joining:
             self.problem = ""
             logger.info("{} has joined the cluster as a voter", self._settings.name)
 
-    def _add(self) -> None:
+    async def _add(self) -> None:
         actor, name = self._actor, self._settings.name
         add = Change(name, LEARNER, self._transport.book.own, actor.incarnation, actor.machine is None)
         others = cycle(self._peers)
         target = next(others)
         while actor.committed[1].incarnations.get(name) != actor.incarnation:
             self._transport.introduce({target: "", **self._peers})
-            error = self._ask(target, add)
+            error = await self._ask(target, add)
             if error is None:
                 return
             refused = self._runtime.supervisor.status().refused
@@ -104,14 +95,14 @@ class Joining:
                 # The leader sends answers to the address that it has for this id. This one has arrived here, so the
                 # member that used to have the id is not running.
                 logger.warning("{} replaces the member with the same name and address, whose disk is gone", name)
-                error = self._ask(target, Change(name, REMOVED))
+                error = await self._ask(target, Change(name, REMOVED))
             elif isinstance(error, NotLeader) and error.leader not in (None, name, target):
                 target = str(error.leader)
             else:
                 target = next(others)
-            self._pause(error)
+            await self._pause(error)
 
-    def _promote(self) -> None:
+    async def _promote(self) -> None:
         actor, name = self._actor, self._settings.name
         self._answers.clear()
         self.problem = "it has been added to the cluster, and is catching up"
@@ -120,16 +111,16 @@ class Joining:
             if name in committed.voters and committed.has(name, actor.incarnation):
                 return
             if actor.leader is None:
-                gevent.sleep(REFUSED_RETRY_S if actor.is_removed else RETRY_S)
+                await self._loop.sleep(REFUSED_RETRY_S if actor.is_removed else RETRY_S)
             else:
-                self._pause(self._ask(actor.leader, Change(name, VOTER)))
+                await self._pause(await self._ask(actor.leader, Change(name, VOTER)))
 
-    def _ask(self, member: str, change: Change) -> Exception | None:
+    async def _ask(self, member: str, change: Change) -> Exception | None:
         """Request a change from a member, and return its error, if any."""
-        future: GeventFuture[Any] = GeventFuture()
+        future = self._loop.future()
         self._runtime.forwarding.connection(member).ask(ChangeMembership([change], future.answer))
         try:
-            future.get(timeout=ANSWER_S)
+            await self._loop.outcome(future, ANSWER_S)
         except (QuorateError, TimedOut) as error:
             self._answers[member] = "no answer" if isinstance(error, TimedOut) else str(error)
             answers = "; ".join(f"{id}: {answer}" for id, answer in sorted(self._answers.items()))
@@ -142,20 +133,38 @@ class Joining:
             return error
         return None
 
-    def _pause(self, error: Exception | None) -> None:
+    async def _pause(self, error: Exception | None) -> None:
         is_refused = isinstance(error, ChangeRefused) and not isinstance(error, ChangeInProgress)
         if is_refused and str(error) != self._refusal:
             self._refusal = str(error)
             logger.warning("{} cannot join the cluster yet: {}", self._settings.name, error)
-        gevent.sleep(REFUSED_RETRY_S if is_refused else RETRY_S)
+        await self._loop.sleep(REFUSED_RETRY_S if is_refused else RETRY_S)
 
-    def _record(self, step: str | None) -> None:
+    async def _record(self, step: str | None) -> None:
         """Durably record the next step, or with None that the member has joined."""
+        await self._file.write("joined" if step is None else f"{step} {self._actor.incarnation:x}")
+        self._step = step
+
+
+class ProgressFile:
+    """The file in which a member records how far it has joined."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+
+    def read(self) -> str:
+        """Return the content; empty if there is none."""
+        try:
+            return (self._directory / JOINING).read_text(encoding="ascii")
+        except (OSError, ValueError):
+            return ""
+
+    async def write(self, content: str) -> None:
+        """Replace the content durably, or raise `OSError`."""
 
         def write() -> OSError | None:
-            content = "joined" if step is None else f"{step} {self._actor.incarnation:x}"
             try:
-                with closing(WritableDirectory(self._settings.data_dir)) as disk:
+                with closing(WritableDirectory(self._directory)) as disk:
                     perform(disk, replacement(JOINING, content.encode()))
             except OSError as error:
                 return error  # the thread pool would print it
@@ -168,4 +177,3 @@ class Joining:
             writing.wait()  # even when killed: the directory is about to be released
         if error is not None:
             raise error
-        self._step = step

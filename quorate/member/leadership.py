@@ -16,9 +16,11 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from actors.log import NAME, logger
+from actors.log import MUTED, NAME, logger
+from actors.ports import Clock
 from actors.runtime import background
 from actors.runtime.gevent_actor import describe
+from actors.runtime.loop import run
 from actors.runtime.native_threads import new_lock
 from actors.runtime.timers import MonotonicClock
 from raft.errors import InvalidConfig
@@ -32,16 +34,16 @@ MIN_BACKOFF_S = 0.1
 MAX_BACKOFF_S = 30.0
 MAX_SLEEP_S = 0.25  # timers stand still while the machine is suspended, but the member's clock does not
 
-_CLOCK = MonotonicClock()
-
 Job = Callable[[Any], Any]
 
 
 class TenureWatch:
     """Follows one member's tenures from its start to its close, and lets threads, greenlets and tasks wait for them."""
 
-    def __init__(self) -> None:
+    def __init__(self, clock: Clock, now_s: Callable[[], float]) -> None:
         self.is_closed = False
+        self.now_s = now_s
+        self._clock = clock
         self._tenure: Tenure | None = None
         self._waiters: dict[Callable[[], object], bool] = {}
 
@@ -60,7 +62,7 @@ class TenureWatch:
         return tenure if tenure is not None and self.holds(tenure) else None
 
     def holds(self, tenure: Tenure) -> bool:
-        return not self.is_closed and tenure.holds(_CLOCK.now_ms())
+        return not self.is_closed and tenure.holds(self._clock.now_ms())
 
     def close(self) -> None:
         self.is_closed = True
@@ -82,14 +84,14 @@ class TenureWatch:
 
     def sleeps(self, condition: Callable[[], object], timeout: float | None) -> Iterator[float | None]:
         """Yield how long to sleep before the next check. No notification comes when a tenure expires."""
-        until_s = math.inf if timeout is None else time.monotonic() + timeout
+        until_s = math.inf if timeout is None else self.now_s() + timeout
         while True:
             tenure = self.current()  # first: if it expires after the check, the sleep must still be short
-            seconds = until_s - time.monotonic()
+            seconds = until_s - self.now_s()
             if condition() or not seconds > 0:
                 return
             if tenure is not None:
-                seconds = min(seconds, MAX_SLEEP_S, max(0, tenure.expires_ms - _CLOCK.now_ms()) / 1000)
+                seconds = min(seconds, MAX_SLEEP_S, max(0, tenure.expires_ms - self._clock.now_ms()) / 1000)
             yield None if seconds == math.inf else seconds
 
     @contextmanager
@@ -147,14 +149,14 @@ class Lead:
 
 
 class BaseJobs:
-    """A member's leader-only jobs. Subclasses run them."""
+    """A member's leader-only jobs, and their supervisor. Subclasses supply the threads or tasks."""
 
     def __init__(self, settings: Settings) -> None:
         self._member = settings.name
         self._stop_timeout_s = settings.stop_timeout_ms / 1000
         self._jobs: list[Job] = []
-        self._running: dict[object, Job] = {}  # by thread or task; a job that ignores `stop` stays here
-        self._watch = TenureWatch()
+        self._running: dict[Any, Job] = {}  # by thread or task; a job that ignores `stop` stays here
+        self._watch = TenureWatch(MonotonicClock(), time.monotonic)
         self._watch.close()
 
     @property
@@ -163,7 +165,7 @@ class BaseJobs:
 
     def attach(self, runtime: MemberRuntime) -> None:
         """Follow the tenures of a runtime that has just started. Runs on the background thread."""
-        self._watch = TenureWatch()
+        self._watch = TenureWatch(runtime.clock, runtime.loop.now_s)
         follow = partial(self._watch.follow, runtime, self._jobs)
         runtime.after_turn.append(follow)
         follow()
@@ -181,6 +183,59 @@ class BaseJobs:
             raise InvalidConfig("while_leader", job, "a function that takes one argument, the lead") from None
         self._jobs.append(job)
         self._watch.notify()
+
+    async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
+        """Wait until the condition holds; return False on timeout."""
+        raise NotImplementedError
+
+    def _spawn(self, job: Job, watch: TenureWatch, lead: Any) -> None:
+        """Start `_run` concurrently, enter it in `_running`, and call `_finished` when it ends."""
+        raise NotImplementedError
+
+    async def _attempt(self, job: Job, lead: Any) -> BaseException | None:
+        """Call a job once, and return what it has raised."""
+        raise NotImplementedError
+
+    def _cancel(self) -> None:
+        """Interrupt the running jobs, if that is possible."""
+
+    def _lead(self, watch: TenureWatch, tenure: Tenure) -> Any:
+        return Lead(tenure.token, Lost(watch, tenure))
+
+    async def _supervise(self, watch: TenureWatch) -> None:
+        while await self._wait(watch, partial(self._can_begin, watch)) and not watch.is_closed:
+            if tenure := watch.current():
+                await self._run_all(watch, self._lead(watch, tenure))
+                if not await self._wait(watch, lambda: watch.is_closed or self._is_idle(), self._stop_timeout_s):
+                    self._warn_of_stragglers()
+
+    async def _run_all(self, watch: TenureWatch, lead: Any) -> None:
+        started = 0
+        try:
+            while not lead.lost:
+                for job in self._jobs[started:]:
+                    self._spawn(job, watch, lead)
+                    started += 1
+                await self._wait(watch, partial(self._has_news, lead.lost, started))
+        finally:
+            self._cancel()
+
+    async def _run(self, job: Job, watch: TenureWatch, lead: Any) -> None:
+        """Run a job until it returns or its tenure ends, with exponential backoff after failures."""
+        delay_s = 0.0
+        while not lead.lost:
+            started_s = watch.now_s()
+            error = await self._attempt(job, lead)
+            if error is None:
+                return
+            was_stable = watch.now_s() - started_s > MAX_BACKOFF_S
+            delay_s = MIN_BACKOFF_S if was_stable else min(max(2 * delay_s, MIN_BACKOFF_S), MAX_BACKOFF_S)
+            sequel = "its tenure has ended" if lead.lost else f"restarting it in {delay_s:g} s"
+            if not MUTED.get():
+                details = self._member, name_of(job), describe(error), sequel
+                logging.getLogger(NAME).error("member %s: the job %s raised %s; %s", *details, exc_info=error)
+            del error  # its traceback keeps the job's variables alive
+            await self._wait(watch, lead.lost.is_set, delay_s)
 
     def _can_begin(self, watch: TenureWatch) -> bool:
         """Whether the supervisor has work: jobs to start, or its own exit."""
@@ -237,64 +292,28 @@ class Jobs(BaseJobs):
         with self._lock:
             watch, self._unsupervised = self._unsupervised, None
         if watch is not None:
-            threading.Thread(target=self._supervise, args=(watch,), name="quorate jobs", daemon=True).start()
+            threading.Thread(target=lambda: run(self._supervise(watch)), name="quorate jobs", daemon=True).start()
 
-    def _supervise(self, watch: TenureWatch) -> None:
-        while watch.wait(partial(self._can_begin, watch)) and not watch.is_closed:
-            if tenure := watch.current():
-                self._run_all(watch, Lead(tenure.token, Lost(watch, tenure)))
-                if not watch.wait(lambda: watch.is_closed or self._is_idle(), self._stop_timeout_s):
-                    self._warn_of_stragglers()
+    async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
+        return watch.wait(condition, timeout)
 
-    def _run_all(self, watch: TenureWatch, lead: Lead) -> None:
-        started = 0
-        while not lead.lost:
-            for job in self._jobs[started:]:
-                thread = threading.Thread(target=self._run, args=(job, lead), name=name_of(job), daemon=True)
-                self._running[thread] = job
-                thread.start()
-                started += 1
-            watch.wait(partial(self._has_news, lead.lost, started))
+    def _spawn(self, job: Job, watch: TenureWatch, lead: Lead) -> None:
+        def work() -> None:
+            try:
+                run(self._run(job, watch, lead))
+            finally:
+                self._finished(thread)
 
-    def _run(self, job: Job, lead: Lead) -> None:
-        restarts = Restarts(self._member, job, lead.lost)
+        thread = threading.Thread(target=work, name=name_of(job), daemon=True)
+        self._running[thread] = job
+        thread.start()
+
+    async def _attempt(self, job: Job, lead: Lead) -> BaseException | None:
         try:
-            while not lead.lost:
-                try:
-                    job(lead)
-                    return
-                except BaseException as error:  # including SystemExit and gevent.Timeout
-                    delay_s = restarts.failed(error)
-                lead.lost.wait(delay_s)
-        finally:
-            self._finished(threading.current_thread())
-
-
-class Restarts:
-    """Logs the failures of one job in one tenure, and spaces out its restarts exponentially."""
-
-    def __init__(self, member: str, job: Job, lost: BaseLost) -> None:
-        self._member = member
-        self._job = job
-        self._lost = lost
-        self._delay_s = 0.0
-        self._started_s = time.monotonic()
-
-    def failed(self, error: BaseException) -> float:
-        """Log the error with its traceback, and return the seconds until the restart."""
-        now_s = time.monotonic()
-        was_stable = now_s - self._started_s > MAX_BACKOFF_S
-        self._delay_s = MIN_BACKOFF_S if was_stable else min(max(2 * self._delay_s, MIN_BACKOFF_S), MAX_BACKOFF_S)
-        self._started_s = now_s + self._delay_s
-        logging.getLogger(NAME).error(
-            "member %s: the job %s raised %s; %s",
-            self._member,
-            name_of(self._job),
-            describe(error),
-            "its tenure has ended" if self._lost else f"restarting it in {self._delay_s:g} s",
-            exc_info=error,
-        )
-        return self._delay_s
+            job(lead)
+        except BaseException as error:  # including SystemExit and gevent.Timeout
+            return error
+        return None
 
 
 def name_of(job: Job) -> str:

@@ -16,6 +16,7 @@ from actors.errors import AlreadyRunning
 from actors.log import logger
 from actors.runtime import background
 from actors.runtime.affinity import this_process
+from actors.runtime.loop import run
 from actors.runtime.native_threads import new_lock
 from actors.storage.real_disk import DirectoryInUse
 from quorate.daemon.member import READY_POLL_S, MemberRuntime
@@ -24,7 +25,7 @@ from raft.errors import QuorateError
 from transport_zmq.errors import CannotListen
 
 from .errors import MemberClosed, MemberFailed, MemberNotReady, MemberNotStarted
-from .joining import Joining
+from .joining import Joining, ProgressFile
 from .listening import explain_listen_error, warn_if_only_loopback
 from .settings import in_python_terms
 
@@ -112,7 +113,7 @@ class Lifecycle:
         runtime = self._launch(lambda error: over.set())
         for attach in self.on_start:
             attach(runtime)
-        self._joining = Joining(runtime)
+        self._joining = Joining(runtime, ProgressFile(self.settings.data_dir))
         self._check(runtime)
         self._process, self._is_open, self._over, self.runtime = this_process(), True, over, runtime
         self._monitor = gevent.spawn(self._run, runtime, over)
@@ -159,7 +160,7 @@ class Lifecycle:
         """Keep the readiness current until the member is stopped or fails, then shut it down."""
         with ExitStack() as stack:
             stack.callback(runtime.close)  # also after a failure: closed ports make the others fail over at once
-            stack.callback(self._joining.close)
+            stack.callback(gevent.spawn(lambda: run(self._joining.run())).kill)
             runtime.watch_loop()
             if self._registry is not None:
                 from .metrics import published  # imports prometheus_client

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -51,7 +50,8 @@ class MemberLinks(Links):
         self._closed = False
         self._batches: deque[_Batch] = deque()  # in the node's mailbox or log, oldest first
         self._unapplied: deque[tuple[int, float, Callable[[bool], object]]] = deque()  # see `when_applied`
-        self._alarm = Alarm(CHECK_INTERVAL_S, self._expire)
+        self._alarm = Alarm(CHECK_INTERVAL_S, self._expire, forwarding.network.loop)
+        self._now_s = self.loop.now_s
 
     def members(self) -> tuple[str, ...]:
         """Return this member's id, then those of the others that have a state machine or lead."""
@@ -86,7 +86,7 @@ class MemberLinks(Links):
         if is_write and member == self._own and self._forwarding.port.tracing is None:
             commands = list(map(_DATA, messages))
             if all(map(BATCHABLE_COMMAND.fullmatch, commands)):  # all others need the client port's checks
-                return self._propose(commands, _Batch(messages))
+                return self._propose(commands, _Batch(messages, self._now_s() + ANSWER_S))
         return self._forwarding.connection(member).start(messages)
 
     def leave(self, session: int) -> None:
@@ -128,7 +128,7 @@ class MemberLinks(Links):
         if self._closed:
             callback(False)
         else:
-            self._unapplied.append((self._forwarding.answered_index, time.monotonic() + timeout_s, callback))
+            self._unapplied.append((self._forwarding.answered_index, self._now_s() + timeout_s, callback))
             self._alarm.set()
 
     def after_turn(self) -> None:
@@ -169,7 +169,7 @@ class MemberLinks(Links):
 
     def _expire(self) -> None:
         """Time out overdue commands. One timer serves them all."""
-        now_s, batches = time.monotonic(), self._batches
+        now_s, batches = self._now_s(), self._batches
         while batches and (not batches[0].left or batches[0].due_s < now_s):
             batches.popleft().fail(OutcomeUnknown(f"{self._own} did not answer in time"))
         late = [each for each in self._unapplied if each[1] < now_s]
@@ -186,10 +186,10 @@ class _Batch:
 
     __slots__ = ("due_s", "left", "messages")
 
-    def __init__(self, messages: Sequence[Propose]) -> None:
+    def __init__(self, messages: Sequence[Propose], due_s: float) -> None:
         self.messages: list[Propose | None] = list(messages)  # None once answered
         self.left = len(messages)
-        self.due_s = time.monotonic() + ANSWER_S
+        self.due_s = due_s
 
     def reply(
         self, error: Exception | None, results: Sequence[Any] | None, start: int = 0, stop: int | None = None

@@ -6,7 +6,6 @@ copy, exactly as from a client, so it never holds a reference into the state.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -41,13 +40,14 @@ class LocalState:
 
     def _attach(self, runtime: MemberRuntime) -> None:
         self._current_s = None
+        self._now_s: Callable[[], float] = runtime.loop.now_s
         runtime.after_turn.append(partial(self._after_turn, runtime))
 
     @property
     def staleness_s(self) -> float | None:
         # Computed by the caller, so that it keeps growing while the member's thread is stalled or its node is down.
         current_s = self._current_s
-        return None if current_s is None else time.monotonic() - current_s
+        return None if current_s is None else self._now_s() - current_s
 
     def node(self) -> NodeActor:
         """Return the node whose state machine may be read, or raise why there is none."""
@@ -66,7 +66,7 @@ class LocalState:
     def _after_turn(self, runtime: MemberRuntime) -> None:
         actor = runtime.actor
         if actor is not None and actor.machine is not None:
-            now_s = time.monotonic()  # read first, so that a pause in between overstates the staleness
+            now_s = self._now_s()  # read first, so that a pause in between overstates the staleness
             staleness_ms = actor.staleness_ms()
             if staleness_ms is not None:
                 self._current_s = now_s - staleness_ms / 1000

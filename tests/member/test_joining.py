@@ -48,7 +48,7 @@ def test_fourth_member_joins_through_a_follower_and_a_restart_undoes_no_later_ch
         leader.cluster.demote_member("n4", T)
     with fourth:
         assert until(lambda: configuration_of(fourth).learners) == ("n4",)
-        assert fourth._lifecycle._joining._greenlet is None
+        assert fourth._lifecycle._joining._step is None
     leader.cluster.remove_member("n4", T)
 
     with newcomer(tmp_path, "n4", peers_of(fourth), secret=SECRET, wait_ready=False) as removed:

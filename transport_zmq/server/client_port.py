@@ -15,7 +15,6 @@ batch leave together, in one frame per client.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -24,7 +23,6 @@ from typing import TYPE_CHECKING, Any
 
 import gevent
 import zmq
-from gevent import get_hub
 from pykka import ActorDeadError
 
 from actors.errors import NodeStopped, TakesNoSnapshots
@@ -162,6 +160,7 @@ class ClientPort:
         self._context: TraceContext | None = None  # trace context of the next request in the frame
         self._drawn: set[int] = set()  # requests in that frame sampled by this node, not by their client
         self._network = network
+        self._now_s = network.loop.now_s
         self._member = member
         self._listen = None if listen is None else Address.parse(listen)
         self._limits = limits
@@ -179,10 +178,10 @@ class ClientPort:
         self._described: dict[int, bytes] = {}  # this loop iteration's encoded node information, by request kind
         self._answered: dict[Caller, None] = {}  # ordered set of clients to flush after this iteration
         self._flush_soon: Any = None
-        self._unread = Unread(limits.all_answer_bytes, self._retry_or_forget, self._cut)
-        self._sweep_alarm = Alarm(SWEEP_S, self._sweep)
+        self._unread = Unread(limits.all_answer_bytes, self._retry_or_forget, self._cut, network.loop)
+        self._sweep_alarm = Alarm(SWEEP_S, self._sweep, network.loop)
         self._watches = Watches(limits, network.statistics)
-        self._late_alarm = Alarm(LATE_SWEEP_S, self._sweep)
+        self._late_alarm = Alarm(LATE_SWEEP_S, self._sweep, network.loop)
         self._backups = Backups(member)
 
     @property
@@ -272,8 +271,8 @@ class ClientPort:
         self._draining = True
         for pending in self._watches.all():
             self._stop(pending, NodeStopped(self._member))
-        until_s = time.monotonic() + timeout
-        while self._callers and time.monotonic() < until_s:
+        until_s = self._now_s() + timeout
+        while self._callers and self._now_s() < until_s:
             gevent.sleep(RETRY_S)
         return not self._callers
 
@@ -312,7 +311,7 @@ class ClientPort:
         self.close()
         self._is_released = True
         if self._flush_soon is not None:
-            self._flush_soon.stop()
+            self._flush_soon()
             self._flush_soon = None
         self._sweep_alarm.cancel()
         self._late_alarm.cancel()
@@ -359,7 +358,7 @@ class ClientPort:
             statistics.refuse(CLUSTER, f"{cluster:x}, this is {own:x}", source())
             self._answer_error(caller, [0], AnotherCluster())
             return
-        now_s = time.monotonic()
+        now_s = self._now_s()
         has_capacity = self._admission.has_capacity(caller, len(requests), size)
         messages: list[Any] = []
         budget = result_codec.Budget(self._limits.frame_values)
@@ -673,10 +672,10 @@ class ClientPort:
             return
         if caller.answer(answers) or is_last:
             # Flush early: either the batch is full, or no other answer could be added to it.
-            caller.flush(self._cluster, time.monotonic())
+            caller.flush(self._cluster, self._now_s())
         self._answered[caller] = None
         if self._flush_soon is None:
-            self._flush_soon = get_hub().loop.run_callback(self._flush)
+            self._flush_soon = self._network.loop.call_soon(self._flush)
 
     def _once(self, kind: int, describe: Callable[[], Any]) -> bytes:
         """Return encoded node information, cached for one loop iteration because clients may poll at any rate."""
@@ -689,7 +688,7 @@ class ClientPort:
         self._flush_soon = None
         self._described.clear()
         answered, self._answered = self._answered, {}
-        cluster, now_s = self._cluster, time.monotonic()
+        cluster, now_s = self._cluster, self._now_s()
         for caller in answered:
             caller.flush(cluster, now_s)
             self._retry_or_forget(caller)
@@ -711,7 +710,7 @@ class ClientPort:
 
     def _sweep(self) -> None:
         """Forget requests whose clients have timed out. The node may still execute them."""
-        now_s = time.monotonic()
+        now_s = self._now_s()
         for caller in list(self._callers.values()):
             for pending in [each for each in dict.fromkeys(caller.pending.values()) if each.until_s < now_s]:
                 if pending in self._watches:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop
 from transport_zmq.sockets.alarm import Alarm
 
 from .client_session import Caller
@@ -23,13 +24,18 @@ class Unread:
     """
 
     def __init__(
-        self, max_bytes: int, look_after: Callable[[Caller], None], cut: Callable[[Caller, str], None]
+        self,
+        max_bytes: int,
+        look_after: Callable[[Caller], None],
+        cut: Callable[[Caller, str], None],
+        loop: Loop = GEVENT,
     ) -> None:
         self._max_bytes = max_bytes
         self._retry_or_forget = look_after
         self._cut = cut
         self._callers: dict[Caller, None] = {}
-        self._alarm = Alarm(RETRY_S, self._retry)
+        self._alarm = Alarm(RETRY_S, self._retry, loop)
+        self._now_s = loop.now_s
 
     def __len__(self) -> int:
         return len(self._callers)
@@ -44,7 +50,7 @@ class Unread:
 
     def _retry(self) -> None:
         callers, self._callers = self._callers, {}
-        now_s = time.monotonic()
+        now_s = self._now_s()
         for caller in callers:
             caller.retry(now_s)
             self._retry_or_forget(caller)
