@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from actors.log import MUTED
 from actors.storage.policy import ALWAYS
@@ -61,10 +61,14 @@ from .result import COUNTED, Result, SimulationFailed, Violation
 from .setting import draw_setting, set_power_loss
 from .user_test import UserTest, checked_kinds, checked_run
 
+if TYPE_CHECKING:
+    from transport_sim.workloads.embedded import EmbeddedMembers
+
 __all__ = ["COUNTED", "Result", "Simulation", "SimulationFailed", "Violation"]
 
 _PROMISE = re.compile("[A-Z][0-9]+")
 
+EMBEDDED_SHARE = 0.25  # share of our own runs on servers in which the members are embedded in programs
 USURPER_PAUSE_US = 20_000
 
 
@@ -237,6 +241,9 @@ class Simulation:
                 "bit-rot" in self._kinds,
                 profile.focus,
             )
+        self.embedded: EmbeddedMembers | None = None
+        if not (user_test or setting.boards or hosts[0].disk.forgets) and root.fork("embedded").happens(EMBEDDED_SHARE):
+            self._embed_members()
         self._lasting: Lasting | None = None
         if profile.lasting and not hosts[0].disk.forgets:
             rng = root.fork("lasting")
@@ -252,6 +259,14 @@ class Simulation:
             recorder = cluster.start_trace(trace)
             if meter is not None:
                 meter.install_recorder(recorder)
+
+    def _embed_members(self) -> None:
+        from transport_sim.workloads.embedded import EmbeddedMembers  # imports most of the product
+
+        self.embedded = EmbeddedMembers(self.cluster, self.operator, self._replacement)
+        # A wiped host gets its first release back, and older releases cannot join by themselves.
+        if {"membership", "crash", "bit-rot"} <= set(self._kinds) and not self.cluster.programs.differ:
+            self._replacement.wipe_regularly(self._injector)
 
     def _header(self, only: Collection[str] | None) -> Line:
         """Return the first line of a trace: all settings of the run."""
@@ -343,6 +358,8 @@ class Simulation:
         if self.neighbour is not None:
             self.neighbour.check()
         recovery.check_outcomes(self._ledgers, [command for client in self._ledgers for command in client.proposed])
+        if self.embedded is not None:
+            recovery.check_outcomes([self.embedded], self.embedded.proposed)
         self.cluster.setting.application.ended(recovery.settled)
         if self.workload is not None:
             self.workload.ended(next(host.machine.store for host in recovery.settled if not host.is_witness))
@@ -355,6 +372,8 @@ class Simulation:
             client.stop()
         for process in self.processes:
             process.close_store()
+        if self.embedded is not None:
+            self.embedded.close()
         self.cluster.close()
         if self.neighbour is not None:
             self.neighbour.close()
@@ -524,6 +543,8 @@ class Simulation:
             process.stop()
         self.reader.stop()
         self.operator.stop()
+        if self.embedded is not None:
+            self.embedded.is_stopped = True
         self._idle_periods.stop()
         if self.neighbour is not None:
             self.neighbour.stop()
@@ -578,5 +599,8 @@ class Simulation:
         recovery.raise_level(has_versions=self._versions > 1)
         if self.deploys is not None:
             self.deploys.finish(recovery)
+        if self.embedded is not None:
+            recovery.converge()
+            recovery.run_while_alive(self.embedded.are_ready, "a member is not ready, or no job runs", "H6", None, 100)
         # Converge last: members that are still catching up may become voters, and voters must have every entry.
         recovery.converge()

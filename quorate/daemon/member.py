@@ -444,8 +444,6 @@ class MemberRuntime:
             self._next_check_s = now_s + self.settings.election_timeout_ms / 1000 / CHECKS_PER_TIMEOUT
             self._addresses.look()
             self._disk_watch.look()
-            if self.actor is not None:
-                self.actor.staleness_ms()  # a busy leader measures from one call to the next, and probes are rare
 
 
 def names_of(settings: Settings) -> set[str]:

@@ -25,6 +25,7 @@ class Known:
         moments_ms: when the node sent or received each round, by its own clock.
         since_us: for each round, a point in virtual time; the round covers every entry committed before that point.
         heard: heartbeats received but not yet handled.
+        newest: the term and number of a round that has made the node current; no round up to that may do so again.
         round: the last round that the node sent.
         current_ms: when the node last claimed to be up to date.
     """
@@ -33,6 +34,7 @@ class Known:
         self.moments_ms: list[int] = []
         self.since_us: list[int] = []
         self.heard: list[Heartbeat] = []
+        self.newest = (0, 0)
         self.round = 0
         self.current_ms: int | None = None
 
@@ -102,7 +104,12 @@ class Ages:
                 true_us.append(self._now_us())
                 known.add(node.now, self._now_us())
         for heartbeat in known.heard:
-            known.add(node.now, self._covered_until(heartbeat))
+            if (heartbeat.term, heartbeat.round) > known.newest:
+                known.add(node.now, self._covered_until(heartbeat))
+        if known.heard and node.reads.current_ms == node.now != known.current_ms and leading is None:
+            if known.moments_ms[-1] != node.now:
+                raise InvariantError("L5", f"{host.id} counts as current because of the late {known.heard[-1]!r}")
+            known.newest = max(known.newest, min((each.term, each.round) for each in known.heard))
         known.heard.clear()
 
     def _covered_until(self, heartbeat: Heartbeat) -> int:

@@ -51,6 +51,10 @@ class TenureChecker:
         member = self._members.get(host.id)
         return member is not None and member.tenure is not None and member.tenure.holds(host.now_ms)
 
+    def current(self, host: Host) -> Tenure | None:
+        """Return a host's tenure as of its last batch."""
+        return self._members[host.id].tenure
+
     def turn_ended(self, host: Host) -> None:
         node = host.node
         member = self._members.get(host.id)

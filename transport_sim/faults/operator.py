@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from raft.changes import LEARNER, REMOVED, VOTER, Change
-from transport_sim.world.host import Host
+from transport_sim.world.host import Host, Reply
 from transport_sim.world.repeated import Repeated
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
@@ -109,7 +109,7 @@ class Operator(Repeated):
         """Return the members named in each pending change."""
         return [named for host, run, named in self._asked.values() if host.actor is not None and host.starts == run]
 
-    def ask(self, leader: Host, changes: list[Change]) -> None:
+    def ask(self, leader: Host, changes: list[Change], done: Reply = lambda error, result: None) -> None:
         self._number += 1
         number = self._number
 
@@ -117,6 +117,7 @@ class Operator(Repeated):
             self._record("change", changes, error, result)
             self._asked.pop(number, None)
             self.changes += error is None and bool(changes)
+            done(error, result)
 
         if leader.change(changes, reply):
             self._asked[number] = (leader, leader.starts, {change.member for change in changes})

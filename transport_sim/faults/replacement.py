@@ -8,19 +8,29 @@ their old id, and the other members must not trust them. Assumption numbers refe
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
 
 from raft.changes import REMOVED, VOTER, Change
 from transport_sim.checks.invariants import Checker
 from transport_sim.checks.quorums import suffices
+from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import WITNESS_DISKS, Host
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
 from .operator import Operator
 
+if TYPE_CHECKING:
+    from .injector import Injector
+
 
 class Replacement:
-    """Replaces hosts with new ones, one at a time; `waiting` is the host being replaced, or None."""
+    """Replaces hosts with new ones, one at a time.
+
+    Attributes:
+        waiting: the host being replaced, or None.
+        joiners: the incarnations of the embedded members that were started with `join=True`.
+    """
 
     def __init__(
         self,
@@ -33,6 +43,7 @@ class Replacement:
         timeout_us: int,
     ) -> None:
         self.waiting: Host | None = None
+        self.joiners: set[int] = set()
         self._scheduler = scheduler
         self._rng = rng
         self._hosts = hosts
@@ -63,6 +74,29 @@ class Replacement:
                 host.lose_disk(witness=witness if self._is_bound(host) else None)
             host.start()
         self._scheduler.after(self._timeout_us // 2, self._look, host)
+
+    def wipe_regularly(self, injector: Injector) -> None:
+        """Now and then, restart a voter with an empty disk and `join=True`, so that it replaces itself."""
+        host = self._rng.pick(self._hosts)
+        may_begin = injector.is_active and self.may_begin(host) and self._is_bound(host)
+        votes = may_begin and all(host.id in each.voters for each in self._checker.configurations())
+        if votes and self._rng.strikes("self-replacement"):
+            self.waiting, self._operator.is_busy = host, True
+            host.crash()
+            host.lose_disk()
+            self.joiners.add(host.disk.incarnation)
+            host.start()
+        if not injector.is_stopped:
+            pause_us = 200_000 if self.waiting is None else 4_000_000  # leaves time for other membership changes
+            self._scheduler.after(self._rng.between(0, pause_us), self.wipe_regularly, injector)
+
+    def joined(self, host: Host) -> None:
+        """End a self-replacement, if the host is in one, and check that it has succeeded."""
+        if host is self.waiting and self._lost != host.disk.incarnation in self.joiners:
+            newest = self._checker.memberships.newest
+            if host.id not in newest.voters or newest.incarnations.get(host.id) != host.disk.incarnation:
+                raise InvariantError("M6", f"{host.id} has stopped joining, but the membership is {newest!r}")
+            self._end()
 
     def _is_bound(self, host: Host) -> bool:
         """Whether the host's member id is bound to a disk incarnation.

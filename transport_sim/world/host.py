@@ -131,6 +131,7 @@ class Host:
         node: the running actor's node, or the most recent node while the host is down.
         machine: the node's state machine, without the session wrapper.
         sessions: that wrapper; None on a witness.
+        after_batch, on_event: hooks for a program that embeds the member.
         replay: the check around a typed machine; None for another machine.
         accepted: see `ReplayCheck`.
         may_upgrade: whether the host may start with a later class, see `Application.waits_for_schema`.
@@ -160,6 +161,8 @@ class Host:
         self.accepted: tuple[str, ...] = (SKIPPED,)  # before there is a schema, the class that wrote the log replays it
         self.may_upgrade = not world.application.waits_for_schema
         self.release: type[Any] | None = None
+        self.after_batch: Callable[[], None] = lambda: None
+        self.on_event: Callable[[Event], None] = lambda event: None
         self.starts = 0
         self.changes = 0
         self.restoring_us: int | None = None
@@ -522,6 +525,7 @@ class Host:
             and isinstance(snapshots.failure, InvariantError)
         ):
             raise snapshots.failure  # the node would treat the violation as a mere snapshot failure
+        self.on_event(event)
         self._world.audit.observe(self, event)
         self._world.coverage.observe(self, event)
 
@@ -567,6 +571,7 @@ class Host:
         if not self.may_upgrade and self.replay is not None and self.replay.sessions.hooks.schema.schema is not None:
             self.may_upgrade = self.has_left_old_entries
         self._world.turn_ended(self)
+        self.after_batch()
 
     def _restore_duration_us(self) -> int:
         if self.is_witness or self.restoring_us is not None:
