@@ -50,6 +50,18 @@ class NodeView:
         return self._node.staleness_ms(self._clock.now_ms())
 
     @property
+    def accepted_ms(self) -> int | None:
+        """When the node was last up to date, if the cluster had bound its id to its incarnation; otherwise None."""
+        node = self._node
+        is_bound = self.committed[1].incarnations.get(node.id) == self.incarnation
+        return node.reads.current_ms if is_bound and self.staleness_ms() is not None else None
+
+    @property
+    def batch_ms(self) -> int:
+        """The time of the node's latest batch."""
+        return self._node.now
+
+    @property
     def is_removed(self) -> bool:
         """Whether the node knows that it was removed from the cluster."""
         return self._node.identity.removal.is_removed

@@ -93,6 +93,7 @@ class Supervisor:
         self._crashed: NodeActor | None = None
         self._failure: BaseException | None = None
         self._refused: Refused | None = None
+        self._refused_ms = 0
 
     def start(self) -> None:
         """Start the node from its storage. Raises `AlreadyRunning`, or `InvalidRestore` if the data is inconsistent."""
@@ -139,6 +140,8 @@ class Supervisor:
         actor = self._actor
         if actor is None:
             return MemberStatus(self.id, None, self._failure, self._refused)
+        if self._refused is not None and (actor.accepted_ms or 0) > self._refused_ms:
+            self._refused = None  # it came from a member that had not yet learned of this one's new disk
         return MemberStatus(
             self.id,
             actor.status(),
@@ -160,6 +163,7 @@ class Supervisor:
             )
         elif isinstance(event, Refused):
             self._refused = event
+            self._refused_ms = 0 if self._actor is None else self._actor.batch_ms
         elif isinstance(event, RefusalEnded) or (
             self._refused is not None
             and isinstance(event, ConfigurationChanged)
