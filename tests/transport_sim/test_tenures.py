@@ -1,4 +1,4 @@
-"""The tenures in which leader-only jobs run. Every simulation checks them; only these give the members jobs."""
+"""The tenures in which leader-only jobs run. Every simulation checks them."""
 
 import pytest
 

@@ -31,28 +31,24 @@ from transport_zmq.server.client_port import ClientPort
 from transport_zmq.statistics import Statistics
 from transport_zmq.wire.limits import ClientLimits
 
+from .ledger import Ledger
 from .member_ports import JobFailed, ProcessLoop, SimJobs, SimNode, SimPeers, SimProgressFile
 
 
-class EmbeddedMembers:
+class EmbeddedMembers(Ledger):
     """Starts a `Program` whenever a node starts, and keeps what outlives a crash.
 
     Attributes:
         programs: the latest program of each host.
         is_stopped: whether the programs have stopped making calls.
-        proposed, acknowledged, refused: see `Recovery.check_outcomes`.
-        position: the highest result of a write so far, which is the number of commands up to that write.
     """
 
     def __init__(self, cluster: Cluster, operator: Operator, replacement: Replacement) -> None:
+        super().__init__("member")
         self.cluster, self.operator, self.replacement = cluster, operator, replacement
         self.programs: dict[str, Program] = {}
         self.peers: dict[str, SimPeers] = {}
         self.is_stopped = False
-        self.proposed: list[bytes] = []
-        self.acknowledged: list[tuple[bytes, object]] = []
-        self.refused: list[bytes] = []
-        self.position = 0
         cluster.tenures.has_jobs = True
         for host in cluster.hosts:
             host.after_batch = partial(self._after_batch, host)
@@ -66,6 +62,8 @@ class EmbeddedMembers:
         return not any(each.pending or each.state.why_not_ready() for each in members)
 
     def close(self) -> None:
+        for host in self.cluster.hosts:
+            host.after_batch = lambda: None
         for program in self.programs.values():
             program.close()
 
@@ -100,11 +98,12 @@ class Program:
         self.pending = 0
         self.after_turn: list[Callable[[], object]] = []
         self.loop = loop = ProcessLoop(cluster, host)
-        self.settings: Any = SimpleNamespace(
+        self.settings = SimpleNamespace(
             name=host.id,
             join=self._incarnation in members.replacement.joiners,
             peers={each.id: each.address for each in cluster.hosts},
-            election_timeout_ms=config.election_timeout_ms,
+            # For readiness. Real members cannot be made quiescent, so it does not allow for those pauses.
+            election_timeout_ms=config.election_timeout_ms * (1 + config.quiescent_timeouts),
             stop_timeout_ms=config.election_timeout_ms,
             spelled=str,
         )
@@ -114,7 +113,7 @@ class Program:
         network: Any = SimpleNamespace(loop=loop, statistics=Statistics(), security=None)
         lifecycle: Any = SimpleNamespace(on_start=[], running=lambda: self, settings=self.settings)
         no_addresses: Any = {}
-        self._file: Any = SimProgressFile(loop, "" if previous is None else previous._file.read())
+        self._file: SimProgressFile = SimProgressFile(loop, "" if previous is None else previous._file.read())
 
         port = ClientPort(network, host.id, None, ClientLimits.of(config), cluster.setting.limits)
         port.open(actor, actor.machine)
@@ -123,13 +122,13 @@ class Program:
         self.supervisor = Supervisor(host.id, lambda on_down: actor, lambda id: None)
         self.supervisor.start()
         host.on_event = lambda event: None if type(event) is SnapshotFailed else self.supervisor.observe(event)
-        self.state = State(self.settings, network.statistics, peers, str, host.is_witness)
+        self.state = State(runtime.settings, network.statistics, peers, str, host.is_witness)
         self.state.begin(actor, self.supervisor)
         self._local = local_reads(LocalState(lifecycle), type(host.machine))
         lifecycle.on_start[0](self)
         self._core = MemberCore(runtime, lambda: None)
         self._jobs = SimJobs(runtime, self._job)
-        loop.spawn(partial(self._work, Joining(runtime, self._file)))
+        loop.spawn(partial(self._work, Joining(runtime, runtime._file)))
 
     def after_batch(self) -> None:
         if not self.actor.has_replayed:
@@ -158,12 +157,12 @@ class Program:
     def _call(self, deadline: Deadline, is_read: bool) -> None:
         """Write, or read the number of commands, by the paths that `Handoff` would choose."""
         members, core = self._members, self._core
-        command: Any = None if is_read else f"{self._host.id}-{len(members.proposed) + 1}".encode()
+        command: Any = None if is_read else members.new_command()
         call: Any = Call(core, command, deadline, is_read, False)
-        call.finish = partial(self._was_read, members.position) if is_read else partial(self._written, command)
-        if not is_read:
-            members.proposed.append(command)
-            self.pending += 1
+        call.finish = (
+            partial(self._was_read, members.acknowledged_position) if is_read else partial(self._written, command)
+        )
+        self.pending += not is_read
 
         async def ask() -> None:
             asking = core.read(None, deadline, LINEARIZABLE, None) if is_read else core.propose(command, deadline, True)
@@ -189,8 +188,8 @@ class Program:
         if not self.loop.is_alive:
             return
         if error is None:
-            members.acknowledged.append((command, position))
-            members.position, self._seen = max(members.position, position), max(self._seen, position)
+            members._acknowledge(command, position)
+            self._seen = max(self._seen, position)
             self._read_locally("H3")
         elif not isinstance(error, (OutcomeUnknown, TookEffect)):
             members.refused.append(command)

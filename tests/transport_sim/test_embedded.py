@@ -1,0 +1,100 @@
+"""The shipped logic of embedded members, in scripted and in random runs."""
+
+import pytest
+
+from raft.messages import Append, Heartbeat, WrongIncarnation
+from tests.support.scenario import Scenario
+from transport_sim import Simulation, simulation
+from transport_sim.faults.operator import Operator
+from transport_sim.faults.replacement import Replacement
+from transport_sim.workloads.embedded import EmbeddedMembers
+
+E = 1000
+
+
+@pytest.fixture
+def cluster():
+    with Scenario() as scenario:
+        yield scenario
+
+
+@pytest.fixture
+def programs(cluster):
+    """The programs on the hosts, which only read locally. n1 leads."""
+    inner = cluster._cluster
+    parts = inner.scheduler, inner.rng.fork("operator"), inner.hosts
+    operator = Operator(*parts, (), inner.leader, inner.record)
+    members = EmbeddedMembers(inner, operator, Replacement(*parts, inner.checker, operator, inner.leader, E * 1000))
+    members.is_stopped = True
+    cluster.elect("n1")
+    cluster.run(2 * E)
+    assert members.are_ready()
+    yield members.programs
+    members.close()
+
+
+@pytest.mark.contract("H4")
+def test_late_messages_do_not_open_local_reads_after_a_restart(cluster, programs):
+    late = []
+    cluster._cluster.overheard = lambda receiver, message: receiver == "n2" and late.append(message)
+    cluster.expect_success(cluster.propose())
+    cluster.run(E)
+    cluster._cluster.overheard = None
+    cluster.expect_success(cluster.propose())
+    cluster.run(E)
+    cluster.isolate("n2")
+    cluster.crash("n2")
+    cluster.restart("n2")
+
+    for message in late:
+        if isinstance(message, (Append, Heartbeat)):
+            cluster.host("n2").receive(message)
+    cluster.run(10)
+
+    assert len(cluster.host("n2").machine.commands) == 1
+    assert programs["n2"].actor.staleness_ms() is not None
+    assert not programs["n2"].actor.has_replayed
+    cluster.heal()
+    cluster.run_until(lambda: not programs["n2"].state.why_not_ready())
+
+
+@pytest.mark.contract("M6")
+@pytest.mark.parametrize("id", ["n1", "n2"], ids=["leader", "follower"])
+def test_refusal_by_a_member_that_is_behind_does_not_keep_a_member_from_being_ready(cluster, programs, id):
+    behind = cluster.node("n3")
+    refusal = WrongIncarnation("n3", behind.term, 7)
+    refusal.incarnation, refusal.cluster = behind.identity.incarnation, behind.identity.cluster
+
+    cluster.host(id).receive(refusal)
+    cluster.run(0)
+    assert "refused by n3" in programs[id].state.why_not_ready()
+
+    cluster.run(E)
+    assert programs[id].state.why_not_ready() == ""
+
+
+@pytest.mark.contract("L5")
+def test_leader_that_never_draws_level_with_its_commit_index_stays_ready(cluster, programs):
+    cluster.slow_disk("n1", 100)
+    log = cluster.node("n1").log
+
+    for step in range(150):
+        cluster.propose()
+        cluster.run(20)
+        assert log.applied_index < log.commit_index or not step
+
+    assert programs["n1"].state.why_not_ready() == ""
+
+
+@pytest.mark.long
+@pytest.mark.contract("H3", "H4", "H6", "H7")
+def test_run_in_which_a_member_replaces_itself_is_repeatable(monkeypatch):
+    monkeypatch.setattr(simulation, "EMBEDDED_SHARE", 1)
+    for seed in range(40):
+        run = Simulation(seed, nodes=3, seconds=6)
+        result = run.run()
+        result.check()
+        if result.faults["self-replacement"] and run.embedded.acknowledged:
+            assert Simulation(seed, nodes=3, seconds=6).run().digest == result.digest
+            return
+    pytest.fail("no member has replaced itself")
