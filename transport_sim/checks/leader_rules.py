@@ -129,6 +129,8 @@ class LeaderRules:
             self._require(index <= held, "R2", "commits entry {}, which no quorum has acknowledged", index)
 
     def batch_ended(self) -> None:
+        if not self._peers:  # a sole member announces its pause to nobody
+            self._pause_ms = self._leader._pause_ms
         now, leader, config = self._node.now, self._leader, self._config
         interval_ms = self._pause_ms or config.heartbeat_interval_ms
         is_on_time = leader.deadline is not None and now <= leader.deadline <= self._rounds_ms[-1] + interval_ms
