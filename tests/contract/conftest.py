@@ -7,6 +7,7 @@ import pytest
 from tests.contract.boards import BoardCluster
 from tests.contract.daemons import DaemonCluster
 from tests.contract.local import ActorCluster
+from tests.contract.members import MemberCluster
 from tests.contract.port import FORGETFUL_S
 from tests.contract.simulated import SimulatedCluster
 from tests.support import time_lapse
@@ -18,6 +19,8 @@ REALIZATIONS = {
     "actors": ActorCluster,
     "daemons": DaemonCluster,
     "curve": DaemonCluster,
+    "Member": MemberCluster,
+    "AsyncMember": MemberCluster,
     "boards": BoardCluster,
 }
 IN_PROCESS = ("simulator", "actors")
@@ -122,6 +125,10 @@ def realization(request, tmp_path_factory):
             lambda **settings: BoardCluster(tmp_path_factory.mktemp(name), **settings),
             BoardCluster.capabilities,
             keeps=True,
+        )
+    elif REALIZATIONS[name] is MemberCluster:
+        realization = Realization(
+            name, lambda: MemberCluster(tmp_path_factory.mktemp(name), name), MemberCluster.capabilities, keeps=True
         )
     else:
         realization = Realization(

@@ -60,7 +60,7 @@ class DaemonCluster(RealTime, Cluster):
         self._founders = ",".join(f"n{i + 1}=127.0.0.1:{own[0]}" for i, own in enumerate(each))
         try:
             for own in each:
-                self._create(own, self._founders).start()
+                self._start(self._create(own, self._founders))
         except BaseException:
             self.discard()
             raise
@@ -72,6 +72,9 @@ class DaemonCluster(RealTime, Cluster):
             keys = ("--key-file", self._folder / f"{id}.key", "--allow-list", self._keyring.path)
         daemon = self._daemons[id] = Daemon(id, self._folder, ports, members, (*OPTIONS, *keys, *options))
         return daemon
+
+    def _start(self, daemon):
+        return daemon.start()
 
     def tidy(self):
         voters = self.leading().voters
@@ -149,7 +152,7 @@ class DaemonCluster(RealTime, Cluster):
 
     def restart(self, *ids):
         for id in ids:
-            self._daemons[id].start()
+            self._start(self._daemons[id])
 
     def stop(self, id):
         assert self._daemons[id].stop() == 0
@@ -171,14 +174,17 @@ class DaemonCluster(RealTime, Cluster):
     def transfer(self, to):
         while True:
             try:
-                return self._admin.transfer(to, T)
+                return self._transfer(to)
             except OutcomeUnknown:  # whoever was asked has gone down
                 if self.wait_for_leader() == to:
                     return to
 
+    def _transfer(self, to):
+        return self._admin.transfer(to, T)
+
     def add(self, *, learner=False):
         assert len(self._daemons) < MAXIMUM
-        daemon = self._create(free_ports(3), "", "--join").start()
+        daemon = self._start(self._create(free_ports(3), "", "--join"))
         incarnation = self.wait_until(lambda: daemon.status.get("incarnation"), f"{daemon.id} can be added")
         self.change(Change(daemon.id, LEARNER if learner else VOTER, daemon.address, int(incarnation, 16)))
         if self._client_of_all is not None:

@@ -7,6 +7,8 @@ LACKS = {
     "actors": {Capability.KEEPS_REMOVED},
     "daemons": {Capability.CUTS_LINKS, Capability.ASKS_SILENCED, Capability.EXPIRES_SESSIONS},
     "curve": {Capability.CUTS_LINKS, Capability.ASKS_SILENCED, Capability.EXPIRES_SESSIONS},
+    "Member": {Capability.CUTS_LINKS, Capability.ASKS_SILENCED, Capability.EXPIRES_SESSIONS},
+    "AsyncMember": {Capability.CUTS_LINKS, Capability.ASKS_SILENCED, Capability.EXPIRES_SESSIONS},
     "boards": set(),
 }
 
