@@ -13,7 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from actors.errors import NodeStopped
-from actors.runtime.loop import Loop, PendingResult, TimedOut, run
+from actors.runtime.loop import PendingResult, TimedOut, run
 from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.errors import Overloaded, RaftError, ReadFailed, TooManyReads
 from raft.machines.session_commands import StoreBytes
@@ -157,7 +157,7 @@ class Waiter:
         self._member = member
         self._reply = (None, None)
         self._replied.clear()
-        if self._call_in_loop is None and isinstance(self._loop, Loop):
+        if self._call_in_loop is None and hasattr(self._loop, "from_threads"):  # `GEVENT` is only a proxy of a `Loop`
             self._call_in_loop = self._loop.from_threads()  # only here are we certain to be in the loop's thread
 
         def request(_: Any) -> WaitFor:

@@ -119,7 +119,9 @@ def test_closed_watch_is_removed_from_all_nodes(nodes, client):
 
 
 @pytest.mark.parametrize("owner", ["creating thread", "other thread", "asyncio"])
-def test_dropped_watch_frees_its_slot(owner, tmp_path, closing):
+def test_dropped_watch_frees_its_slot(owner, tmp_path, closing, monkeypatch):
+    monkeypatch.setattr(link_module, "WAIT_S", 3600.0)  # on a busy machine, the test would outlast the watch
+    monkeypatch.setattr(port_module, "MAX_WATCH_MS", 3_600_000)
     (node,) = cluster(closing, tmp_path, ids=("n1",))
     client = closing((InAsyncio if owner == "asyncio" else Client)(endpoints_of([node])))
     watches = []
