@@ -41,7 +41,8 @@ class GilWatch:
         """Warn if the host is to blame for the watchdog waking up `late_s` seconds late."""
         host_cpu_s, interval_s = self._host_cpu(), now_s - self._looked_s
         # A host that used next to no CPU time is innocent: the whole process was waiting.
-        is_starved = late_s >= sys.getswitchinterval() / 2 and host_cpu_s - self._host_cpu_s >= interval_s / 10
+        has_computed = host_cpu_s - self._host_cpu_s >= min(interval_s / 10, HELD_S)
+        is_starved = late_s >= sys.getswitchinterval() / 2 and has_computed
         self._looked_s, self._host_cpu_s = now_s, host_cpu_s
         self._busy_s = min(BUSY_S, max(0.0, self._busy_s + (interval_s if is_starved else -interval_s)))
         if is_starved and late_s > HELD_S:

@@ -174,8 +174,8 @@ class LoopWatch:
         self._run_queue.close()
 
     def _usage(self) -> Usage:
-        cpu_s, queued_s = self._cpu_s(), self._run_queue.read().queued_s
-        return Usage(time.monotonic(), cpu_s, queued_s)
+        # The clock comes first: a wait for a CPU after reading the counters would look like a blocking call.
+        return Usage(time.monotonic(), self._cpu_s(), self._run_queue.read().queued_s)
 
     # Called in the event loop
 
@@ -187,7 +187,7 @@ class LoopWatch:
         now_s = time.monotonic()
         if now_s - self._before.at_s > LIMIT_S:  # two system calls are too many for every iteration
             self._before = self._usage()
-            now_s = self._before.at_s
+            now_s = time.monotonic()
         self._since_s = now_s
 
     def _waits(self) -> None:
@@ -220,11 +220,12 @@ class LoopWatch:
                 late_s = looked_s - began_s - interval_s
                 queued_s = waits.queued_s - earlier.queued_s
                 paused_s = _paused_s(late_s, earlier, waits, used_s)
+                self._throttling.poll(looked_s)
                 if self._gil is not None:
+                    late_s += time.monotonic() - looked_s  # reading those files released the GIL again
                     self._gil.look(looked_s, late_s if queued_s + paused_s < 0.8 * late_s else 0.0)
                 # A pause may have begun at any time during the sleep.
                 self._polls.append(Poll(began_s, looked_s, queued_s, paused_s and paused_s + interval_s))
-                self._throttling.poll(looked_s)
                 self._judge_all(looked_s)
                 if max(queued_s, paused_s) > HANGS_S:  # the loop may have been idle
                     self._report(Stall(0.0, 0.0, queued_s, paused_s), "")
@@ -247,17 +248,19 @@ class LoopWatch:
             self._stack = (since_s, stack_of(sys._current_frames().get(self._thread_id)))
         if lasted_s <= HANGS_S or hanging_s == since_s:
             return hanging_s
+        # The kernel counts a wait for a CPU only once it ends. Until then it would look like a blocking call.
+        is_runnable = self._run_queue.is_runnable()
         stall = Stall.of(since_s, before, self._usage(), list(self._polls))
         stack = stack_of(sys._current_frames().get(self._thread_id))
-        if stall.computing + stall.waiting <= HANGS_S or self._since_s != since_s:
+        if stall.computing + (0.0 if is_runnable else stall.waiting) <= HANGS_S or self._since_s != since_s:
             return hanging_s
         logger.warning("the event loop has been blocked for {:g} s, in {}", HANGS_S, stack)
         return since_s
 
     def _judge(self, block: dict[str, Any], stall: Stall) -> None:
-        block["cause"] = stall.cause
         if sum(stall) >= WARN_AFTER_S:
             self._report(stall, block["stack"])
+        block["cause"] = stall.cause  # last, so that a stall with a cause is in the log already
 
     def _report(self, stall: Stall, stack: str) -> None:
         """Log a stall, unless one like it was logged recently."""

@@ -35,16 +35,23 @@ class RunQueue:
 
     def __init__(self) -> None:
         self._file: FileIO | None = None
+        self._stat = Path("/proc/thread-self/stat").resolve()
         with suppress(OSError):
             self._file = FileIO("/proc/thread-self/schedstat")
 
     def read(self) -> Waits:
-        """Return the thread's waits so far; zeros if they are unknown."""
+        """Return the thread's completed waits; zeros if they are unknown."""
         if self._file is not None:
             with suppress(OSError, ValueError):
                 _, queued_ns, slices = os.pread(self._file.fileno(), 128, 0).split()
                 return Waits(int(queued_ns) / 1e9, int(slices))
         return Waits(0.0, 0)
+
+    def is_runnable(self) -> bool:
+        """Return whether the thread is running or waiting for a CPU; False if that is unknown."""
+        with suppress(OSError):
+            return self._stat.read_bytes().rpartition(b") ")[2].startswith(b"R")
+        return False
 
     def close(self) -> None:
         if self._file is not None:

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 import time
+from contextlib import ExitStack
 
 import pytest
 
@@ -46,7 +47,8 @@ block = max(watch.blocks(), key=lambda block: block["lasted_ms"])
 while block["cause"] == "unknown":
     gevent.sleep(0.05)
 gevent.sleep(0.3)
-print(json.dumps(block))
+print(json.dumps(block), flush=True)
+os._exit(0)  # a starved interpreter takes minutes to shut down
 """
 HOG = "import os, sys\nos.sched_setaffinity(0, {int(sys.argv[1])})\nprint(flush=True)\nwhile True: pass"
 
@@ -107,12 +109,12 @@ def test_paused_process_blames_no_code():
 @pytest.mark.system
 def test_starved_process_blames_no_code():
     cpu = min(os.sched_getaffinity(0))
-    with subprocess.Popen([sys.executable, "-c", HOG, str(cpu)], stdout=-1) as hog:
-        try:
+    with ExitStack() as stack:
+        for _ in range(4):  # enough that a single wait for the CPU lasts as long as a hang
+            hog = stack.enter_context(subprocess.Popen([sys.executable, "-c", HOG, str(cpu)], stdout=-1))
+            stack.callback(hog.kill)
             hog.stdout.readline()
-            cause, log = watched(f"os.sched_setaffinity(0, {{{cpu}}}); os.nice(19); starve(0.4)")
-        finally:
-            hog.kill()
+        cause, log = watched(f"os.sched_setaffinity(0, {{{cpu}}}); os.nice(19); starve(0.4)")
     assert cause == STARVED
     assert "the event loop was starved of CPU" in log
     assert "blocked" not in log

@@ -7,7 +7,7 @@ import time
 import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 
-from actors.debugging import gil_watch
+from actors.debugging import gil_watch, scheduling
 from actors.runtime import background
 from quorate.member.settings import settings_from
 from tests.member.members import create, running
@@ -162,6 +162,34 @@ def test_host_that_holds_the_gil_is_named_in_a_warning(start, logged):
 
     (warning, *_) = hog()
     assert "election_timeout_ms" in warning
+
+
+@pytest.mark.parametrize(("owner", "method"), [(scheduling.RunQueue, "read"), (scheduling.Throttling, "poll")])
+def test_gil_taken_while_the_watchdog_reads_a_file_is_reported(start, logged, monkeypatch, owner, method):
+    start(1)
+    original, host_cpu = getattr(owner, method), gil_watch.GilWatch._host_cpu
+    held_s = 0.0
+
+    def lose_the_gil(*arguments):
+        nonlocal held_s
+        if not held_s and not background.is_here():
+            time.sleep(1)
+            held_s = 1.0
+        return original(*arguments)
+
+    monkeypatch.setattr(gil_watch.GilWatch, "_host_cpu", lambda watch: host_cpu(watch) + held_s)
+    monkeypatch.setattr(owner, method, lose_the_gil)
+
+    until(lambda: [line for line in logged if line.startswith("WARNING another thread held the GIL")], timeout=5)
+
+
+def test_host_that_holds_the_gil_with_a_small_share_of_the_cpu_is_reported(monkeypatch, logged):
+    watch = background.call(gil_watch.GilWatch)
+    monkeypatch.setattr(watch, "_host_cpu", lambda: watch._host_cpu_s + 1.5)
+
+    watch.look(time.monotonic() + 20, 19.8)
+
+    assert [line for line in logged if "held the GIL for 19.8 s" in line]
 
 
 @pytest.mark.parametrize(
