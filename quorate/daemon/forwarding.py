@@ -22,7 +22,7 @@ from transport_zmq.sockets.address import Address, is_board
 from transport_zmq.sockets.client_listener import FULL, SENT
 from transport_zmq.sockets.network import Network
 from transport_zmq.wire.calls import CALLS, RESULTS, Part
-from transport_zmq.wire.client_codec import PROPOSE
+from transport_zmq.wire.client_codec import CHANGE, PROPOSE
 from transport_zmq.wire.frame import Header
 
 from .client_addresses import ClientAddresses
@@ -55,6 +55,7 @@ class Forwarding:
         self._addresses = addresses
         self._connections: dict[str, MemberConnection] = {}
         self._leader: str | None = None
+        self._is_removed = False
         transport.on_call = self._receive
         port.relay = self._relay
 
@@ -76,7 +77,11 @@ class Forwarding:
         if leader != self._leader:
             former, self._leader = self._leader, leader
             if former in self._connections and former != self.member:
-                self._connections[former].abandon_commands()
+                self._connections[former].abandon(PROPOSE, f"{former} lost its leadership before it answered")
+        if self.actor is not None and self.actor.is_removed != self._is_removed:
+            self._is_removed = not self._is_removed
+            for connection in list(self._connections.values()) if self._is_removed else ():
+                connection.abandon(CHANGE, f"{self.member} was removed before it got an answer")
 
     def disconnect(self) -> None:
         """Fail all pending requests."""
@@ -160,11 +165,11 @@ class MemberConnection(NodeConnection):
     def greet(self, *, is_routine: bool = False) -> None:
         """Do nothing: the peer transport monitors the connection."""
 
-    def abandon_commands(self) -> None:
-        """Fail the pending commands. A transfer or a membership change is still answered by the former leader."""
-        commands = [number for number, (kind, _, _) in self._pending.items() if kind == PROPOSE]
-        for _, reply, _ in [self._pending.pop(number) for number in commands]:
-            reply(OutcomeUnknown(f"{self.member} lost its leadership before it answered"), None)
+    def abandon(self, kind: int, reason: str) -> None:
+        """Fail the pending requests of one kind. A former leader still answers a transfer or a membership change."""
+        numbers = [number for number, pending in self._pending.items() if pending[0] == kind]
+        for _, reply, _ in [self._pending.pop(number) for number in numbers]:
+            reply(OutcomeUnknown(reason), None)
 
     def receive_part(self, part: Part) -> None:
         """Handle a frame of answers, or a part of one. If a part is lost, the requests time out."""

@@ -16,6 +16,7 @@ from actors.runtime.loop import PendingResult, TimedOut
 from quorate.client.links import Links
 from quorate.client.node_connection import ANSWER_S, CHECK_INTERVAL_S, About, NodeConnection
 from quorate.daemon.forwarding import Forwarding
+from raft.changes import REMOVED
 from raft.driver.requests import ChangeMembership, Propose, ProposeAll, TransferLeadership
 from raft.errors import NotLeader, OutcomeUnknown, RaftError
 from raft.machines.session_commands import CLOSING_LEVEL
@@ -72,7 +73,11 @@ class MemberLinks(Links):
             return future
         message = request(future.answer)
         is_other_follower = member not in (self._own, self._actor.leader)
-        if isinstance(message, _FOR_LEADER) and is_other_follower and self._forwarding.transport.connected.get(member):
+        if self._actor.is_removed and _only_removes(message, self._own):
+            future.answer(None, None)  # the leader does not answer a former member
+        elif (
+            isinstance(message, _FOR_LEADER) and is_other_follower and self._forwarding.transport.connected.get(member)
+        ):
             future.answer(NotLeader(self._actor.leader), None)  # no need to ask it
         else:
             self._forwarding.connection(member).ask(message)
@@ -179,6 +184,11 @@ class MemberLinks(Links):
                 callback(False)
         if batches or self._unapplied:
             self._alarm.set()
+
+
+def _only_removes(message: object, member: str) -> bool:
+    changes = message.changes if isinstance(message, ChangeMembership) else ()
+    return [(change.member, change.part) for change in changes] == [(member, REMOVED)]
 
 
 class _Batch:

@@ -1,9 +1,10 @@
 """An embedded member's calls reach the cluster through the peer port alone."""
 
 import asyncio
+import time
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 
 import gevent
 import pytest
@@ -331,6 +332,46 @@ def test_callers_time_out_while_the_background_thread_is_blocked(tmp_path):
 
     with running(create(tmp_path, 1)) as (blocking,):
         asyncio.run(main(blocking))
+
+
+def test_blocked_member_is_not_ready_and_a_write_that_it_has_taken_is_unknown(start, monkeypatch):
+    (member,) = start(1, Tally)
+    member.calls.add(0, timeout=T)
+    handoff, taken = member._gate.started().handoff, NativeEvent()
+    submit = handoff.submit
+
+    with ExitStack() as stack:
+
+        def submit_and_block(call):
+            monkeypatch.setattr(call, "finish", lambda *_: taken.set())
+            submit(call)
+            assert taken.wait(T)
+            stack.enter_context(blocked_background())
+
+        monkeypatch.setattr(handoff, "submit", submit_and_block)
+        with pytest.raises(OutcomeUnknown, match="is blocked"):
+            member.calls.add(1, timeout=0)
+        time.sleep(1)  # with the second that the call has waited, more than a poll and two election timeouts
+        assert member.why_not_ready == "its thread has not run for two election timeouts"
+
+
+@pytest.mark.contract("M13")
+@pytest.mark.parametrize("role", ["leader", "follower", "learner"])
+def test_member_removes_itself_although_nobody_answers_it_any_more(start, monkeypatch, role):
+    members = list(roles(start(3)))
+    leaving = members.pop(role != "leader")
+    if role == "learner":
+        members[0].cluster.demote_member(leaving.name, T)
+    for member in members:
+
+        def send_call(*arguments, send=transport_of(member).send_call, actor=runtime_of(member).actor):
+            return leaving.name in actor.configuration.members and send(*arguments)
+
+        monkeypatch.setattr(transport_of(member), "send_call", send_call)
+
+    leaving.cluster.remove_member(leaving.name, T)
+
+    assert any(leaving.name not in runtime_of(member).actor.committed[1].members for member in members)
 
 
 def test_closing_fails_a_pending_write(start, monkeypatch):
