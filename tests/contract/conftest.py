@@ -24,12 +24,28 @@ REALIZATIONS = {
     "boards": BoardCluster,
 }
 IN_PROCESS = ("simulator", "actors")
+_OF_MEMBERS = (  # embedded members run the daemon's parts, but have their own calls, start and close
+    "test_missing_capabilities_of_each_runtime_are_listed",
+    "test_writes_continue_during_leadership_transfers",
+    "test_removed_leader_is_succeeded_by_a_remaining_member",
+    "test_read_on_any_member_sees_the_last_acknowledged_write",
+    "test_leader_unaware_of_being_deposed_serves_no_stale_read",
+    "test_only_stale_reads_succeed_without_a_quorum",
+    "test_minority_acknowledges_no_write_and_rejected_writes_never_apply",
+    "test_member_behind_the_compacted_log_catches_up_by_snapshot",
+    "test_graceful_leader_shutdown_transfers_leadership_without_loss",
+    "test_each_increment_applies_once_when_the_leader_is_killed",
+    "test_history_is_linearizable_when_the_leader_is_killed",
+    "test_history_is_linearizable_when_the_leader_temporarily_cannot_send",
+)
 SOME = {  # the tests that others run for a realization, too, unless everything is wanted
     "curve": (  # differs from daemons in the transport alone
         "test_learner_is_promoted_and_replaces_a_voter",
         "test_read_on_any_member_sees_the_last_acknowledged_write",
         "test_history_is_linearizable_when_the_leader_is_killed",
     ),
+    "Member": _OF_MEMBERS,
+    "AsyncMember": _OF_MEMBERS,
     "boards": (  # the flash, the link or the memory of boards matters
         "test_missing_capabilities_of_each_runtime_are_listed",
         "test_killed_leader_is_replaced_in_a_later_term_and_rejoins_as_follower",

@@ -1,6 +1,6 @@
 """The interface of a cluster under test: what the contract tests can do to it and observe.
 
-There are four implementations: `simulated.py`, `local.py`, `daemons.py` and `boards.py`. A test is written once, with
+`simulated.py`, `local.py`, `daemons.py`, `members.py` and `boards.py` implement it. A test is written once, with
 blocking calls, and runs against each. A test declares any `Capability` it needs that an implementation may lack.
 """
 
