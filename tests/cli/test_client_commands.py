@@ -40,6 +40,8 @@ def test_put_get_cas_and_delete_work(shell):
     assert shell("get", "k") == "1\n"
     assert shell("get", "k", "--consistency", "lease") == "1\n"
     assert shell("get", "none", code=1) == ""
+    assert shell("put", "empty", "") == "ok\n"
+    assert shell("get", "empty") == "\n"
     assert shell("cas", "k", "1", "2") == "ok\n"
     assert shell("cas", "k", "1", "3", code=1) == "not stored: k holds another value\n"
     assert shell("cas", "new", "1", "2", code=1).startswith("not stored: new does not exist; to create it, use")

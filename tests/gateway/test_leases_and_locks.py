@@ -148,6 +148,15 @@ def test_waiters_are_served_in_order_of_arrival(http, name, pool):
     assert third.result(T).json()["token"] > second.result().json()["token"]
 
 
+def test_holder_is_the_first_to_arrive_whatever_its_lease(http, name):
+    waiter, holder = sorted([grant(http), grant(http)], key=lambda lease: locks.place_of(b"", lease))
+    acquire(http, name, holder)
+
+    with waiting_connection(http, name, waiter):
+        assert http.get(f"/v1/locks/{name}").json()["lease"] == holder
+    until(lambda: queue(http, name) == [holder], "the waiter has left")
+
+
 def test_repeated_request_at_another_gateway_returns_the_same_token(http, endpoints, name):
     lease = grant(http)
     holder = acquire(http, name, lease).json()

@@ -84,6 +84,11 @@ def test_client_that_sends_its_whole_body_first_gets_the_rejection(process):
         assert read_to_end(connection) == b""
 
 
+def test_served_bodies_free_their_memory(http, name):
+    for _ in range(12):  # together they exceed the limit
+        assert http.put(f"/v1/kv/{name}", content=bytes(MIB)).status_code < 300
+
+
 def test_memory_for_bodies_is_limited_but_small_ones_always_fit(process, http, name):
     def put(size):
         return http.put(f"/v1/kv/{name}", content=bytes(size))

@@ -375,6 +375,7 @@ def test_addresses_and_allowed_names_are_served(http, host):
         ({"Origin": "http://127.0.0.1:1"}, "origin"),
         ({"Origin": "null"}, "origin"),
         ({"Sec-Fetch-Site": "cross-site"}, "origin"),
+        ({"Sec-Fetch-Site": "same-site"}, "origin"),
     ],
     ids=str,
 )

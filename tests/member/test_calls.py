@@ -362,12 +362,13 @@ def test_member_removes_itself_although_nobody_answers_it_any_more(start, monkey
     leaving = members.pop(role != "leader")
     if role == "learner":
         members[0].cluster.demote_member(leaving.name, T)
+
+    def until_removed(send, actor):
+        return lambda *arguments: leaving.name in actor.configuration.members and send(*arguments)
+
     for member in members:
-
-        def send_call(*arguments, send=transport_of(member).send_call, actor=runtime_of(member).actor):
-            return leaving.name in actor.configuration.members and send(*arguments)
-
-        monkeypatch.setattr(transport_of(member), "send_call", send_call)
+        transport = transport_of(member)
+        monkeypatch.setattr(transport, "send_call", until_removed(transport.send_call, runtime_of(member).actor))
 
     leaving.cluster.remove_member(leaving.name, T)
 

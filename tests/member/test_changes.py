@@ -73,6 +73,19 @@ def test_changes_during_a_callback_are_coalesced_and_nothing_runs_while_idle(sta
     assert CALLS["query"] - queries <= 1 + lock.version - before  # the member may write entries of its own
 
 
+def test_write_that_leaves_the_answer_unchanged_causes_no_call(start, hooks):
+    (member,) = start(1, Ledger)
+    seen = []
+    member.on_change(Ledger.moved)(seen.append)
+    until(lambda: seen)
+
+    member.calls.note("topic", "text", timeout=T)
+    until(lambda: CALLS["query"] > 1)
+    member.close()
+
+    assert seen == [0]
+
+
 def test_expensive_query_pauses_in_proportion(start, hooks, monkeypatch):
     (member,) = start(1, Ledger)
     monkeypatch.setattr(changes, "PAUSE_RATIO", 1000 * T)

@@ -51,3 +51,16 @@ def test_acknowledgement_of_more_parts_than_were_sent_is_tolerated():
     assert departure.got(b"\0\0\0\1\xff\xff", 10) == []
 
     assert departure.repeat_at is None
+
+
+def test_late_acknowledgement_does_not_count_for_the_next_message():
+    departure, all_of_the_first = Departure(108), b"\0\0\0\1\7"
+    departure.add(bytes(250))
+    departure.add(bytes(250))
+    departure.begin(0)
+    second = departure.got(all_of_the_first, 10)
+
+    departure.got(all_of_the_first, 20)
+
+    assert len(second) == 3
+    assert departure.repeat(1000) == second

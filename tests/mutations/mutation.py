@@ -26,3 +26,7 @@ def in_core(name: str, file: str, before: str, after: str, test: str = "") -> Mu
 
 def in_actors(name: str, file: str, before: str, after: str) -> Mutation:
     return Mutation(name, ((f"actors/{file}.py", before, after),))
+
+
+def in_package(folder: str, name: str, file: str, before: str, after: str, test: str) -> Mutation:
+    return Mutation(f"{folder.rpartition('/')[2]}: {name}", ((f"{folder}/{file}.py", before, after),), test)

@@ -8,8 +8,12 @@ are left to the tests of the roles.)
 
 from __future__ import annotations
 
+from .boards import BOARDS
 from .clusters import CLUSTERS
+from .command_line import COMMAND_LINE
 from .connections import CONNECTIONS
+from .embedded import EMBEDDED
+from .gateway import GATEWAY
 from .histories import HISTORIES
 from .identity import IDENTITY
 from .key_value import KEY_VALUE
@@ -30,6 +34,7 @@ from .storage_and_clocks import STORAGE_AND_CLOCKS
 from .storage_files import STORAGE_FILES
 from .strangers import STRANGERS
 from .tenures import TENURES
+from .typed_machines import TYPED_MACHINES
 from .upgrades import UPGRADES
 
 __all__ = ["MUTATIONS", "Mutation"]
@@ -407,6 +412,11 @@ MUTATIONS = (
     *STORAGE_FILES,
     *STRANGERS,
     *TENURES,
+    *TYPED_MACHINES,
+    *EMBEDDED,
+    *GATEWAY,
+    *COMMAND_LINE,
+    *BOARDS,
     *PROGRESS,
     *UPGRADES,
     *SESSIONS,

@@ -15,7 +15,7 @@ def test_command_does_not_start_once_it_is_due_to_be_terminated(tmp_path):
 
     outcome = Job(["touch", tmp_path / "ran"], {}, Signals(), deadline=lambda: deadline_s, grace_s=600).run(False)
 
-    assert outcome.missed_deadline
+    assert (outcome.returncode, outcome.missed_deadline) == (-signal.SIGKILL, True)  # a started one gets SIGTERM
     assert not (tmp_path / "ran").exists()
 
 

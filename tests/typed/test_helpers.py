@@ -38,3 +38,31 @@ def test_users_own_fields_and_methods_take_precedence():
     assert call.answer(machine.apply(call.encode((), {}))) == 4
     restored.restore(machine.snapshot())
     assert call.answer(restored.apply(call.encode((), {}))) == 8
+
+
+def with_clock(*walls_ms):
+    """Return a machine after leaders with these wall clocks, whose terms were a second apart."""
+    machine = type("Plain", (Machine,), {})()
+    sessions = with_sessions(machine, SessionLimits())
+    for term, wall_ms in enumerate(walls_ms, 1):
+        sessions.apply(Entry(term, term, COMMAND, set_clock(wall_ms, bytes([term]) * 16), 1000 * term))
+    return machine
+
+
+def test_now_waits_for_a_new_leader_whose_clock_is_behind():
+    machine = with_clock(100_000, 40_000)
+    assert 100 <= machine.now().timestamp() <= 101
+
+    machine.pass_time(72_000)
+    assert machine.now().timestamp() == 110
+
+
+def test_restored_machine_draws_the_same_values():
+    machine, restored = with_clock(100_000), with_clock()
+    machine.pass_time(1500)
+    restored.restore(machine.snapshot())
+
+    for each in (machine, restored):
+        each.pass_time(2000)
+
+    assert restored.uuid() == machine.uuid()

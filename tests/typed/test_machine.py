@@ -160,6 +160,30 @@ def test_timers_fire_in_order_and_survive_a_snapshot():
         assert (each.jobs["b"].owner, each.due_ms()) == (None, None)
 
 
+def test_postponed_alarm_fires_only_at_its_new_time():
+    machine = First()
+    for id, lease_ms in (("first", 10), ("a", 20)):  # the first keeps the outdated time inside the heap
+        do(machine, "add", id)
+        do(machine, "claim", id, "ann", lease_ms)
+    do(machine, "claim", "a", "ann", 70)
+
+    for now_ms in (20, 70):
+        machine.pass_time(now_ms)
+
+    assert machine.rung == [(20, "first"), (70, "a")]
+
+
+def test_simultaneous_alarms_keep_their_order_in_a_snapshot():
+    machine = First()
+    for id in "bca":
+        do(machine, "add", id)
+        do(machine, "claim", id, "ann", 20)
+
+    for each in (machine, copy(machine)):
+        each.pass_time(20)
+        assert [id for _, id in each.rung] == list("bca")
+
+
 def test_self_rescheduling_timer_does_not_fire_forever():
     class Clock(Machine):
         ticks: int

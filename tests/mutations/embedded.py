@@ -1,0 +1,59 @@
+"""Planted bugs in the life cycle, calls, callbacks and settings of embedded members."""
+
+from functools import partial
+
+from .mutation import in_package
+
+_bug = partial(in_package, "quorate/member")
+
+EMBEDDED = (
+    _bug(
+        "close does not wait for the directory and the ports",
+        "lifecycle",
+        "        self._monitor.join()\n",
+        "",
+        "tests/member/test_lifecycle.py::test_closed_member_refuses_calls_and_can_start_again",
+    ),
+    _bug(
+        "stays ready while its thread is blocked",
+        "lifecycle",
+        "if time.monotonic() - checked_s > IDLE_POLL_S + 2 * self.settings.election_timeout_ms / 1000:",
+        "if False:",
+        "tests/member/test_calls.py::test_blocked_member_is_not_ready_and_a_write_that_it_has_taken_is_unknown",
+    ),
+    _bug(
+        "abandoned write is reported as having no effect",
+        "handoff",
+        "if is_withdrawn or call.is_read:",
+        "if True:",
+        "tests/member/test_calls.py::test_blocked_member_is_not_ready_and_a_write_that_it_has_taken_is_unknown",
+    ),
+    _bug(
+        "on_change repeats an unchanged answer",
+        "changes",
+        'self._answer, self._problem = answer, ""',
+        'self._problem = ""',
+        "tests/member/test_changes.py::test_write_that_leaves_the_answer_unchanged_causes_no_call",
+    ),
+    _bug(
+        "callbacks overlap across a restart",
+        "changes",
+        "previous.join()",
+        "pass",
+        "tests/member/test_changes.py::test_callback_that_outlasts_close_does_not_overlap_with_the_next_run",
+    ),
+    _bug(
+        "relative paths follow the host's working directory",
+        "settings",
+        "name: value.absolute() for",
+        "name: value for",
+        "tests/member/test_settings.py::test_keywords_take_python_values",
+    ),
+    _bug(
+        "opens a client port by default",
+        "settings",
+        '    "client-listen": OFF,\n',
+        "",
+        "tests/member/test_settings.py::test_member_listens_only_at_its_own_address_by_default",
+    ),
+)

@@ -1,0 +1,16 @@
+"""A replica compares its checksums with the verdict in the log."""
+
+import pytest
+
+from quorate.typed.checksums import Checksums, state_table
+from raft.errors import StateDiffers
+from raft.members.checksum_comparison import STATE
+
+
+@pytest.mark.contract("M16")
+def test_verdict_stops_a_diverged_replica_whose_digest_comes_later():
+    checksums = Checksums("Bank")
+    checksums.judge(STATE, 7, True, state_table(1, {"accounts": 1}))
+
+    with pytest.raises(StateDiffers, match="the field accounts"):
+        checksums.check_state(7, state_table(2, {"accounts": 2}))
