@@ -102,6 +102,9 @@ class ElectionRules:
         node, step = self._node, self._step
         woke = self._max_quiet_ms and (node.vote, node.role) == (step.vote, step.role)
         self._require(step.changed_nothing() or woke, "E3", "changes its state or its election timer for a pre-vote")
+        term, index = step.log_end
+        ranks_by_term = node.log.is_up_to_date(index - 1, term + 1) and not node.log.is_up_to_date(index + 1, term - 1)
+        self._require(ranks_by_term, "S4", "would prefer a longer log to one with a later term")
         objection = self._objection()
         if message.term <= step.term or (message.last_term, message.last_index) < step.log_end:
             objection = "E3", "to a candidate whose term or log is behind its own"
@@ -122,11 +125,12 @@ class ElectionRules:
         if node.term > step.term and not is_marked:
             self._forbid(f"adopts a candidate's term {node.term}", self._objection())
         if node.vote is not None and (node.term, node.vote) != (step.term, step.vote):
+            self._require(is_new_term or step.vote is None, "E1", "votes twice in term {}", node.term)
             self._require(is_up_to_date, "S4", "votes for a log that ends before its (term, index) {}", step.log_end)
             self._forbid("votes", None if message.transfer else self._objection(is_sticky=False))
             self._check_timer_restarted()
         elif type(step.role) is type(node.role) is Follower and node.vote != message.sender:
-            is_kept = node.role.timer_start_ms == step.role.timer_start_ms  # type: ignore[attr-defined]
+            is_kept = node.role.timer_start_ms == step.role.timer_start_ms
             self._require(is_kept if node.term > step.term else step.changed_nothing(), "E7", "restarts its timer")
         if self._is_free() or (is_marked and is_bound):
             self._require(node.term == message.term, "E5", "ignores a candidate without a reason")

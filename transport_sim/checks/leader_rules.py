@@ -20,6 +20,7 @@ class _Peer:
     heard_ms: int  # when `round` began
     round: int = 0  # the newest that it has answered
     promised_ms: int = 0
+    feature_level: int = 0
     match_index: int = 0
     matched_round: int = 0  # the leader's round when `match_index` last rose
     trusted_round: int = 0  # acknowledgements from before it may be of entries that were lost since
@@ -87,7 +88,7 @@ class LeaderRules:
         sent_ms = self._rounds_ms[message.round]
         if message.round <= peer.round or sent_ms < self._rounds_ms[-1] - 2 * timeout_ms:
             return
-        peer.round, peer.heard_ms = message.round, sent_ms
+        peer.round, peer.heard_ms, peer.feature_level = message.round, sent_ms, message.feature_level
         peer.promised_ms = sent_ms + message.promise_ms * (1_000_000 - drift) // (1_000_000 + drift)
         progress = self._leader.progress[message.sender]
         if progress.may_send(self._config):
@@ -112,6 +113,10 @@ class LeaderRules:
         if may_commit or log.commit_index != step.commit_index:
             self._check_commit()
         if node.configuration is not self._configuration:
+            level = node.configuration.feature_level
+            is_known = level <= self._configuration.feature_level
+            is_known = is_known or all(peer.feature_level >= level for peer in self._peers.values())
+            self._require(is_known, "M10", "raises the feature level to {} before every member has reported it", level)
             self._follow_configuration()
         if node.transfer is not None and message is not None and log.last_index > step.log_end[1]:
             self._require(log.entry(log.last_index).kind != COMMAND, "L3", "accepts a proposal during a transfer")
@@ -135,9 +140,9 @@ class LeaderRules:
         interval_ms = self._pause_ms or config.heartbeat_interval_ms
         is_on_time = leader.deadline is not None and now <= leader.deadline <= self._rounds_ms[-1] + interval_ms
         self._require(is_on_time, "E5", "does not send a round of heartbeats every {} ms", interval_ms)
-        if leader.round == self._checked_round:
-            return
-        self._checked_round = leader.round
+        is_new_round, self._checked_round = leader.round > self._checked_round, leader.round
+        if not is_new_round and not self._configuration.outgoing:
+            return  # once a round is enough, except in a joint configuration, which is brief
         heard_ms = self.heard_ms
         self._require(leader.quorum_heard_ms(now) == heard_ms, "L5", "misjudges when a quorum last responded")
         # The leader looks at its quorum once an interval.
@@ -150,7 +155,7 @@ class LeaderRules:
         end_ms = max(now, self._reached("promised_ms", FOREVER)) if has_lease else now
         self._require(not leader.lease_holds(end_ms), "L2", "would rely on its lease for over {} ms", end_ms - now)
         self._require(end_ms == now or leader.lease_holds(now), "L2", "does not use its lease")
-        if self._configuration.witnesses:
+        if is_new_round and self._configuration.witnesses:
             self._check_witness_mode()
 
     def _check_witness_mode(self) -> None:

@@ -20,6 +20,9 @@ def check_understood(host: Host, membership: Membership) -> None:
         raise InvariantError(
             "M3", f"{host.id} uses {configuration!r}, but its log has {membership!r} as the newest configuration"
         )
+    for id in membership.members if membership.cluster else ():
+        if configuration.has(id, membership.incarnations.get(id, 0) + 1):
+            raise InvariantError("M6", f"{host.id} would count {id} with a disk that {membership!r} does not bind")
 
 
 def check_step(host: Host, state: CheckerState, index: int) -> None:

@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import Any
 
 from raft import messages as wire
+from raft.driver.requests import ProposeAll
 from raft.members.leader_loss import MemberDown
 from raft.node import Node
 
@@ -39,6 +40,9 @@ class Rules:
         self._follower = follower = FollowerRules(step)
         self._leader: LeaderRules | None = None
         self._durable_term = node.term
+        self._proposals = 0  # commands that await a reply
+        self._read_request = 0  # the number of the last one sent
+        self._has_new_reads = False  # whether reads have arrived since
         self._by_message: dict[type, Callable[[Any], None]] = {
             wire.PreVoteRequest: elections.on_pre_vote_request,
             wire.PreVoteReply: elections.on_pre_vote_reply,
@@ -58,8 +62,11 @@ class Rules:
         step.message = message
         if kind in _FROM_LEADER:
             self._follower.prepare(message)
+        elif kind is ProposeAll:
+            message = self._counted(message)
         if kind not in _MESSAGES:
             receive(message)
+            self._has_new_reads = self._node.reads.are_fresh
             if kind is MemberDown:
                 self._elections.on_member_down(message)
         elif self._admit(message, receive):
@@ -68,6 +75,14 @@ class Rules:
             step.require(step.changed_nothing(), "M6", "acts on a message that it has refused")
         self._end_step()
         step.message = None
+
+    def _counted(self, proposal: ProposeAll) -> ProposeAll:
+        def reply(error: Exception | None, results: object, start: int, stop: int) -> None:
+            self._proposals -= stop - start
+            proposal.reply(error, results, start, stop)
+
+        self._proposals += len(proposal.commands)
+        return ProposeAll(proposal.commands, reply)
 
     def _admit(self, message: wire.Message, receive: Callable[[object], None]) -> bool:
         """Deliver a message, check the node's judgement of the sender, and return whether it was admitted (M6, M9)."""
@@ -133,6 +148,11 @@ class Rules:
                 self._leader.sent(receiver, message)
         elif isinstance(message, (wire.AppendAccepted, wire.AppendRejected)):
             self._follower.sent(receiver, message)
+        elif type(message) is wire.ReadRequest:
+            if message.number != self._read_request:
+                self._read_request, self._has_new_reads = message.number, False
+            is_apart = not self._has_new_reads or self._node.reads.are_fresh
+            step.require(is_apart, "L1", "adds new reads to a request that the leader may have confirmed already")
         else:
             self._elections.sent(receiver, message)
 
@@ -141,6 +161,8 @@ class Rules:
         self._end_step()
         if self._leader is not None:
             self._leader.batch_ended()
+        elif self._proposals:
+            step.require(False, "C2", "has lost its leadership, and keeps {} proposers waiting", self._proposals)
         is_writing = node.log.writes.done < node.log.writes.issued
         if not is_writing:
             self._durable_term = node.term

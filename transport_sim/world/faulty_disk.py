@@ -72,6 +72,10 @@ class FaultyDisk:
     def names(self) -> list[str]:
         return sorted(self._files)
 
+    def unsynced_names(self) -> list[str]:
+        """Return the files with writes that are not durable yet."""
+        return [name for name, file in self._files.items() if file.unsynced]
+
     def size(self, name: str) -> int:
         return len(self._file(name).content)
 

@@ -15,11 +15,12 @@ from actors.storage.batches import Batches
 from raft.messages import SnapshotChunk
 from raft.ready import Restored, Write
 from raft.snapshot import ChunkRequest, Snapshot
-from raft.storage import store
-from raft.storage.disk import DELETE, perform
+from raft.storage import ballot, store
+from raft.storage.disk import DELETE, RENAME, WRITE, perform
 from raft.storage.errors import StorageError
 from raft.storage.fingerprint import EMPTY, extended
 from raft.storage.identity import Identity
+from raft.storage.segment import number_of
 from raft.storage.snapshots import find_received, received_part
 from raft.storage.store import Store
 
@@ -117,6 +118,14 @@ class StoredDisk(ByteDisk):
         except OSError:
             self.has_just_failed = True
             return False
+
+    def _carry_out(self, operation: tuple[Any, ...]) -> None:
+        """Execute an operation, after checking that it overtakes no write that recovery expects to precede it."""
+        for name in self.files.unsynced_names():
+            is_log = name == ballot.FILE or number_of(name) is not None
+            if operation[:2] == (RENAME, name) or (is_log and operation[:2] == (WRITE, ballot.FILE)):
+                raise InvariantError("D5", f"{self._owner} {operation[0]}s {operation[1]} before it has synced {name}")
+        super()._carry_out(operation)
 
     def _carry_out_at_once(self, operations: Operations, write: Write) -> Operations:
         """Execute a write's operations synchronously; return the operations that did not fit on the disk."""
