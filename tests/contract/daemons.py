@@ -13,8 +13,8 @@ import signal
 from raft.changes import LEARNER, VOTER, Change
 from raft.errors import OutcomeUnknown
 from tests.contract.local import RealTime, apply_in_session, close_session, open_session
-from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, VOTERS, Capability, Cluster, Seen, T
-from tests.support.daemons import Daemon, free_ports
+from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, Cluster, Seen, T
+from tests.support.daemon_cluster import Daemons
 from tests.support.keyring import Keyring
 from tests.support.machines import CountingStore
 from transport_zmq import Client
@@ -51,27 +51,22 @@ class DaemonCluster(RealTime, Cluster):
         self.election_timeout_s = ELECTION_TIMEOUT_MS / 1000
         self._folder = folder
         self._keyring = _keyring(folder) if encrypted else None
-        self._daemons = {}
+        self._cluster = Daemons(folder, self._options)
+        self._daemons = self._cluster.members
         self._silenced = []
         self._clients = []
         self._client_of_all = None
-        ports = free_ports(3 * VOTERS)
-        each = [ports[3 * i : 3 * i + 3] for i in range(VOTERS)]
-        self._founders = ",".join(f"n{i + 1}=127.0.0.1:{own[0]}" for i, own in enumerate(each))
         try:
-            for own in each:
-                self._start(self._create(own, self._founders))
+            for daemon in self._daemons.values():
+                self._start(daemon)
         except BaseException:
             self.discard()
             raise
 
-    def _create(self, ports, members, *options):
-        id = f"n{len(self._daemons) + 1}"
-        keys = ()
-        if self._keyring is not None:
-            keys = ("--key-file", self._folder / f"{id}.key", "--allow-list", self._keyring.path)
-        daemon = self._daemons[id] = Daemon(id, self._folder, ports, members, (*OPTIONS, *keys, *options))
-        return daemon
+    def _options(self, id):
+        if self._keyring is None:
+            return OPTIONS
+        return (*OPTIONS, "--key-file", self._folder / f"{id}.key", "--allow-list", self._keyring.path)
 
     def _start(self, daemon):
         return daemon.start()
@@ -96,8 +91,7 @@ class DaemonCluster(RealTime, Cluster):
         for client in [*self._clients, self._client_of_all]:
             if client is not None:
                 client.close()
-        for daemon in self._daemons.values():
-            daemon.close()
+        self._cluster.close()
 
     # Clients
 
@@ -184,7 +178,7 @@ class DaemonCluster(RealTime, Cluster):
 
     def add(self, *, learner=False):
         assert len(self._daemons) < MAXIMUM
-        daemon = self._start(self._create(free_ports(3), "", "--join"))
+        daemon = self._start(self._cluster.joiner(f"n{len(self._daemons) + 1}"))
         incarnation = self.wait_until(lambda: daemon.status.get("incarnation"), f"{daemon.id} can be added")
         self.change(Change(daemon.id, LEARNER if learner else VOTER, daemon.address, int(incarnation, 16)))
         if self._client_of_all is not None:

@@ -76,10 +76,9 @@ class Daemons:
             self._log_offsets[id] = member.log.stat().st_size if member.log.exists() else 0
             member.start(**(program.place if program else {}))
 
-    def join(self, id):
-        """Start a new member that waits to be added, and return it."""
+    def joiner(self, id):
+        """Return a new member, not started, that will wait to be added."""
         self.members[id] = self.member(id, free_ports(3), "", "--join")
-        self.start(id)
         return self.members[id]
 
     def stop(self, *ids):

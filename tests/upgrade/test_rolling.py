@@ -105,7 +105,8 @@ class Cluster(Daemons):
         )
 
         self.programs[id] = joining
-        new = self.join(id)
+        new = self.joiner(id)
+        self.start(id)
         until(lambda: "waits to be added" in new.ask("/readyz")[1], f"does {id} wait")
         self.command(
             program, "member", "add", id, "--client-endpoint", new.client_address, "--node-key", self._keys.public[id]
