@@ -7,6 +7,7 @@ serves many tests: after each it is repaired to three voters, not necessarily th
 
 from __future__ import annotations
 
+import os
 import shutil
 import signal
 
@@ -154,6 +155,8 @@ class DaemonCluster(RealTime, Cluster):
     def silence(self, *ids):
         for id in ids:
             self._daemons[id].signal(signal.SIGSTOP)
+        for id in ids:  # a process's other threads keep running until its main thread has taken the signal
+            os.waitpid(self._daemons[id].process.pid, os.WUNTRACED)
         self._silenced += ids
 
     def cut(self, sender, receiver):
