@@ -18,6 +18,7 @@ from .histories import HISTORIES
 from .identity import IDENTITY
 from .key_value import KEY_VALUE
 from .locks import LOCKS
+from .member_logic import MEMBER_LOGIC
 from .members_and_reads import MEMBERS_AND_READS
 from .mirrors import MIRRORS
 from .moving import MOVING
@@ -412,6 +413,7 @@ MUTATIONS = (
     *STORAGE_FILES,
     *STRANGERS,
     *TENURES,
+    *MEMBER_LOGIC,
     *TYPED_MACHINES,
     *EMBEDDED,
     *GATEWAY,
