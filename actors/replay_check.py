@@ -80,7 +80,7 @@ class ReplayCheck(MachineWrapper):
         self._covered = 0  # the snapshot up to which the notes were trimmed
         self._generation = -1
         self._contradicted: set[str] = set()
-        self._has_skipped = self._has_started = False
+        self._saw_skipped = self._has_started = False
         self._trial: Iterator[bytes] | None = None
         self._trial_ms: int | None = None
         self._flush_ms: int | None = None
@@ -123,15 +123,13 @@ class ReplayCheck(MachineWrapper):
         if digest.startswith(_ENTRY.pack(entry.index, entry.term)):
             self._contradict(entry.index, self._hooks.state_difference(digest[_ENTRY.size :]))
         skipped = self._hooks.take_skipped()
-        if self._hooks.schema.schema is not None:
-            self._has_skipped = False  # the members have accepted the earlier entries as they are
         term, checksum = self._expected.pop(entry.index, (0, 0))
         if latest is not None and term == entry.term:
             if checksum == latest[1]:
                 return False
             self._contradict(entry.index, f"the result of {skipped or latest[0] or 'a call that the class rejects'}")
         if skipped and entry.index <= self._stored_index and not (self._has_skipped or SKIPPED in self._accepted):
-            self._has_skipped = True
+            self._saw_skipped = True
             logger.error(
                 "{} has skipped entry {}, a call of {} that its class cannot run; if that call once worked, its effect "
                 "is lost: start the class that wrote the log. This member holds the feature level back until then, or "
@@ -141,6 +139,11 @@ class ReplayCheck(MachineWrapper):
                 skipped,
             )
         return True
+
+    @property
+    def _has_skipped(self) -> bool:
+        """Whether the replay has skipped a call. With a schema, the members have accepted the entries before it."""
+        return self._saw_skipped and self._hooks.schema.schema is None
 
     def _contradict(self, index: int, what: str) -> None:
         if not what:
@@ -157,7 +160,8 @@ class ReplayCheck(MachineWrapper):
     def is_verified(self) -> bool:
         """Whether the class has replayed the stored log, and so has passed every note and every schema in it."""
         log = self._node.log
-        return log.applied_index >= min(self._stored_index, log.last_index) and self._node.snapshots.restoring is None
+        self._stored_index = min(self._stored_index, log.last_index)  # entries after a truncation are not a replay
+        return log.applied_index >= self._stored_index and self._node.snapshots.restoring is None
 
     def may_report_class(self) -> bool:
         """Whether the class may become the schema. A first schema would make the loss of a skipped call permanent."""

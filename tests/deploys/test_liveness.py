@@ -1,0 +1,98 @@
+"""Scripted deploys that must take effect."""
+
+import pytest
+
+from raft.members.schema_changes import SchemaNote
+from tests.deploys.cases import Releases
+from tests.support.scenario import Scenario
+from transport_sim import Simulation
+from transport_sim.recovery import Recovery
+from transport_sim.workloads.bank import Extended, First, Migrated
+from transport_sim.world.application import Application
+from transport_sim.world.checker_state import InvariantError
+
+IDS = ("n1", "n2", "n3")
+
+
+def schema_of(cluster, id):
+    return cluster.host(id).replay.sessions.hooks.schema
+
+
+def is_settled(cluster):
+    return all(schema_of(cluster, id).is_settled for id in IDS)
+
+
+@pytest.mark.contract("T4", "M15")
+def test_member_that_skipped_a_call_reports_its_class_once_the_first_schema_arrives():
+    releases = Releases(First)
+    with Scenario(3, machine=releases) as cluster:
+        polls = cluster.drop(SchemaNote)
+        cluster.elect("n1")
+        cluster.run(2_000)  # the feature level rises
+        cluster.expect_success(cluster.propose(payload=Extended._typed.calls["gift"].encode((1,), {})))
+        cluster.elect()
+        report = cluster.hold(SchemaNote, sender="n3", matches=lambda note: bool(note.wish))
+        cluster.release(polls)
+        cluster.run_until(lambda: bool(report.taken))
+
+        cluster.crash("n3")
+        cluster.host("n3").notes.replace(b"")  # they are never synced
+        cluster.host("n3").accepted = ()
+        cluster.restart("n3")
+        cluster.run_until(cluster.host("n3").replay.is_verified)
+        assert not cluster.host("n3").replay.may_report_class()
+        cluster.release(report)
+        cluster.run_until(lambda: is_settled(cluster))
+
+        for release in (Extended, First):  # a deploy that is rolled back before it reaches n3
+            releases.classes["n2"] = release
+            cluster.kill("n2")
+            cluster.restart("n2")
+            cluster.run_until(lambda: not cluster.host("n2").replay.why_not_ready())
+        cluster.run_until(lambda: is_settled(cluster), what="the schema that all members have")
+        assert cluster.host("n3").take_last_snapshot()
+
+
+@pytest.mark.contract("T4", "T5")
+def test_member_whose_stored_log_was_truncated_stays_verified_while_entries_are_in_flight():
+    with Scenario(3, machine=Releases(First)) as cluster:
+        cluster.elect("n1")
+        cluster.run_until(lambda: is_settled(cluster))
+        cluster.isolate("n1")
+        for _ in range(50):
+            cluster.propose(at="n1")
+        cluster.run(50)
+        cluster.kill("n1")
+        cluster.elect()
+        cluster.heal()
+        cluster.restart("n1")
+        cluster.elect()
+
+        cluster.propose()
+        log = cluster.node("n1").log
+        cluster.run_until(lambda: log.last_index > log.applied_index)
+        assert cluster.host("n1").replay.may_report_class()
+        assert cluster.host("n1").take_last_snapshot()
+
+
+def test_stalled_upgrade_names_the_member_that_it_waits_for():
+    with Scenario(3, machine=Releases(First)) as cluster:
+        polls = cluster.drop(SchemaNote)
+        cluster.elect("n1")
+        cluster.run_until(lambda: cluster.node("n1").features.level > 1)
+        cluster.kill("n3")
+        cluster.release(polls)
+        with pytest.raises(InvariantError, match=r"waits for n3 \(First, down\); n1 leads"):
+            Recovery(cluster._cluster).raise_level(has_versions=True)
+        cluster.restart("n3")
+
+
+def test_outdated_member_gets_a_release_that_has_the_version_in_force():
+    assert Application([First, Extended, Migrated]).release_with(Migrated.version) == 3
+
+
+def test_several_of_the_first_seeds_deploy_a_typed_machine():
+    runs = [Simulation(seed, 3) for seed in range(40)]
+    for run in runs:
+        run.close()
+    assert 4 <= sum(run.deploys is not None for run in runs) <= 14
