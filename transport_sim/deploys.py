@@ -7,7 +7,7 @@ from typing import Any
 
 from actors.errors import ReplayDiffers, SchemaDiffers
 from actors.storage.policy import NEVER
-from raft.errors import StateDiffers
+from raft.errors import MachineDiffers, StateDiffers
 from raft.machines.session_commands import plain
 from raft.members.checksum_comparison import CHECK_MS
 from transport_sim.faults.fault_profile import FaultProfile
@@ -84,6 +84,10 @@ class Deploys:
             "M15",
             standstill_timeouts=ANSWER_TIMEOUTS,  # a member whose snapshots have failed backs off
         )
+        self._pay()  # for the next start to replay
+        self._cluster.scheduler.run_until(self._cluster.scheduler.now_us + PAUSE_US)
+        self._start_mistake(self._rng.pick(recovery.settled))
+        recovery.converge()
         self._release = len(RELEASES)
         self._restart_together(recovery.settled)
         recovery.raise_level(has_versions=True)
@@ -107,13 +111,17 @@ class Deploys:
         def is_noticed() -> bool:
             return len(full) == 1 or victim.actor is None or any(map(_why_not_ready, full))
 
-        request = First._typed.calls["add"].encode((1,), {})
-        for number in range(DETECTION_CHECKS):
+        for _ in range(DETECTION_CHECKS):
             victim.machine.inner.cents += 100
-            (cluster.leader() or victim).propose(plain(addressed(f"last-{number}", request)), lambda *_: None)
+            self._pay()
             if cluster.scheduler.run_until(cluster.scheduler.now_us + CHECK_MS * 1000, is_noticed):
                 return
         raise InvariantError("M16", f"{victim.id} computes other results than the other members, and nobody notices")
+
+    def _pay(self) -> None:
+        if (leader := self._cluster.leader()) is not None:
+            request = First._typed.calls["add"].encode((1,), {})
+            leader.propose(plain(addressed(f"deploys-{self._cluster.scheduler.events}", request)), lambda *_: None)
 
     def _act(self) -> None:
         if self._stopped:
@@ -164,17 +172,18 @@ class Deploys:
 
     def _start_mistake(self, host: Host) -> None:
         """Kill a member just after it has written its notes, and start it once with a class that contradicts them."""
-        before, release = host.machine.inner, host.release
-        if host.replay is None or not host.replay.is_verified() or type(before) not in RELEASES:
+        before, release, covered = host.machine.inner, host.release, host.snapshot_index
+        if host.actor is None or host.replay is None or not host.replay.is_verified():
             return
-        if _schema(host).schema is None:
+        if _schema(host).schema is None or type(before) not in RELEASES:
             return
         host.replay.flush()
         host.crash(loses_power=False)
         host.release = Undeclared if self._rng.happens(0.4) else edited(before.__class__)
         host.start(agrees=False)
         host.release = release
-        host.machine.inner._inside.edited = before.payments
+        if host.snapshot_index >= covered:  # the notes do not go back to an earlier snapshot
+            host.machine.inner._inside.edited = before.payments
         if type(host.machine.inner) is Undeclared:
             raise InvariantError("T4", f"{host.id} starts with a class that does not fit the schema")
 
@@ -187,6 +196,8 @@ class Deploys:
             return _has_rewritten_history(host)
         if machine.version < reference.version_in_force or isinstance(machine, Undeclared):
             return True
+        if isinstance(error, MachineDiffers):  # a member whose snapshot is corrupt starts from the one before it
+            return error.version < machine.oldest and self._cluster.faults["bit-rot"] > 0
         if isinstance(machine, First):
             return "gift" in reference.__quorate__.schema.view.calls
         return machine.oldest > 1 and isinstance(error, SchemaDiffers) and "in the log has used it" in str(error)

@@ -12,6 +12,7 @@ from .boards import BOARDS
 from .clusters import CLUSTERS
 from .command_line import COMMAND_LINE
 from .connections import CONNECTIONS
+from .deploys import DEPLOYS
 from .embedded import EMBEDDED
 from .gateway import GATEWAY
 from .histories import HISTORIES
@@ -421,6 +422,7 @@ MUTATIONS = (
     *BOARDS,
     *PROGRESS,
     *UPGRADES,
+    *DEPLOYS,
     *SESSIONS,
     *SIDE_STORE,
     *RACES,

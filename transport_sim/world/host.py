@@ -211,10 +211,10 @@ class Host:
     @property
     def has_left_old_entries(self) -> bool:
         """Whether a snapshot covers the entries that a later class of a typed machine need not understand."""
-        return self.replay is not None and self.replay.sessions.version.raised_index <= self._snapshot_index
+        return self.replay is not None and self.replay.sessions.version.raised_index <= self.snapshot_index
 
     @property
-    def _snapshot_index(self) -> int:
+    def snapshot_index(self) -> int:
         return 0 if self.node.snapshots.newest is None else self.node.snapshots.newest.index
 
     @property
@@ -348,7 +348,7 @@ class Host:
             return True
         is_allowed = self.replay is not None and self.replay.allows_snapshot(True)
         is_possible = snapshots.failure is None and is_allowed and node.snapshots.installing is None
-        if is_possible and node.features.level >= PROMPT_LEVEL and self._snapshot_index < self._stop_index:
+        if is_possible and node.features.level >= PROMPT_LEVEL and self.snapshot_index < self._stop_index:
             raise InvariantError("T5", f"{self.id} stops cleanly without a snapshot of entry {self._stop_index}")
         return False
 
