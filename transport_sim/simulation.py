@@ -594,6 +594,8 @@ class Simulation:
             recovery.expire_leases()
             if not self._user_test and self._kinds == KINDS and self.cluster.setting.policy is ALWAYS:
                 Epilogue(self.cluster, recovery).run()
+        if self.deploys is not None:
+            recovery.converge()  # a schema needs every member, also one that has moved or is far behind
         recovery.adopt_schema()
         self._upgrade_all()
         recovery.raise_level(has_versions=self._versions > 1)
