@@ -198,7 +198,7 @@ class Simulation:
             ]
             is_pipelined = root.fork("asker").happens(pipelining.SHARE)
             self.session_clients = [
-                pipelining.start(RealClient(name, cluster, harsh=True), root.fork(name), rng.pick(pauses_us), workload)
+                pipelining.start(RealClient(name, cluster, harsh=True), root.fork(name), workload)
                 if is_pipelined and name == "s2"
                 else HostileClient(name, scheduler, root.fork(name), hosts, rng.pick(pauses_us), record, sessions=True)
                 for name in ("s1", "s2")

@@ -177,6 +177,8 @@ def _check_content(cluster: Cluster, content: bytes, floor: int) -> None:
     for kind, number in getattr(machine.store, "last_numbers", {}).items():
         if number < floor:
             raise InvariantError("M14", f"a new cluster resumes after {kind} {number}, behind the wall clock")
+    if b"".join(machine.store.snapshot()) != b"".join(cluster.sessions._machine.store.snapshot()):
+        raise InvariantError("M9", "a new cluster begins with another store than its commands produce")
 
 
 def _new_cluster(first: Cluster, rng: RandomSource, backup: Snapshot, ids: Sequence[str]) -> tuple[NewCluster, int]:

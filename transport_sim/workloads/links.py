@@ -96,7 +96,7 @@ class Links:
         self._harsh = harsh
         self._reads = rng.fork("reads")
         self._timeout_us = rng.pick((300_000, 300_000, 1_000_000))
-        self._in_doubt: set[tuple[int, int]] = set()  # session and sequence number
+        self._in_doubt: dict[bytes, tuple[int, int]] = {}  # payload -> session and sequence number
         self._replies: dict[tuple[int, int], Reply] = {}
         self._lowest: dict[int, int] = {}  # session -> sequence number below which the client confirmed all replies
 
@@ -128,9 +128,10 @@ class Links:
         if numbers is not None:
             session, _, lowest = numbers
             self._lowest[session] = max(lowest, self._lowest.get(session, 0))
-            self.sent.add(data[HEADER_BYTES:])
-            if key in self._in_doubt:
-                self.retries += 1
+            self.sent.add(payload := data[HEADER_BYTES:])
+            self.retries += payload in self._in_doubt
+            if self._in_doubt.get(payload, key) != key:
+                raise InvariantError("C1", f"{payload!r} may have been applied, but is resent under another number")
         is_lost = self._loses(self._rng, LOST_ANSWER)
         is_over = False
 
@@ -148,7 +149,7 @@ class Links:
             # Results stay out of the digest, because the results of a user's machine may differ between processes.
             self._cluster.record(data, type(error).__name__, reply and reply.outcome)
             if key is not None and isinstance(error, OutcomeUnknown):
-                self._in_doubt.add(key)
+                self._in_doubt[data[HEADER_BYTES:]] = key
             message.reply(error, reply)
 
         # Messages in the mailbox of a node that crashes are never answered.

@@ -11,21 +11,22 @@ from transport_sim.world.rng import RandomSource
 from .real_client import RealClient
 from .workload import CONSISTENCIES, MAX_OPERATIONS, READERS, Workload
 
-SHARE = 0.3  # share of key-value runs in which this replaces one of the hostile session clients
+SHARE = 0.5  # share of key-value runs in which this replaces one of the hostile session clients
 LONG_TIMEOUT_S = 60.0  # finite, because the cluster keeps the replies to all commands after a pending one
 LEAVES = (0.0, 0.02, 0.2)  # probability of replacing the session with commands in flight, as a restart does
 ONE_MEMBER = 0.1  # share of the reads that go to one particular member, even if it is down
 
 
-def start(client: RealClient, rng: RandomSource, mean_pause_us: int, workload: Workload) -> RealClient:
+def start(client: RealClient, rng: RandomSource, workload: Workload) -> RealClient:
     """Keep a client busy until it is stopped, and return it. Its reads are part of the workload's history."""
-    client.loop.spawn(partial(_write, client, rng, mean_pause_us))
+    client.loop.spawn(partial(_write, client, rng))
     for process in READERS:
         client.loop.spawn(partial(_read, client, rng.fork(f" reads {process}"), workload, process))
     return client
 
 
-async def _write(client: RealClient, rng: RandomSource, mean_pause_us: int) -> None:
+async def _write(client: RealClient, rng: RandomSource) -> None:
+    mean_pause_us = rng.pick((50_000, 200_000))
     padding = rng.pick((0, 0, 50, 200))
     max_pending = rng.pick((1, 8, 32))
     timeout_s = rng.pick((LONG_TIMEOUT_S, LONG_TIMEOUT_S, 0.5, 5.0))

@@ -231,6 +231,8 @@ class RealClient(Ledger):
         return None if encoded is None else (decode_store if store else self._decode)(encoded)
 
     def _failed(self, command: bytes, error: Exception) -> None:
+        if not isinstance(error, RaftError):
+            raise error  # a pipeline reports every exception as a command's outcome
         if not isinstance(error, (OutcomeUnknown, ResultNotKept)):
             self.refused.append(command)
 
