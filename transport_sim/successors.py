@@ -17,6 +17,7 @@ from actors.storage.new_cluster import EPOCH_S, MachineFailed, NewCluster
 from actors.storage.policy import ALWAYS
 from raft.entries import COMMAND, CONFIGURATION, Entry
 from raft.machines.kv import KeyValue
+from raft.machines.session_commands import STORE_LEVEL
 from raft.machines.session_table import SessionLimits
 from raft.members import recovery
 from raft.members.tenure import token_offset
@@ -148,25 +149,37 @@ def restored(
 def check_second_restore(first: Cluster, backup: Snapshot, content: bytes, hosts: Iterable[Host]) -> None:
     """Restore an older backup, and check that it reissues no number that these hosts have issued.
 
-    This time the operator does not name the machine. So the store is saved without the simulator's wrappers: as the
-    machine itself, and beside another machine.
+    The store is saved without the simulator's wrappers, in each form that a restore must recognize.
     """
     issued = [host.machine.store.last_numbers for host in hosts if host.starts]
     original = _factory(first)()
     _loaded(original, [content])
     state = list(original.store._store.snapshot())
     new, _ = _new_cluster(first, first.rng.fork("second restore"), backup, ["n1"])
-    for make in (KeyValue, SnapshotMachine) if original.store.expected.items else (SnapshotMachine,):
+    keys = len(original.store.expected.items)
+    # The machine, whether the operator names it, and whether the store was used before the backup.
+    forms: list[tuple[Any, bool, bool]] = [(KeyValue, not keys, True), (_WithoutFloor, True, True)]
+    if backup.configuration.feature_level >= STORE_LEVEL:
+        forms += [(SnapshotMachine, is_named, is_used) for is_named in (False, True) for is_used in (False, True)]
+    for make, is_named, is_used in forms:
         core = _loaded(machine := make())
-        (core.side or machine).restore(state)
+        if is_used:
+            (core.side or machine).restore(state)
         with _must_succeed():
-            core = _loaded(machine := make(), new.content(core.snapshot, None)())
+            core = _loaded(machine := make(), new.content(core.snapshot, make if is_named else None)())
         store: Any = machine if core.side is None else core.side.store
-        if len(store) != len(original.store.expected.items):
-            raise InvariantError("M9", f"a restore keeps {len(store)} of {len(original.store.expected.items)} keys")
+        if is_used and len(store) != keys:
+            raise InvariantError("M9", f"a restore keeps {len(store)} of {keys} keys")
         for kind, start in (("revision", store.revision), ("lease id", store._leases.last)):
             if start < (highest := max(numbers[kind] for numbers in issued)):
                 raise InvariantError("M14", f"a second restore resumes after {kind} {start}, but {highest} was issued")
+
+
+class _WithoutFloor(KeyValue):
+    """A machine that was written before `skip_numbers` had a floor."""
+
+    def skip_numbers(self, count: int) -> None:  # type: ignore[override]
+        super().skip_numbers(count)
 
 
 def _check_content(cluster: Cluster, content: bytes, floor: int) -> None:
