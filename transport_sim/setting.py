@@ -216,12 +216,14 @@ def _draw_feature_levels(rng: RandomSource, ids: Sequence[str], nodes: int, prof
         return {}
     oldest = rng.pick((1, 2))
     members = {id: rng.pick((oldest, oldest, 2, 3)) for id in ids[:nodes]}
+    if "upgrades" in profile.focus:  # one member alone holds the cluster back
+        members = dict.fromkeys(members, oldest + 1) | {rng.pick((ids[0], ids[nodes - 1])): oldest}
     return members | {id: rng.pick((1, 2, 3)) for id in ids[nodes:]}
 
 
-def set_power_loss(rng: RandomSource, hosts: Sequence[Host]) -> None:
+def set_power_loss(rng: RandomSource, hosts: Sequence[Host], focus: Sequence[str]) -> None:
     """Draw whether crashes are power losses, which lose unsynced data, or process crashes, or a mix of both."""
-    power_loss = rng.pick((0.0, 0.5, 1.0))
+    power_loss = rng.pick((1.0,) if "disks" in focus else (0.0, 0.5, 1.0))
     for host in hosts:
         host.disk.power_loss = power_loss
 

@@ -179,7 +179,7 @@ class Simulation:
             )
         pauses_us = (200_000 if profile.focus else 50_000, 200_000, 1_000_000)  # races bring their own requests
         self._sync = sync
-        set_power_loss(root.fork("power"), hosts)
+        set_power_loss(root.fork("power"), hosts, profile.focus)
         scheduler = self.scheduler
         record = cluster.record
         self.workload: Workload | None = None

@@ -6,6 +6,7 @@ import pytest
 
 from transport_sim import Simulation
 from transport_sim.faults.fault_profile import CLIMATES, STRUCK, THEMES, draw_climate, draw_profile
+from transport_sim.faults.focus import focus_of
 from transport_sim.faults.kinds import FAULTS, KINDS
 from transport_sim.world.rng import RandomSource
 
@@ -44,6 +45,23 @@ def test_leases_are_disabled_in_runs_with_clock_jumps():
             jumped += 1
             assert simulation.config.lease_promise_ms == 0
     assert jumped > 8
+
+
+@pytest.mark.parametrize("first", [0, 1_000_001])
+def test_any_40_seeds_combine_the_rare_features_with_both_odd_and_even_seeds(first):
+    for start in (first, first + 1):
+        runs = [Simulation(seed, 3) for seed in range(start, first + 40, 2)]
+        settings = [run.cluster.setting for run in runs]
+        assert sum(each.storage == "real" and bool(each.policy.interval_ms) for each in settings) >= 2
+        assert any(run._profile.usurper and run.config.lease_promise_ms for run in runs)
+        assert {theme for run in runs for theme in run._profile.themes} == set(THEMES)
+
+
+def test_focus_enables_no_fault_kind_that_was_left_out():
+    for seed in range(40):
+        profile = draw_profile(RandomSource(seed), "flaky", ("bridge",), focus=focus_of(seed))
+        assert profile.struck == ("bridge",)
+        assert not any((profile.themes, profile.lasting, profile.usurper, profile.rot, profile.tearing))
 
 
 def test_every_fault_kind_has_a_description():

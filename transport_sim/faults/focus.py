@@ -15,7 +15,7 @@ FOCUSES = (
     ("elections", "disks", "real", "interval"),
     ("lasting", "witness"),
     ("membership", "upgrades"),
-    ("turnover", "moves"),
+    ("turnover", "moves", "disks", "model"),
     ("calm",),
     ("snapshots", "replication", "deploys"),
     ("usurper", "leases"),

@@ -207,7 +207,8 @@ class TargetedFaults:
                 Race("transfer", self._read_everywhere),
             ],
             "disks": [
-                Race("unsynced batch", self._restart, rest=4),
+                Race("unsynced batch", self._restart, rest=3),
+                Race("unsynced acknowledgement", self._restart, rest=6),
                 Race("unsynced entries", self._injector.break_disk, rest=16),
                 Race("unsynced entries", self._queue_vote, rest=5),
                 Race("voted", self._restart, rest=4),
@@ -241,7 +242,7 @@ class TargetedFaults:
             "overtaken": host.disk.is_overtaken,
             "configuration": log.configurations.newest_index,
             "read": node.reads.wait,
-            "unsynced batch": log.last_index > log.durable_index + 1,
+            "unsynced batch": log.last_index > log.durable_index + 2,
         }
         if leading is None:
             moments["no leader"] = node.role.leader is None and node.term
@@ -250,6 +251,7 @@ class TargetedFaults:
             moments["unsynced vote"] = node.vote not in (None, node.id) and not node.outbox.hard_state_is_durable
             moments["unsynced entries"] = log.last_index > log.durable_index
             moments["download"] = node.snapshots.download is not None
+            moments["unsynced acknowledgement"] = host.disk.has_unsynced and log.durable_index
             moments["chunk"] = node.snapshots.download
             moments["votes"] = isinstance(node.role, Candidate) and len(node.role.votes)
             moments["voted"] = node.vote not in (None, node.id) and node.outbox.hard_state_is_durable and node.term
