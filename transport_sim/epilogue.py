@@ -58,7 +58,7 @@ class Epilogue:
         replaced = away[0]
         for host in away:
             host.crash()
-        if not self._replace(leader, replaced, witness=self._rng.happens(0.5)):
+        if not self._replace(leader, replaced, witness=self._rng.happens(0.3)):
             return
         self._cluster.situations.reach("member-replaced")
         self._wait(1)

@@ -110,6 +110,7 @@ def draw_setting(
         max_entry_bytes=rng.pick((max_entry_bytes, 1 << 23)),
         max_uncommitted_bytes=rng.pick((2_000, 1 << 26)),
         max_apply_entries=rng.pick((2, 4096)),
+        max_pending_reads=3 if focus and rng.fork("reads").happens(0.2) else Config().max_pending_reads,
         snapshot_entries=rng.pick((10, 100, 10_000)),
         snapshot_growth_percent=rng.fork("growth").pick((0, 0, 50)),
         snapshot_tail_entries=rng.pick((0, 10, 1000)),

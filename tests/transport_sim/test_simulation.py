@@ -59,7 +59,7 @@ def test_all_fault_kinds_are_injected():
         "restart", "worst-moment", "lost-write", "late", "pause", "usurper", "busy", "stall", "clock-jump",
         "disk-error", "disk-full", "torn-write",
     }  # fmt: skip
-    seeds = iter(range(12))
+    seeds = iter(range(1, 80, 4))
     while kinds:
         kinds -= set(Simulation(next(seeds), climate="hostile", seconds=8).run().faults)
 

@@ -112,6 +112,8 @@ class TargetedFaults:
             self._network.remember()
         if profile.focus:
             races.append(Race("quiescent", lambda host: injector.switch_off(host, self._lasts_us(7, 9)), likely=1))
+        if "failover" in profile.focus:
+            races.append(Race("applied", lambda host: injector.switch_off(host, self._lasts_us(1, 2)), rest=8))
         choice = cluster.rng.fork("races")
         for theme in profile.themes:
             races += [race for race in self._themes()[theme] if choice.happens(CHOSEN)]
@@ -138,7 +140,6 @@ class TargetedFaults:
                 Race("uncommitted", self._strand, rest=12),
                 Race("campaign", hold_from(VoteRequest, HigherTerm), rest=4),
                 Race("uncommitted", self._split_vote, rest=12),
-                Race("uncommitted", self._injector.switch_off, rest=16),
                 Race("votes", replay(VoteReply), likely=1),
                 Race("rivals", self._tempt_voter, rest=1),
                 Race("campaign", hold_to(VoteReply), rest=8),
@@ -191,9 +192,10 @@ class TargetedFaults:
                 Race("change", self._strand, rest=12, likely=0.1),
                 Race("change", hold_to(AppendAccepted), rest=4),
                 Race("joint", self._elect_while_joint, rest=8, likely=0.3),
-                Race("joint", self._strand, rest=8),
+                Race("joint", self._strand, rest=8, likely=0.8),
                 Race("joint", self._favour_one_voter_set),
                 Race("joint", hold_from(TimeoutNow)),
+                Race("roll call", hold_to(HeartbeatEcho), rest=8, likely=0.3),
                 Race("joint campaign", self._favour_one_voter_set, likely=1),
                 Race("configuration", self._restart, rest=6, likely=0.2),
             ],
@@ -266,6 +268,8 @@ class TargetedFaults:
         moments["change"] = log.configurations.newest_index > log.commit_index and log.configurations.newest_index
         moments["settled"] = leading.has_committed and not moments["change"]
         moments["lease"] = "lease" in self._races and leading.lease_holds(node.now) and leading.round
+        moments["applied"] = log.applied_index == log.last_index and leading.round
+        moments["roll call"] = leading.reconfiguration.roll_call
         moments["joint"] = node.configuration.joint
         moments["transfer"] = node.transfer is not None
         moments["quiescent"] = leading.deadline is not None and leading.deadline - node.now > timeout_ms
