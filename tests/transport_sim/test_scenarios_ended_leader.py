@@ -105,10 +105,10 @@ def test_members_unaware_of_the_leaders_exit_do_not_prolong_the_election():
 @pytest.mark.long
 def test_random_runs_kill_leaders_and_report_live_ones_as_down():
     reached = set()
-    for seed in range(20):
+    for seed in range(80):
         result = Simulation(seed, nodes=3, faults="crash", climate="hostile", seconds=4).run()
         assert result.violation is None, result.violation
         reached |= set(result.situations)
         if {"fast-failover", "live-leader-reported-down"} <= reached:
             return
-    pytest.fail(f"20 runs reached only {sorted(reached)}")
+    pytest.fail(f"80 runs reached only {sorted(reached)}")

@@ -351,9 +351,10 @@ def test_sync_policies_are_drawn_in_the_configured_proportions():
     assert sum(bool(policy.interval_ms) for policy in drawn) == pytest.approx(2000 * INTERVALS, rel=0.2)
 
 
-@pytest.mark.parametrize(("seed", "kind"), [(0, "interval"), (1, "always"), (2, "never")])
+@pytest.mark.parametrize("kind", ["interval", "always", "never"])
 @pytest.mark.long
-def test_drawn_and_explicit_sync_policies_give_the_same_run(seed, kind):
+def test_drawn_and_explicit_sync_policies_give_the_same_run(kind):
+    seed = next(seed for seed in range(500) if Simulation(seed).cluster.setting.policy.text.startswith(kind))
     lines = []
     drawn = Simulation(seed, seconds=2, trace=lines.append).run()
     sync = lines[0]["sync"]
