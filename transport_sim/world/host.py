@@ -18,7 +18,7 @@ from raft.driver.actor import RaftActor
 from raft.driver.deferred_responses import can_defer
 from raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
 from raft.driver.server import TypedActor, server_actor
-from raft.errors import MachineDiffers, ProgramTooOld, StorageFailed
+from raft.errors import MachineDiffers, ProgramTooOld, QuorateError, StorageFailed
 from raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
 from raft.log import Log
 from raft.machines.session_table import SessionLimits
@@ -601,6 +601,8 @@ class Host:
         self.changes += 1
         self._restorer.close()
         self._world.leadership.forget(self.id)
+        if self._world.trace is not None and isinstance(error, QuorateError):
+            self._world.trace.turn_ended(self)  # the batch did not finish, but has changed the node
         too_old = isinstance(error, ProgramTooOld) and self.node.config.feature_level < error.level
         is_refused = isinstance(error, MachineDiffers | SchemaDiffers | ReplayDiffers) and self._may_refuse(error)
         if not (too_old or is_refused) and not (isinstance(error, StorageFailed) and self.disk.has_failed):
