@@ -234,7 +234,8 @@ def _draw_policy(rng: RandomSource, focus: Sequence[str] = ()) -> SyncPolicy:
     if unit < FORGETTING and "interval" not in focus and REAL not in focus:
         return NEVER
     if unit < FORGETTING + INTERVALS or "interval" in focus:
-        return SyncPolicy.parse(rng.pick(("interval(50)", "interval(500)", "interval(5000)")))
+        intervals_ms = (500, 5000) if "disks" in focus else (50, 500, 5000)  # crashes must find unsynced entries
+        return SyncPolicy.parse(f"interval({rng.pick(intervals_ms)})")
     return ALWAYS
 
 

@@ -26,7 +26,7 @@ FOCUSES = (
     ("lasting", "witness", "slow", "model"),
     ("elections", "turnover", "witness", "failover"),
     (),
-    ("disks", "model", "interval"),
+    ("disks", "model", "interval", "failover"),
     ("elections", "leases", "idle"),
 )
 """Each word is one of `fault_profile.THEMES`, or:
