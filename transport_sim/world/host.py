@@ -331,7 +331,10 @@ class Host:
             self._world.leadership.forget(self.id)
             actor.kill()
             self._restorer.close()
+            term = self.disk.term
             self._world.faults["lost-write"] += self.disk.crash(loses_power)
+            if self.disk.term < term:
+                raise InvariantError("S6", f"a crash takes the durable term of {self.id} back from {term}")
             if loses_power and not is_clean:
                 self.notes.lose_power()
             actor.behaviour.abandon("the node crashed")
