@@ -59,6 +59,7 @@ def _small_store() -> ModuleType:
     package = ModuleType(f"{__name__}_with_small_limits")
     package.__path__ = list(raft.machines.__path__)
     sys.modules[package.__name__] = package
+    sys.modules[f"{package.__name__}.errors"] = import_module("raft.machines.errors")  # one exception tree for both
     for name, limits in SMALL_LIMITS.items():
         constants = vars(import_module(f"{package.__name__}.{name}"))
         assert limits.keys() <= constants.keys(), f"{name} has renamed one of {list(limits)}; update SMALL_LIMITS"
