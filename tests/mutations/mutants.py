@@ -20,7 +20,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.mutations.mutation import Mutation
-from tests.mutations.run import ROOT, apply, ask_hunter, run_python
+from tests.mutations.run import ROOT, apply, ask_hunter, first_failed, run_python
 
 SEEDS = list(range(40))
 TESTS_TIMEOUT_S = 900
@@ -86,8 +86,7 @@ def by_tests(paths, mutation):
             ran = run_python(folder, ["-P", "-m", "pytest", "-xq", "--tier=fast", *paths], timeout_s=TESTS_TIMEOUT_S)
         except subprocess.TimeoutExpired:
             return "the tests do not end"
-    failures = (line for line in ran.stdout.splitlines() if line.startswith(("FAILED ", "ERROR ")))
-    return next(failures, f"pytest exits with {ran.returncode}: {ran.stderr}") if ran.returncode else ""
+    return (first_failed(ran) or f"pytest exits with {ran.returncode}: {ran.stderr}") if ran.returncode else ""
 
 
 def main():

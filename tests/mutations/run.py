@@ -121,11 +121,17 @@ def _hunt_by_test(mutation: Mutation, folder: Path) -> Catch:
         raise RuntimeError(f"the hunt for {mutation.name!r} failed:\n{ran.stdout}{ran.stderr}")
     if not ran.returncode:
         return Catch(mutation, None)
-    failed = next(line for line in ran.stdout.splitlines() if line.startswith(("FAILED ", "ERROR ")))
+    failed = first_failed(ran)
     if failed.partition(" - ")[2].startswith(tuple(error.__name__ for error in OWN_ERRORS)):
         return Catch(mutation, None, "", failed[:200])
     *_, test = json.loads(last_failed.read_text())  # a known one that does not exist any more stays before it
     return Catch(mutation, 0, "test", failed.partition(" ")[2][:200], test)
+
+
+def first_failed(ran: subprocess.CompletedProcess[str]) -> str:
+    """Return the first failure in pytest's summary. Captured logs before it may have lines that look the same."""
+    summary = ran.stdout.rpartition("short test summary info")[2].splitlines()
+    return next((line for line in summary if line.startswith(("FAILED ", "ERROR "))), "")
 
 
 def run_python(folder: Path, arguments: list[str], timeout_s=HUNT_TIMEOUT_S) -> subprocess.CompletedProcess[str]:
