@@ -31,10 +31,10 @@ test: $(VENV)/.test ## Run the fast tests, in a few minutes; they need nothing b
 test-system: $(VENV)/.test ## Test daemons, sockets, boards, docs and packaging
 	$(BIN)/python -m pytest --tier system -n auto --dist worksteal $(ARGS)
 
-test-long: $(VENV)/.test ## Run seed sweeps, faults on real daemons, upgrades, Kubernetes and Terraform
+test-long: $(VENV)/.test ## Run seed sweeps, planted bugs, faults on real daemons, upgrades, Kubernetes and Terraform
 	$(BIN)/python -m pytest --tier long -n 4 --dist loadgroup --no-loadscope-reorder $(ARGS)
 
-test-extended: $(VENV)/.test ## Run what CI has no time for: all planted bugs, benchmarks and the longest scenarios
+test-extended: $(VENV)/.test ## Run what CI has no time for: more seeds, benchmarks and the longest scenarios
 	$(BIN)/python -m pytest --tier extended -n 4 --dist loadgroup --no-loadscope-reorder $(ARGS)
 
 versions: $(VENV)/.test ## Try the oldest and the newest versions of Python and of all libraries
@@ -57,6 +57,8 @@ nightly: test-extended bench-memory ## Run test-extended, bench-memory and fresh
 	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 5
 	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 3
 	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 7 --seconds 5
+	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --climate hostile --seconds 5
+	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --climate wan --seconds 5
 	$(BIN)/quorate sim explore --nodes 3 --max-states 5000000
 	$(BIN)/quorate sim explore $(ONE_ELECTION) --max-states 5000000
 	$(BIN)/quorate sim explore $(ONE_ELECTION) --max-commands 0 --past-terms 1
