@@ -20,7 +20,6 @@ _CHECKER = {
     "_check_base": "turns: snapshots",
     "_follow_log": "turns: logs, entry by entry",
     "_check_election": "turns: elections",
-    "_check_leader_is_heard": "turns: heartbeats of leaders",
     "_check_commit": "turns: commits",
     "_check_applied": "turns: applied commands",
     "_check_pending": "turns: pending bytes",

@@ -77,7 +77,7 @@ class Injector:
             "disk-full": lambda: self.fill_disk(self._victim(), self._duration()),
         }
         most = {"bridge": _MIN_BRIDGE_MEMBERS, "ring": _MIN_RING_MEMBERS}
-        self._actions = [
+        self._actions: list[Callable[[], object]] = [
             actions[kind]
             for kind in profile.struck
             if not (self._forget and kind in _STOPS)

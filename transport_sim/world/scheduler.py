@@ -19,16 +19,16 @@ class Scheduler:
     def __init__(self) -> None:
         self.now_us = 0
         self.events = 0
-        self._heap: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
+        self._heap: list[tuple[int, int, Callable[..., object], tuple[Any, ...]]] = []
         self._scheduled = 0
         self._follow_ups: deque[Callable[[], None]] = deque()
 
-    def at(self, time_us: int, action: Callable[..., None], *args: Any) -> None:
+    def at(self, time_us: int, action: Callable[..., object], *args: Any) -> None:
         """Run `action(*args)` at a virtual time, or now if that has passed."""
         self._scheduled += 1
         heapq.heappush(self._heap, (max(time_us, self.now_us), self._scheduled, action, args))
 
-    def after(self, delay_us: int, action: Callable[..., None], *args: Any) -> None:
+    def after(self, delay_us: int, action: Callable[..., object], *args: Any) -> None:
         """Run `action(*args)` after a delay in microseconds."""
         self.at(self.now_us + delay_us, action, *args)
 
