@@ -92,9 +92,9 @@ class SchemaInForce:
         self.watched = {method for methods in self.unused.values() for method in methods}
         self.watched |= {name for key in fit.missing for name in self._commands_with(key)}
         self.watched |= {owner[:-2] for owner, _ in self.unused if owner.endswith("()")}
-        self._widened = [
+        self._widened = sorted(
             key for key, methods in self.unused.items() if not set(_users(schema, key, own.field_users)) <= set(methods)
-        ]
+        )
 
     def _commands_with(self, key: Key) -> list[str]:
         return [name for owner, name in self.schema.roots(key) if owner == COMMANDS] if self.schema else []

@@ -17,11 +17,18 @@ for seed in range(8):
     result = Simulation(seed, seconds=5, storage=None if seed < 6 else "real").run()
     print(seed, result.digest, result.events, sorted(result.faults.items()))
 """
+PRINT_DIGESTS_OF_DEPLOYS = """
+from transport_sim import Simulation
+for seed in range(20):
+    simulation = Simulation(seed, nodes=3, seconds=2)
+    if simulation.deploys is not None:
+        print(seed, simulation.run().digest)
+"""
 
 
-def digests(hash_seed):
+def digests(hash_seed, program=PRINT_DIGESTS):
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": str(ROOT)}
-    command = [sys.executable, "-c", PRINT_DIGESTS]
+    command = [sys.executable, "-c", program]
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout
 
 
@@ -30,6 +37,11 @@ def test_a_seed_gives_the_same_digest_in_different_processes():
     first = digests("0")
     assert len(first.splitlines()) == 8
     assert digests("random") == first
+
+
+@pytest.mark.long
+def test_deploys_do_not_depend_on_the_order_of_sets():
+    assert digests("1", PRINT_DIGESTS_OF_DEPLOYS) == digests("3", PRINT_DIGESTS_OF_DEPLOYS) != ""
 
 
 @pytest.mark.parametrize("storage", ["model", "real"])
