@@ -226,10 +226,10 @@ def _records_in(kinds: list[Kind]) -> set[Kind]:
 
 
 def _as_in_force(field: Field, fit: Compatibility, owner: str) -> Field:
-    packed = fit.defaults.get((owner, field.name), VARYING)
-    if packed == VARYING:
+    if (owner, field.name) not in fit.defaults:
         return field
-    if packed == OPTIONAL:  # a factory, whose value requests must carry
+    packed = fit.defaults[owner, field.name]
+    if packed in (OPTIONAL, VARYING):  # a factory, whose value requests must carry
         return field._replace(is_optional=False)
     if packed is None:
         return field._replace(default=None)

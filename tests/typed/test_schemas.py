@@ -116,8 +116,9 @@ def test_pending_alternative_changes_no_answer(before, after, value):
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_default_in_force_decides_whether_a_request_may_omit_a_field(order):
-    before, after = ["count: int = 1", "count: int = field(default_factory=lambda: 1)"][::order]
+@pytest.mark.parametrize("value", ["1", "uuid4().int"])
+def test_default_in_force_decides_whether_a_request_may_omit_a_field(value, order):
+    before, after = ["count: int = 1", f"count: int = field(default_factory=lambda: {value})"][::order]
     old, _ = release(record(before))
     new, _ = release(record(after), old)
     call = b"01 add(item)" + pack([{"size": 3}])
