@@ -93,6 +93,19 @@ def test_pending_alarm_fires_and_matches_throughout_a_rolling_deploy(form, edit,
             assert machine.paid == paid
 
 
+@pytest.mark.contract("M16")
+def test_match_that_depends_on_a_field_during_its_removal_shows_in_the_digests():
+    old = release("only in alarms")
+    call(old, "owe", 1)
+    new = release("only in alarms", EDITS["removed"], old)
+
+    assert call(old, "forgive", 2) != call(new, "forgive", 2)
+    agree(old, new)
+
+    assert old.__quorate__.layout == new.__quorate__.layout
+    assert old.__quorate__.by_field() != new.__quorate__.by_field()
+
+
 @pytest.mark.parametrize("fired", range(4))
 def test_alarms_that_differed_in_a_removed_field_all_fire_until_cancelled(fired):
     old = release("only in alarms")
