@@ -12,6 +12,7 @@ from quorate.typed.in_force import SchemaInForce
 from quorate.typed.specification import Specification
 from raft.driver.server import TypedActor
 from tests.deploys.cases import run
+from transport_sim.world.checker_state import InvariantError
 
 pytestmark = pytest.mark.contract("T4", "T5", "M16")
 
@@ -58,5 +59,5 @@ BUGS = {
 def test_planted_bug_is_caught(bug, monkeypatch):
     monkeypatch.setattr(*BUGS[bug])
 
-    with pytest.raises(AssertionError):
+    with pytest.raises((AssertionError, InvariantError)):  # the model, or a check of the simulator
         sum(map(run, SEEDS), Counter())
