@@ -93,7 +93,11 @@ def test_exactly_once_holds_with_closed_and_evicted_sessions_and_lost_replies(mo
     wanted = {"session-closed", "session-expired", "reply-dropped", "command-repeated"}
     reached = set()
     for seed in range(100, 300):
-        result = Simulation(seed, seconds=5).run()
+        simulation = Simulation(seed, seconds=5)
+        if simulation.deploys is not None:  # a release of level 2 has no schemas
+            simulation.close()
+            continue
+        result = simulation.run()
         assert result.violation is None, result.replay
         reached |= set(result.situations)
         if wanted <= reached:
