@@ -70,7 +70,10 @@ def test_watch_after_a_read_at_revision_0_is_compacted(starts_by, is_restored):
     if is_restored:
         store = restored(store, 4)
 
-    assert store.watcher(kv_history.changes(b"a", False, 1))().outcome == COMPACTED
+    answer = store.watcher(kv_history.changes(b"a", False, 1))()
+
+    assert answer is not None
+    assert answer.outcome == COMPACTED
     assert store.watcher(kv_history.changes(b"a", False, store.revision + 1))() is None
 
 
@@ -101,6 +104,23 @@ def test_store_fills_up_to_exactly_its_quota():
     store.apply(kv_quota.set_quota(kv_quota.KEY_OVERHEAD_BYTES + 3))
 
     assert [store.apply(kv_commands.put(b"a", value)).outcome for value in (b"12", b"123")] == [DONE, INVALID]
+
+
+def test_store_above_its_quota_takes_writes_that_do_not_grow_it():
+    store = store_at(COUNTING_LEVEL)
+    store.apply(kv_commands.put(b"a", b"12"))
+    store.apply(kv_quota.set_quota(1))
+
+    outcomes = [store.apply(transaction((PUT, b"a", value, 0))).outcome for value in (b"34", b"5", b"67")]
+
+    assert outcomes == [DONE, DONE, INVALID]
+
+
+def test_lease_of_a_ttl_must_fit_into_the_quota():
+    store = store_at(COUNTING_LEVEL)
+    store.apply(kv_quota.set_quota(kv_quota.KEY_OVERHEAD_BYTES + kv_quota.LEASE_OVERHEAD_BYTES + 1))
+
+    assert [store.apply(put_with_ttl(b"a", value)).outcome for value in (b"1", b"")] == [INVALID, DONE]
 
 
 @pytest.mark.parametrize("write", [kv_commands.put, put_with_ttl], ids=["keys", "keys with a TTL"])

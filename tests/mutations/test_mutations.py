@@ -2,6 +2,7 @@
 
 import os
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 import pytest
 
@@ -22,6 +23,8 @@ def hunts(request):
 def _hunt(mutation):
     """Try the recorded seed or test; search on only if the record is stale."""
     known = remembered().get(mutation.name)
+    if isinstance(known, str) and not mutation.test:  # until `make record` has found a seed for it
+        mutation = replace(mutation, test=known)
     catch = hunt(mutation, [known] if isinstance(known, int) else [])
     if catch.seed is None and not mutation.test:
         return hunt(mutation, likely_seeds(known)[:SEEDS])

@@ -265,6 +265,7 @@ def test_candidate_of_the_same_cluster_gets_a_vote_despite_an_outdated_binding()
 
     [(_, reply)] = member.hear(signed(VoteRequest("b", 9, 9, 8), incarnation=OTHER, cluster=77))
 
+    assert isinstance(reply, VoteReply)
     assert reply.granted
 
 
