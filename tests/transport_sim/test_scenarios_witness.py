@@ -5,6 +5,7 @@ import pytest
 from raft.changes import REMOVED, Change
 from raft.members.witness import WitnessMode
 from tests.support.scenario import Scenario
+from transport_sim.checks.step import Step
 
 E = 1000
 FULL = ("n1", "n2")
@@ -236,6 +237,7 @@ def test_witness_modes_prevent_a_fast_witness_from_blocking_elections(monkeypatc
     seeds = range(100)
     with_modes = sum(is_blocked(seed) for seed in seeds)
     monkeypatch.setattr(WitnessMode, "limit", lambda self: self._leader.node.log.last_index)
+    monkeypatch.setattr(Step, "require", lambda *_: None)  # the rules would notice first
     without = sum(is_blocked(seed) for seed in seeds)
 
     assert with_modes == 0
