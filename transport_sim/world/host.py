@@ -428,7 +428,7 @@ class Host:
 
     def tell(self, message: object) -> None:
         """Put a message in the node's mailbox, if it is running."""
-        if self.actor is not None:
+        if self.actor is not None and self.actor.actor_ref.is_alive():
             self.actor.actor_ref.tell(message)
 
     def report_peer_down(self, member: str) -> None:
