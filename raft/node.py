@@ -121,7 +121,7 @@ class Node:
         Raises:
             FatalError: this node's state contradicts its leader's; the node must be stopped.
         """
-        now = self._pass_time(now)
+        now = self.pass_time(now)
         if self.tracer.traces:
             self.tracer.received(message)
         kind = type(message)
@@ -137,7 +137,7 @@ class Node:
 
     def tick(self, now: int) -> None:
         """Advance time: if the deadline has passed, campaign, send heartbeats or step down."""
-        now = self._pass_time(now)
+        now = self.pass_time(now)
         if self.reads.wait:
             self.reads.give_up(now)
         if self.transfer is not None and self.transfer.settle(self, now):
@@ -192,7 +192,7 @@ class Node:
             ReadFailed: this node is a witness, which has no state machine, or was removed.
             TooManyReads: too many reads are pending.
         """
-        now = self._pass_time(now)
+        now = self.pass_time(now)
         if self.id in self.configuration.witnesses:
             raise ReadFailed("a witness has no state machine; read at another member")
         ticket = self.reads.add(by_lease, now)
@@ -205,7 +205,7 @@ class Node:
         A stale read may miss writes acknowledged since then. On a follower it may also miss writes acknowledged during
         the preceding election timeout, or while the last heartbeat was in flight: see contract L5.
         """
-        return self.reads.staleness_ms(self._pass_time(now))
+        return self.reads.staleness_ms(self.pass_time(now))
 
     def transfer_leadership(self, target: "str | None", now: int) -> int:
         """Transfer leadership (contract L3). The leader refuses proposals until the transfer has succeeded or failed.
@@ -247,7 +247,7 @@ class Node:
         return ticket
 
     def _as_leader(self, now: int) -> "Leader":
-        now = self._pass_time(now)
+        now = self.pass_time(now)
         if self.leading is None:
             if self.identity.removal.is_removed:
                 raise MemberRemoved
@@ -257,7 +257,7 @@ class Node:
 
     def persisted(self, number: int, now: int) -> None:
         """Record that a write is durable. Unknown and repeated numbers are ignored."""
-        now = self._pass_time(now)
+        now = self.pass_time(now)
         if not self.log.persisted(number, now):
             return
         done = self.log.writes.done
@@ -361,7 +361,7 @@ class Node:
 
     # Terms
 
-    def _pass_time(self, now: int) -> int:
+    def pass_time(self, now: int) -> int:
         """Advance the node's time, which never goes backwards even if the caller's clock does (contract E9)."""
         if now > self.now:
             self.now = now

@@ -93,7 +93,8 @@ class BlockingQueries:
         else:
             self._always.add(number)
         self._look(number)
-        self._node.role.wake(now)  # a quiescent node may not have noticed yet that its leader is gone
+        # A quiescent node may not have noticed yet that its leader is gone.
+        self._node.role.wake(self._node.pass_time(now))
 
     def remove(self, stop: StopWaiting, now: int) -> None:
         """Cancel a query."""

@@ -46,7 +46,7 @@ class FastFailover:
             or role.heard_ms in (None, self._set_back_ms)
         ):
             return
-        role.wake(now)  # prompt a quiescent leader to send a heartbeat
+        role.wake(node.pass_time(now))  # prompt a quiescent leader to send a heartbeat
         interval_ms = node.config.heartbeat_interval_ms
         if node.eligibility.may_campaign and role.deadline is not None:
             silent_ms = max(now, role.heard_ms + 2 * interval_ms)

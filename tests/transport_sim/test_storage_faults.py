@@ -48,7 +48,7 @@ def test_checker_detects_node_time_going_backwards(monkeypatch):
             node.now = now
             return now
 
-        node._pass_time = believe
+        node.pass_time = believe
         cluster.run(500)
         cluster.host("n2").jump_clock(-200_000)
         cluster.run(500)
