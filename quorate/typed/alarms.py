@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -10,17 +11,19 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raft.features import SCHEMA_LEVEL
 
-from .containers import PLAIN
+from .containers import PLAIN, Natural
 from .encoding import VALUE_2, Encoding, Misfit
 from .packing import pack_state, unpacker
+from .scalars import Choice
 
 if TYPE_CHECKING:
     from .machine import Machine
 
 TYPED = "()"  # ends the method's name in an alarm whose one argument holds all arguments, encoded by their annotations
 
-_STORED = replace(VALUE_2, version=1)
-_COMPARED = replace(_STORED, has_unset=False)
+# The encodings of a `Packed`. A schema says which fields all members have; until there is one, `Since` marks do.
+_BY_MARKS = [replace(VALUE_2, version=1, has_unset=each) for each in (False, True)]
+_BY_SCHEMA = [replace(each, version=sys.maxsize) for each in _BY_MARKS]
 
 MAX_ALARMS = 1_000_000
 SPARE = 64  # cancelled alarms allowed in the heap, beyond one per live alarm
@@ -58,9 +61,12 @@ def encode_call(machine: Machine, name: str, args: tuple[Any, ...]) -> Alarm:
     stored = machine._typed.stored_name(name)
     if PLAIN.issuperset(map(type, args)):
         return Alarm(stored, args)
-    typed = list(zip(machine._inside.schema.view.kinds_of_alarm(name, len(args)), args, strict=True))
+    schema = machine._inside.schema
+    schema.view.check_records(name, len(args))
+    encodings = _BY_MARKS if schema.schema is None else _BY_SCHEMA
+    typed = list(zip(schema.view.kinds_of_alarm(name, len(args)), args, strict=True))
     try:
-        key, data = ([kind.encode(each, encoding) for kind, each in typed] for encoding in (_COMPARED, _STORED))
+        key, data = ([kind.encode(each, encoding) for kind, each in typed] for encoding in encodings)
     except Misfit as misfit:
         raise TypeError(f"{misfit.describe(f'an argument of the alarm {name}')}; annotate it with its type") from None
     if all(isinstance(each, tuple(PLAIN)) for each in args):  # a restored member has a str where others have a StrEnum
@@ -68,6 +74,38 @@ def encode_call(machine: Machine, name: str, args: tuple[Any, ...]) -> Alarm:
         if PLAIN.issuperset(map(type, args)):
             return Alarm(stored, args)
     return Alarm(stored + TYPED, (Packed(pack_state(key), pack_state(data)),))
+
+
+def encode_again(machine: Machine, saved: Alarm, name: str, args: tuple[Any, ...]) -> Alarm:
+    """Return the identity of a saved alarm. One that the class could no longer set keeps its bytes, and still fires."""
+    try:
+        return encode_call(machine, name, args)
+    except TypeError:
+        return Alarm(saved.method, (Packed(saved.args[0], saved.args[0]),))
+
+
+def signatures(machine: Machine, methods: set[str]) -> dict[str, list[Any]]:
+    """Describe the parameters of alarms for a snapshot: name, type, and whether values are stored as they are."""
+    return {
+        method: [
+            [name, text, bool(kind.types) or isinstance(kind, Natural | Choice)]
+            for name, (text, kind) in machine._typed.signature(method_of(machine, Alarm(method, ()))).items()
+        ]
+        for method in sorted(methods)
+    }
+
+
+def check_meaning(machine: Machine, saved: Alarm, before: list[Any]) -> None:
+    """Raise `TypeError` or `Misfit` if an alarm's arguments meant something else to the class that saved it."""
+    now = machine._typed.signature(method_of(machine, saved))
+    is_typed = saved.method.endswith(TYPED)
+    values = next(unpacker(saved.args)) if is_typed else saved.args
+    for value, (old_name, old_type, is_plain), (name, (text, kind)) in zip(values, before, now.items(), strict=False):
+        has_moved = name != old_name and (old_name in now or any(name == each[0] for each in before))
+        if has_moved or (text != old_type and is_typed and not is_plain):
+            raise TypeError(name)
+        if text != old_type:
+            kind.encode(value, VALUE_2)
 
 
 def method_of(machine: Machine, alarm: Alarm) -> str:

@@ -25,6 +25,7 @@ MAX_PIECES = 200_000  # of a fingerprint; bounds the walk through a large librar
 
 _LIBRARIES = sys.stdlib_module_names | {"quorate", "raft", "actors", "pydantic", "loguru"}
 _CONSTANTS = (type(None), int, float, str, bytes, Decimal, date, timedelta, Enum)
+_ALARMS = {"alarm", "cancel_alarm"}
 _LOADS = ("LOAD_FAST", "LOAD_DEREF", "STORE_FAST_LOAD_FAST")
 _ACCESSES = ("LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR", "STORE_ATTR", "DELETE_ATTR", "COPY")
 
@@ -49,9 +50,9 @@ def names_by_method(cls: type) -> dict[str, set[str]]:
 
 @lru_cache(maxsize=16)
 def alarm_methods(cls: type) -> list[str]:
-    """Return the methods that code which sets alarms refers to without calling them."""
+    """Return the methods that code which sets or cancels alarms refers to without calling them."""
     names = names_by_method(cls)
-    codes = [code for name, method in _methods(cls) if "alarm" in names[name] for code in _nested(method)]
+    codes = [code for name, method in _methods(cls) if names[name] & _ALARMS for code in _nested(method)]
     steps = (step for code in codes for step in dis.get_instructions(code))
     # A call uses LOAD_METHOD in Python 3.11, and later a flag, which `argrepr` adds to the name.
     return sorted(names.keys() & {step.argrepr for step in steps if step.opname in ("LOAD_ATTR", "LOAD_SUPER_ATTR")})

@@ -17,7 +17,7 @@ from actors.log import logger
 from raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
 
 from . import answers, snapshots
-from .alarms import TYPED, Alarm, Alarms, call_of, encode_call, method_of
+from .alarms import TYPED, Alarm, Alarms, call_of, check_meaning, encode_again, method_of, signatures
 from .checksums import Checksums
 from .determinism import Watchdog
 from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit
@@ -175,12 +175,13 @@ class Replica:
             return False
         if before.fit and after.fit:
             self._activate(machine, before.fit.pending - after.fit.pending, after)
-        if after.view is not before.view and self.alarms.has_typed():  # their identities depend on the fields in force
-            calls = [(due_ms, call_of(machine, Alarm(method, args))) for due_ms, method, args in self.alarms.saved()]
-            self.schema = after
-            self.alarms = Alarms([(due_ms, encode_call(machine, *call)) for due_ms, call in calls])
-        self.schema = after
         is_first = before.schema is None and after.schema is not None
+        if (is_first or after.view is not before.view) and self.alarms.has_typed():  # the fields in force identify them
+            saved = [(due_ms, Alarm(method, args)) for due_ms, method, args in self.alarms.saved()]
+            calls = [(due_ms, (alarm, *call_of(machine, alarm))) for due_ms, alarm in saved]
+            self.schema = after
+            self.alarms = Alarms([(due_ms, encode_again(machine, *call)) for due_ms, call in calls])
+        self.schema = after
         if not (is_first or after.has_removed_from(before)):
             return False
         self.checksums.results.clear()  # classes that lacked a part could not compute them
@@ -216,6 +217,8 @@ class Replica:
             heading["wall"] = self.wall.saved()
         if is_exact and self.schema.generation:
             heading |= {"schema": self.schema.saved(), "checksums": self.checksums.saved()}
+            if methods := {method for _, method, _ in alarms[1]}:
+                heading["signatures"] = signatures(machine, methods)
         if self.is_first and not is_trial:
             kept = [each for each in fields if not each.may_be_omitted(VALUE_1) or values[each.name] != initial(each)]
             return snapshots.write(name, heading, [alarms, *[(each, values[each.name]) for each in kept]], VALUE_1)
@@ -238,8 +241,8 @@ class Replica:
         found, schema, heading = self._read(machine, chunks, None)
         before, self.schema = self.schema, schema
         try:
-            saved = found.values.get(snapshots.ALARMS, ())
-            alarms = Alarms([(due_ms, each) for due_ms, *call in saved if (each := _restored(machine, Alarm(*call)))])
+            saved = [(due_ms, Alarm(*call)) for due_ms, *call in found.values.get(snapshots.ALARMS, ())]
+            alarms = Alarms([(due_ms, each) for due_ms, alarm in saved if (each := _restored(machine, alarm, heading))])
         except ValueError:
             self.schema = before
             raise
@@ -304,19 +307,21 @@ def _check_calls(machine: Machine, saved: list[tuple[int, str, tuple[Any, ...]]]
         raise WrongState(f"{machine.name}: {error}; correct the class, or wait until the alarm is due") from None
 
 
-def _restored(machine: Machine, alarm: Alarm) -> Alarm | None:
+def _restored(machine: Machine, alarm: Alarm, heading: dict[str, Any]) -> Alarm | None:
     """Return a saved alarm as this class would set it. If it cannot, raise `ValueError`, unless that is accepted."""
     name, cls = method_of(machine, alarm), machine._typed.machine
     problem = f"which {cls.__name__} does not define; keep the method"
     try:
         if hasattr(cls, name):
             problem = "whose arguments have changed; keep them until the alarm has fired, and add a new method"
-            strict = replace(VALUE_2, removed=RemovedFields(machine.oldest, 0, {}))
+            if before := heading.get("signatures", {}).get(alarm.method):
+                check_meaning(machine, alarm, before)
+            strict = replace(VALUE_2, removed=RemovedFields(machine.oldest, 1, {}))
             _, args = call_of(machine, alarm, strict)
             if machine._inside.schema.schema is not None:  # earlier releases set alarms without this check
                 machine._typed.check_call(name, len(args))
-            return encode_call(machine, name, args)
-    except (Misfit, AttributeError, LookupError, TypeError, ValueError):
+            return encode_again(machine, alarm, name, args)
+    except (Misfit, ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
         pass
     if machine._inside.schema.accepts_any:
         return None

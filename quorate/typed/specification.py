@@ -148,17 +148,36 @@ class Specification:
         return found
 
     def kinds_of_alarm(self, method: str, count: int) -> list[Kind]:
-        """Return the kinds of a method's first arguments; raise `TypeError` if the schema lacks a record in them."""
+        """Return the kinds of a method's first arguments."""
         if (key := (self.stored_name(method), count)) in self.alarm_kinds:
             return self.alarm_kinds[key]
         kinds = [self.kinds.of(each) for each in [*self._parameters(method), *[Any] * count][:count]]
         self.kinds.finish()
-        if _records_in(kinds).difference(*self.extraction.kinds.values()):
+        return self.alarm_kinds.setdefault(key, kinds)
+
+    @cache  # noqa: B019
+    def check_records(self, method: str, count: int) -> None:
+        """Raise `TypeError` if the schema lacks a record in a method's first arguments."""
+        if _records_in(self.kinds_of_alarm(method, count)).difference(*self.extraction.kinds.values()):
             raise TypeError(
                 f"the schema lacks a class that the alarm {method} takes; set it in a method of the machine, as "
                 f"self.alarm(…, self.{method}, …)"
             )
-        return self.alarm_kinds.setdefault(key, kinds)
+
+    @cache  # noqa: B019
+    def signature(self, method: str) -> dict[str, tuple[str, Kind]]:
+        """Return the canonical type and the kind of a method's named parameters. `Any` replaces an unusable type."""
+        found, extraction = {}, Extraction(self)  # a copy, because `part` adds to it
+        for at, each in enumerate(list(inspect.signature(getattr(self.machine, method)).parameters.values())[1:]):
+            if each.kind >= each.VAR_POSITIONAL:
+                break
+            try:
+                kind = (kinds := Kinds()).of(self._parameters(method)[at])
+                kinds.finish()
+            except (InvalidMachine, AttributeError, SyntaxError, TypeError):
+                kind = Kinds().of(Any)
+            found[each.name] = extraction.part(kind).type.removesuffix(" | None"), kind
+        return found
 
     def _parameters(self, method: str) -> list[Any]:
         function = getattr(self.machine, method)

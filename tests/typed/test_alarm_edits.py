@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Annotated
 from pydantic import BaseModel
-from quorate import Machine, Was, command
+from quorate import Machine, Since, Was, command
 
 {heading}
     {fields}
@@ -217,3 +217,97 @@ def test_decorator_may_supply_an_argument_of_an_alarm():
 
     new.pass_time(100)
     assert new.paid == [5]
+
+
+@pytest.mark.parametrize("edit", ["reordered", "added", "removed"])
+@pytest.mark.parametrize("is_cancelled", [False, True])
+def test_pending_alarm_outlives_the_code_that_sets_it(is_cancelled, edit):
+    source = SOURCE.replace("self.alarm(10 + tag, self.collect, {debt})", "pass")
+    source = source if is_cancelled else source.replace("self.cancel_alarm(self.collect, {debt})", "False")
+    old = release("model")
+    call(old, "owe")
+    new = release("model", EDITS[edit], old, source)
+    agree(old, new)
+    assert old.__quorate__.by_field() == new.__quorate__.by_field()
+    agree(new)
+
+    for machine in (new, release("model", EDITS[edit], new, source)):
+        assert call(machine, "forgive") == is_cancelled
+        machine.pass_time(100)
+        assert machine.paid == ([] if is_cancelled else [5])
+
+
+def test_new_field_whose_default_is_not_of_its_type_stops_no_member():
+    edit = {"fields": "cents: int = 5; tag: int = 0; note: str = None"}
+    old = release("only in alarms")
+    call(old, "owe")
+    new = release("only in alarms", edit, old)
+    agree(new)
+
+    for machine in (new, release("only in alarms", edit, new)):
+        machine.pass_time(100)
+        assert machine.paid == [5]
+
+
+@pytest.mark.contract("M16")
+def test_dropping_an_outdated_since_mark_changes_no_digest():
+    old = release("only in alarms", {"fields": "cents: Annotated[int, Since(2)] = 5; tag: int = 0"})
+    call(old, "owe")
+
+    assert release("only in alarms", after=old).__quorate__.by_field() == old.__quorate__.by_field()
+
+
+def with_parameters(parameters, values, after=None):
+    source = SOURCE.replace("debt: Debt", parameters).replace("debt.cents", "1")
+    return release("model", {"debt": values}, after, "from datetime import date, datetime, timedelta" + source)
+
+
+@pytest.mark.parametrize(
+    ("before", "values", "after"),
+    [
+        ("payer: str, payee: str", "'a', 'b'", "payee: str, payer: str"),
+        ("payer, cents", "'a', 5", "payer, fee=0, cents=0"),
+        ("id: int", "1", "id: str"),
+        ("id: int", "1", "debt: Debt"),
+        ("span: timedelta", "timedelta(1)", "span: int"),
+        ("day: date", "date.min", "day: datetime"),
+        ("day: date, span: int", "date.min, 1", "day: date, span: timedelta"),
+        ("shares: dict[int, int]", "{1: 2}", "shares: list[int]"),
+    ],
+)
+def test_changed_arguments_are_refused_while_an_alarm_is_pending(before, values, after):
+    old = with_parameters(before, values)
+    call(old, "owe")
+
+    with pytest.raises(SchemaDiffers, match="collect, whose arguments have changed"):
+        with_parameters(after, values, old)
+    old.pass_time(100)
+    assert with_parameters(after, values, old).paid == [1]
+
+
+@pytest.mark.parametrize(
+    ("before", "values", "after"),
+    [
+        ("payer: str", "'a'", "debtor: str, fee: int = 0"),
+        ("id, fee=0", "1", "id: int, note='', fee=0"),
+        ("id: str", "1", "id: str"),
+        ("id: 'Unknown'", "1", "id: int"),
+        ("id: int", "1", "id: 'Unknown'"),
+        ("*ids", "1, 2", "first, *ids"),
+        ("day: date, cents: int", "date.min, 1", "day: date | None, cents: float"),
+    ],
+)
+def test_arguments_that_keep_their_meaning_are_accepted(before, values, after):
+    old = with_parameters(before, values)
+    call(old, "owe")
+
+    assert call(with_parameters(after, values, old), "forgive")
+
+
+def test_renamed_field_is_refused_although_no_code_sets_its_alarm_any_more():
+    source = SOURCE.replace("self.collect, {debt}", "self.owe")
+    old = release("model")
+    call(old, "owe")
+
+    with pytest.raises(SchemaDiffers, match="collect, whose arguments have changed"):
+        release("model", {"fields": "amount: int = 0; tag: int = 0", "oldest": 2}, old, source)
