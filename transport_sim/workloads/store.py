@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import math
-import sys
 from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
-from importlib import import_module
 from itertools import islice
 from types import ModuleType
 
-import raft.machines
 from raft.machines import kv, kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_transactions
 from raft.machines.kv import COMPACTED, KeyValue, Result
 from raft.machines.session_commands import STORE_LEVEL
@@ -19,6 +16,7 @@ from raft.machines.snapshot_reader import Reader
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.programs import MACHINES
 from transport_sim.world.rng import RandomSource
+from transport_sim.world.small_limits import with_limits
 
 from .store_model import Answer, Command, State
 from .store_watches import CheckedWatcher, Event, WakingWatcher, events_between
@@ -55,16 +53,7 @@ OPERATIONS = {
 
 @cache
 def _small_store() -> ModuleType:
-    """Import a second copy of the store module with lower limits, leaving this process's real stores unaffected."""
-    package = ModuleType(f"{__name__}_with_small_limits")
-    package.__path__ = list(raft.machines.__path__)
-    sys.modules[package.__name__] = package
-    sys.modules[f"{package.__name__}.errors"] = import_module("raft.machines.errors")  # one exception tree for both
-    for name, limits in SMALL_LIMITS.items():
-        constants = vars(import_module(f"{package.__name__}.{name}"))
-        assert limits.keys() <= constants.keys(), f"{name} has renamed one of {list(limits)}; update SMALL_LIMITS"
-        constants.update(limits)
-    return import_module(f"{package.__name__}.kv")
+    return with_limits(kv, SMALL_LIMITS)
 
 
 def _transaction(conditions: Iterable[Command], *branches: Iterable[Command]) -> bytes:
