@@ -98,8 +98,22 @@ class ReplayCheck(MachineWrapper):
             each.data[1:] for each in changes if log.configurations.at(each.index).feature_level >= SCHEMA_LEVEL
         )
         self._is_replaying = True
+        self._oversize = self._check_size()
         self.sessions.on_digest = self._note_digest
         self._hold_level()
+
+    def _check_size(self) -> str:
+        """Log and return why the class's schema does not fit into an entry, or return ""."""
+        config = self._node.config
+        size = len(set_schema(self._hooks.schema.adoption([]))) + 8  # its generation may take up to 8 more bytes
+        if size <= config.max_entry_bytes or config.feature_level < SCHEMA_LEVEL:
+            return ""
+        problem = (
+            f"the schema of {self._hooks.name} needs {size:,} bytes, but max_entry_bytes is "
+            f"{config.max_entry_bytes:,}; raise it on every member"
+        )
+        logger.error("{}. Until then, the schema cannot change and the feature level cannot rise", problem)
+        return problem
 
     # Applying entries
 
@@ -189,7 +203,7 @@ class ReplayCheck(MachineWrapper):
             if not self.is_verified() or (is_alone and self._is_replaying) or (is_alone and self._trial is not None):
                 return "it is replaying its log"
             if level >= SCHEMA_LEVEL and not schema.is_known:
-                return "it waits for the members to compare their classes"
+                return self._oversize or "it waits for the members to compare their classes"
             self._has_started = True
         return ""
 
@@ -301,7 +315,7 @@ class ReplayCheck(MachineWrapper):
     def _hold_level(self) -> None:
         node = self._node
         can_rise = node.configuration.feature_level < node.config.feature_level
-        node.features.is_held = can_rise and (self._has_skipped or not self._is_saveable)
+        node.features.is_held = can_rise and (self._has_skipped or bool(self._oversize) or not self._is_saveable)
 
 
 def _framed(note: bytes) -> bytes:

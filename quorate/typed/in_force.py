@@ -227,13 +227,16 @@ class SchemaInForce:
         if len(seen) == 1 and is_complete:
             if self.is_settled and not used:
                 return None
-            own = self._own
-            return pack_state([ADOPT, self.generation, own.extraction.schema.plain(), own.field_users, used]), True
+            return self.adoption(used), True
         announced = sorted({*announced, *[name for key in gone for name in self._commands_with(tuple(key))]})
         is_news = gone or used or version < self.max_version or not set(seen) <= set(self.seen)
         if not is_news or (len(seen) == 1 and may_wait):
             return None
         return pack_state([AMEND, self.generation, gone, used, version, announced, seen]), False
+
+    def adoption(self, used: list[Any]) -> bytes:
+        """Return the entry that adopts this class."""
+        return pack_state([ADOPT, self.generation, self._own.extraction.schema.plain(), self._own.field_users, used])
 
     def changed(self, payload: bytes, version: int) -> SchemaInForce:
         """Return the state after an entry that `decide` returned; this object if the entry is outdated.

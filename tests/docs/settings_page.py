@@ -117,7 +117,7 @@ def page():
         "characters in a member id; in an address": f"{MAX_ID_LENGTH}; {MAX_ADDRESS_LENGTH}",
         "a key": size(kv_commands.MAX_KEY_BYTES),
         "a value": size(kv_commands.MAX_VALUE_BYTES),
-        "a command of your own state machine": f"{size(config.max_entry_bytes)} (`max_entry_bytes`)",
+        "a command or the schema of your own state machine": f"{size(config.max_entry_bytes)} (`max_entry_bytes`)",
         "uncommitted commands": f"{size(config.max_uncommitted_bytes)} (`max_uncommitted_bytes`)",
         "keys that one `prefix` or `range` returns": f"{kv_ranges.MAX_LIMIT:,}, or {size(kv_ranges.MAX_ANSWER_BYTES)}",
         "a transaction": f"{kv_transactions.MAX_PARTS} conditions and as many operations in each list, "

@@ -7,7 +7,7 @@ import pytest
 from actors.storage.ownership import DirectoryInTheWay
 from actors.storage.real_disk import read_with_retries
 from actors.storage.skipped import receipt
-from quorate import InvalidConfig, LocalCluster
+from quorate import Config, InvalidConfig, LocalCluster
 from raft.storage.recovery import recover
 from tests.storage.banks import BANK, DOUBLED, contents, crashed, quorate, release, running
 from tests.support.waiting import until
@@ -168,3 +168,21 @@ def test_local_cluster_leaves_nothing_to_replay(bank, tmp_path, monkeypatch, sto
 def test_local_cluster_rejects_changes_that_it_cannot_accept(accepted):
     with pytest.raises(InvalidConfig, match="accept_changes"):
         LocalCluster(3, accept_changes=accepted)
+
+
+@pytest.mark.parametrize("has_schema", [False, True])
+def test_schema_above_the_entry_limit_is_reported(bank, tmp_path, monkeypatch, caplog, has_schema):
+    problem = "but max_entry_bytes is 200; raise it"
+    if has_schema:
+        crashed(bank, tmp_path)
+    edited = release(monkeypatch, BANK + "    fees: int")
+
+    with LocalCluster(1, machine=edited, directory=tmp_path, config=Config(max_entry_bytes=200)) as cluster:
+        edited.on(cluster).deposit(1)
+        if has_schema:
+            until(lambda: problem in why_not_ready(cluster, "n1"), "the reason")
+        else:
+            until(lambda: not why_not_ready(cluster, "n1"), "it is ready at its earlier feature level")
+
+    assert problem in caplog.text
+    assert balance(edited, tmp_path) == 1 + 300 * has_schema
