@@ -27,7 +27,7 @@ CLUSTERS = (
         _IN_PLACE,
     ),
     in_core(
-        "who joins a recovered cluster believes the id that its log begins with",
+        "a joiner of a recovered cluster adopts the first id in its log",
         "follower",
         "            node.identity.take_over(log.configurations.all, message.cluster)\n",
         "            pass\n",

@@ -50,13 +50,13 @@ HISTORIES = (
         ),
     ),
     in_core(
-        "staleness told before the term's first commit",
+        "staleness reported before the term's first commit",
         "reads",
         "    return log.commit_index if leader.has_committed else leader.first_index\n",
         "    return log.commit_index\n",
     ),
     in_core(
-        "staleness is never told",
+        "staleness is never reported",
         "reads",
         "        return None if self.current_ms is None else now - self.current_ms\n",
         "        return None if self.current_ms is None else 0\n",

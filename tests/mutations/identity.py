@@ -84,7 +84,7 @@ IDENTITY = (
         "if True:",
     ),
     in_core(
-        "an old echo answers the roll call",
+        "an old heartbeat response answers the roll call",
         "reconfiguration",
         "progress.echoed_round < round",
         "not leader.hears(id, now)",

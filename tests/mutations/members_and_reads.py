@@ -126,7 +126,7 @@ MEMBERS_AND_READS = (
         "tests/raft/test_leases.py",
     ),
     in_core(
-        "lease renewed by the echo of an older round",
+        "lease renewed by a heartbeat response of an older round",
         "leader",
         "        sent_ms = self._round_sent_ms[len(self._round_sent_ms) - 1 - age]\n",
         "        sent_ms = self._round_sent_ms[-1]\n",
@@ -151,7 +151,7 @@ MEMBERS_AND_READS = (
         test="tests/raft/test_stalled_disk.py",
     ),
     in_core(
-        "old half of a joint configuration does not count",
+        "old voter set of a joint configuration does not count",
         "membership",
         "self.voter_sets = (self.voters, self.outgoing) if self.outgoing else (self.voters,)",
         "self.voter_sets = (self.voters,)",
@@ -166,7 +166,7 @@ MEMBERS_AND_READS = (
         "                self._final_index = self._enter(",
     ),
     Mutation(
-        "who asked for a change is forgotten when the next one begins",
+        "a change's requester is forgotten when the next one begins",
         (
             (
                 "raft/reconfiguration.py",
@@ -177,7 +177,7 @@ MEMBERS_AND_READS = (
         "tests/transport_sim/test_audit.py",
     ),
     in_core(
-        "transfer that came to nothing is told as a success",
+        "failed transfer is reported as a success",
         "leadership_transfer",
         'error = TransferFailed(self.target, "it did not take over in time, and may be down or cut off")',
         "error = None",
@@ -229,7 +229,7 @@ MEMBERS_AND_READS = (
         test="tests/transport_sim/test_scenarios_leadership.py",
     ),
     Mutation(
-        "one refusal ends the patience with votes that are being written",
+        "one rejection ends the grace period for votes being written",
         (
             (
                 "raft/candidate.py",
@@ -240,14 +240,14 @@ MEMBERS_AND_READS = (
         test="tests/transport_sim/test_scenarios_disks.py",
     ),
     in_core(
-        "all who hear that their leader has ended campaign at once",
+        "all followers campaign at once when their leader exits",
         "members/leader_loss",
         "            silent_ms = max(now, role.heard_ms + 2 * interval_ms)\n",
         "            silent_ms, interval_ms = now, 0\n",
         test="tests/transport_sim/test_scenarios_ended_leader.py",
     ),
     in_core(
-        "a leader that is said to have ended is not heard any more",
+        "a leader that was reported down is ignored afterwards",
         "members/leader_loss",
         "role.heard_ms + 2 * interval_ms - node.config.election_timeout_ms",
         "None",

@@ -51,7 +51,7 @@ MOVING = (
         "dict.fromkeys([*found, self._configuration.addresses.get(member)])",
     ),
     _in_book(
-        "who was replaced and still runs draws what is for its successor",
+        "a replaced member that still runs gets its successor's messages",
         "if member == self.leader and member in self._led_as:",
         "if member in self._led_as:",
     ),
@@ -76,22 +76,22 @@ MOVING = (
         "id not in committed.members",
     ),
     _in_book(
-        "who has moved before it heard of the cluster takes itself for where it was",
+        "a member that moved before first contact keeps its old address",
         "bool(configuration.members or self.entries)",
         "bool(configuration.members)",
     ),
     _in_book(
-        "who has returned to where it once was believes what was agreed on in between",
+        "a member back at an earlier address trusts the one committed in between",
         "self._started_elsewhere = self.member in self.entries",
         "self._started_elsewhere = False",
     ),
     _in_book(
-        "what was agreed on long ago ends a changed address",
+        "an old committed address overrides a changed one",
         "        if commit_index <= self._last_index:\n",
         "        if False:\n",
     ),
     Mutation(
-        "a connection is taken for a proof",
+        "a connection counts as a proof",
         (("transport_zmq/peers/peer.py", "if at in self.proofs or not self.answers_probes)", "if True)"),),
         _ROUTES,
     ),

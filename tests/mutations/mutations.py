@@ -34,9 +34,9 @@ from .side_store import SIDE_STORE
 from .standing import STANDING
 from .storage_and_clocks import STORAGE_AND_CLOCKS
 from .storage_files import STORAGE_FILES
-from .strangers import STRANGERS
 from .tenures import TENURES
 from .typed_machines import TYPED_MACHINES
+from .untrusted import UNTRUSTED
 from .upgrades import UPGRADES
 
 __all__ = ["MUTATIONS", "Mutation"]
@@ -217,7 +217,7 @@ MUTATIONS = (
         "            pass\n        self._give_back",
     ),
     in_core(
-        "echo reports what is not on the own disk", "follower", "node.log.appliable_index,", "node.log.commit_index,"
+        "heartbeat response reports unsynced entries", "follower", "node.log.appliable_index,", "node.log.commit_index,"
     ),
     in_core(
         "committed commands are answered twice",
@@ -254,7 +254,7 @@ MUTATIONS = (
         "lost commit notices are not sent again", "progress", "self.sent_commit = min(self.sent_commit, commit)", "pass"
     ),
     in_core(
-        "refused pre-vote does not tell the term",
+        "rejected pre-vote does not report the term",
         "candidate",
         "        elif message.term > self.node.term:",
         "        elif False:",
@@ -284,19 +284,19 @@ MUTATIONS = (
         "        content = self._storage.read_snapshot(snapshot)\n",
     ),
     in_core(
-        "what a write that was waited for has made true is not said",
+        "the core is not notified of an inline write",
         "driver/actor",
         "            node.persisted(ready.write.number, now)\n",
         "            pass\n",
     ),
     in_core(
-        "what a heartbeat tells to be committed counts before it is applied",
+        "a heartbeat's commit index counts before it is applied",
         "reads",
         "        if index <= self._node.log.readable_index:\n",
         "        if True:\n",
     ),
     Mutation(
-        "stale leader is not told of the higher term",
+        "stale leader is not sent the higher term",
         (
             (
                 "raft/node.py",
@@ -307,7 +307,7 @@ MUTATIONS = (
         test="tests/raft/test_elections.py",
     ),
     Mutation(
-        "what replaced a command in the turn that deposed its leader is given as its result",
+        "a deposed leader answers a command with its replacement's result",
         (
             (
                 "raft/driver/actor.py",
@@ -412,7 +412,7 @@ MUTATIONS = (
     *STANDING,
     *STORAGE_AND_CLOCKS,
     *STORAGE_FILES,
-    *STRANGERS,
+    *UNTRUSTED,
     *TENURES,
     *MEMBER_LOGIC,
     *TYPED_MACHINES,

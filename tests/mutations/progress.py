@@ -55,14 +55,14 @@ PROGRESS = (
         ONE_IN_TROUBLE,
     ),
     _in_core(
-        "a leader whose disk is full goes on",
+        "a leader whose disk is full keeps leading",
         "leadership_transfer",
         "0 if node.disk_space.is_full else node.configuration.priority(node.id) + 1",
         "node.configuration.priority(node.id) + 1",
         ONE_IN_TROUBLE,
     ),
     _in_core(
-        "an entry is committed when all have it that are heard",
+        "an entry commits once all reachable members have it",
         "leader",
         "        if index > log.commit_index and log.term_at(index) == self.node.term:\n",
         "        heard = [voter for voter in self.node.other_voters if self.hears(voter, self.node.now)]\n"
@@ -71,7 +71,7 @@ PROGRESS = (
         ONE_IN_TROUBLE,
     ),
     _in_core(
-        "a follower without room holds up those behind it",
+        "a follower without capacity blocks later followers",
         "leader",
         NEXT_FOLLOWER,
         f"            if progress.no_room:\n                break\n{NEXT_FOLLOWER}",
@@ -92,7 +92,7 @@ PROGRESS = (
         ONE_IN_TROUBLE,
     ),
     Mutation(
-        "leadership goes to and fro between who is wanted most and whose disk is quick",
+        "leadership flaps between the preferred member and the fastest disk",
         (
             (
                 "raft/members/eligibility.py",

@@ -204,7 +204,7 @@ READS = [
     ),
     # A deposed leader that still reaches a learner serves stale reads.
     in_core(
-        "the echoes of learners confirm reads",
+        "heartbeat responses of learners confirm reads",
         "leader",
         "        if self._read_rounds.wait:\n            self._read_rounds.echoed(\n",
         "        if self._read_rounds.wait:\n"

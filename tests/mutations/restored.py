@@ -54,7 +54,7 @@ RESTORED = (
         _LOCAL,
     ),
     Mutation(
-        "a running member is taken for a survivor",
+        "a running member counts as a survivor",
         (("actors/storage/real_disk.py", "fcntl.LOCK_SH | fcntl.LOCK_NB", "fcntl.LOCK_UN"),),
         _LOCAL,
     ),

@@ -45,7 +45,7 @@ SAVING = (
         _LARGE,
     ),
     in_core(
-        "leader leads on during its long snapshot",
+        "leader keeps leading during its long snapshot",
         "driver/snapshot_schedule",
         "        if self._has_handed_over or not self._can_be_spared(leading, now):\n",
         "        if True:\n",

@@ -1,4 +1,4 @@
-"""Deliberate bugs in who founds a cluster (contract M12), and in how removed members learn of it (M13)."""
+"""Deliberate bugs in bootstrapping (contract M12), and in how removed members learn of it (M13)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ _REMOVAL = "tests/raft/test_removal.py"
 
 STANDING = (
     in_core(
-        "empty disks found a second cluster",
+        "empty disks bootstrap a second cluster",
         "members/bootstrap",
         "        self.is_free = not self._pending\n",
         "        self.is_free = True\n",
@@ -30,7 +30,7 @@ STANDING = (
         "tests/transport_sim/test_scenarios_identity.py",
     ),
     in_core(
-        "a founder votes before it has asked",
+        "an initial member votes before it has asked its peers",
         "members/eligibility",
         '    def why_no_vote(self, request: "VoteRequest", now: int) -> "str | None":\n'
         '        """Return the reason why this node may not vote now, regardless of the candidate\'s log, or None."""\n'
@@ -62,14 +62,14 @@ STANDING = (
         _REMOVAL,
     ),
     in_core(
-        "removed members are told at every feature level",
+        "removed members are notified at every feature level",
         "members/removal",
         "not is_request or node.features.level < NOT_MEMBER_LEVEL or not cluster",
         "not is_request or not cluster",
         _REMOVAL,
     ),
     in_core(
-        "removed learners and witnesses are never told",
+        "removed learners and witnesses are never notified",
         "members/removal",
         "        if not self._node.identity.cluster or",
         "        if True or",

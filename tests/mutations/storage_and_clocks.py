@@ -20,7 +20,7 @@ def in_storage(name: str, file: str, before: str, after: str) -> Mutation:
 
 STORAGE_AND_CLOCKS = (
     in_core(
-        "node goes on after its disk has failed", "driver/actor", "        raise StorageFailed(message.reason)\n", ""
+        "node continues after its disk has failed", "driver/actor", "        raise StorageFailed(message.reason)\n", ""
     ),
     in_disk(
         "sync that failed is repeated, and what it was to sync is gone",
@@ -59,7 +59,7 @@ STORAGE_AND_CLOCKS = (
         "tests/transport_sim/test_disk.py",
     ),
     in_storage(
-        "ballot written before the entries that it must follow",
+        "hard state written before the entries that it must follow",
         "store",
         "                operations += log.flush(True)\n                operations += self._vote(write)\n",
         "                operations += self._vote(write)\n",
@@ -71,7 +71,7 @@ STORAGE_AND_CLOCKS = (
         "(RENAME, self.part, self._name)]",
     ),
     in_storage(
-        "batch said to be durable before it is synced",
+        "batch reported durable before it is synced",
         "log",
         "        synced = self.synced[1] if self.synced[0] == newest.number else HEADER_BYTES\n",
         "        synced = self.offset + BATCH_BYTES + len(data)\n",
@@ -82,16 +82,16 @@ STORAGE_AND_CLOCKS = (
         "        self._storage.save_snapshot(snapshot, ",
         "        self._node.snapshots.saved(snapshot)\n        self._storage.save_snapshot(snapshot, ",
     ),
-    in_core("command taken without room", "leader", "            if size > free or (", "            if ("),
-    in_core("append taken without room", "follower", "node.disk_space.fitting(entries)", "entries"),
+    in_core("command accepted without capacity", "leader", "            if size > free or (", "            if ("),
+    in_core("append accepted without capacity", "follower", "node.disk_space.fitting(entries)", "entries"),
     in_core(
-        "late refusal is taken for a loss of acknowledged entries",
+        "late rejection counts as a loss of acknowledged entries",
         "progress",
         "        return prev_index <= self.match_index and round > self.matched_round\n",
         "        return prev_index <= self.match_index\n",
     ),
     Mutation(
-        "ballot is not synced where entries are synced at intervals",
+        "hard state is not synced with interval syncing",
         (
             (
                 "transport_sim/world/disk.py",
@@ -117,19 +117,19 @@ STORAGE_AND_CLOCKS = (
         ),
     ),
     in_storage(
-        "ballot takes the place of another before what was written earlier is synced",
+        "hard state is replaced before earlier writes are synced",
         "store",
         "                operations += log.flush(True)\n                operations += self._vote(write)\n",
         "                operations += log.flush(sync)\n                operations += self._vote(write)\n",
     ),
     in_actors(
-        "batch that was only written is said to be durable",
+        "batch that was only written is reported durable",
         "storage/batches",
         "        if self._policy is ALWAYS:\n            self._store.synced(position)\n",
         "        self._store.synced(position)\n",
     ),
     Mutation(
-        "snapshot for which there was no space is taken for whole",
+        "snapshot cut short by a full disk counts as complete",
         (
             (
                 "actors/storage/transfers.py",

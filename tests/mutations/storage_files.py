@@ -41,13 +41,13 @@ def in_downloads(name: str, file: str, before: str, after: str) -> Mutation:
 
 STORAGE_FILES = (
     in_storage(
-        "both copies of the ballot are synced together",
+        "both copies of the hard state are synced together",
         "ballot",
         "            (WRITE, FILE, 0, data),\n            (SYNC, FILE),\n",
         "            (WRITE, FILE, 0, data),\n",
     ),
     in_storage(
-        "entries are written before the ballot of their term",
+        "entries are written before the hard state of their term",
         "store",
         "                operations += self._vote(write)\n",
         "                later = self._vote(write)\n"
@@ -62,14 +62,14 @@ STORAGE_FILES = (
         "(RENAME, self.part, self._name)]",
     ),
     in_storage(
-        "a batch says that it is durable itself",
+        "a batch records itself as durable",
         "log",
         "        header = encode_batch(where, len(data), count, synced, self._written)\n",
         "        synced = self.offset + BATCH_BYTES + len(data)\n"
         "        header = encode_batch(where, len(data), count, synced, self._written)\n",
     ),
     Mutation(
-        "what a torn batch has left stays there",
+        "the remains of a torn batch are not wiped",
         TORN_TAIL_STAYS,
         CRASHES + "::test_batches_after_a_torn_batch_do_not_reappear_when_the_log_regrows",
     ),
@@ -103,7 +103,7 @@ STORAGE_FILES = (
         STARTS,
     ),
     in_storage(
-        "a torn tail is wiped where nothing is, too",
+        "wiping a torn tail also writes to empty regions",
         "renewal",
         "        if window.read(begin, size) != bytes(size):\n",
         "        if True:\n",
@@ -124,7 +124,7 @@ STORAGE_FILES = (
         CACHE,
     ),
     Mutation(
-        "whoever was once stopped in good order is believed to have been so the last time",
+        "a clean stop is still trusted after a later crash",
         (
             ("raft/storage/store.py", "            perform(disk, [(DELETE, closing.FILE)])\n", "            pass\n"),
             ("raft/storage/closing.py", "len(expected) + 1) == expected", "12) == expected[:12]"),
@@ -132,7 +132,7 @@ STORAGE_FILES = (
         CACHE,
     ),
     in_storage(
-        "a torn tail is taken for a part of the log when it is met again",
+        "a torn tail is read as log entries at the next start",
         "scan",
         "            if synced < self.synced:\n",
         "            if synced < 0:\n",
@@ -174,13 +174,13 @@ STORAGE_FILES = (
         DIRECTORY,
     ),
     in_downloads(
-        "download goes on with a leader that has other bytes",
+        "download resumes from a leader that has other bytes",
         "snapshot",
         "return self.fingerprint == fingerprint and self.snapshot == snapshot",
         "return self.snapshot == snapshot",
     ),
     in_downloads(
-        "download goes on behind what the disk has kept",
+        "download resumes beyond what the disk has kept",
         "snapshots",
         "        self.download = restored.download\n",
         "        self.download = restored.download\n"
@@ -194,7 +194,7 @@ STORAGE_FILES = (
         "        if download is None or self._source != chunk.sender:\n",
     ),
     Mutation(
-        "download goes on with another snapshot",
+        "download resumes with another snapshot",
         (
             (
                 "raft/snapshot.py",
@@ -205,17 +205,17 @@ STORAGE_FILES = (
         "tests/raft/test_snapshots.py",
     ),
     Mutation(
-        "a member that goes takes with it what others have put beside its files",
+        "a departing member deletes unrelated files in its directory",
         (("actors/storage/ownership.py", "        if _is_ours(name):\n", "        if name:\n"),),
         OWNERSHIP,
     ),
     Mutation(
-        "a member begins in a directory of somebody else",
+        "a member starts in another owner's directory",
         (("actors/storage/factories.py", "            check_may_begin(folder)\n", "            pass\n"),),
         OWNERSHIP,
     ),
     Mutation(
-        "a write that was done at once is reported besides, which costs a turn",
+        "an inline write is also reported, which costs a batch",
         (
             (
                 "actors/storage/batches.py",

@@ -6,7 +6,7 @@ from .mutation import in_core
 
 UPGRADES = (
     in_core(
-        "feature level raised although one member has not told",
+        "feature level raised before every member has reported",
         "features",
         "        for member in configuration.members:\n            level = min(",
         "        for member in configuration.members[:-1]:\n            level = min(",
@@ -31,7 +31,7 @@ UPGRADES = (
         "log.configurations.at(index).replaced(feature_level=1))",
     ),
     in_core(
-        "old program goes on above its level",
+        "old release keeps running above its feature level",
         "node",
         "            self.features.check(known.newest)\n",
         "",

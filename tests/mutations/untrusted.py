@@ -1,4 +1,4 @@
-"""Deliberate bugs that let strangers in where promises about strangers keep them out; each names its test."""
+"""Deliberate bugs in the defences against unknown peers and untrusted input; each names its test."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ CLAIMS = "tests/storage/test_claims.py"
 OWNERSHIP = "tests/actors/test_ownership.py"
 SESSIONS = "tests/machines/test_sessions.py"
 
-STRANGERS = (
+UNTRUSTED = (
     Mutation(
-        "whoever names himself so writes lines of the log",
+        "a peer's name can inject log lines",
         (("actors/log.py", 'one_line(record["message"])', 'record["message"]'),),
         TEXT,
     ),
@@ -32,7 +32,7 @@ STRANGERS = (
         CHANGES,
     ),
     Mutation(
-        "the parser of settings is handed whatever nests",
+        "settings are parsed without a nesting limit",
         (("quorate/daemon/settings_file.py", "        _check_is_flat(file, text)\n", ""),),
         FILES,
     ),
