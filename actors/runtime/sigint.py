@@ -11,6 +11,7 @@ returns. Anywhere else in the call, the exception could leak a slot of the sessi
 from __future__ import annotations
 
 import signal
+from functools import partial
 from inspect import CORO_CREATED, getcoroutinestate
 from types import CoroutineType, FrameType
 from typing import Any
@@ -60,7 +61,7 @@ def _handle(signal_number: int, frame: FrameType | None) -> None:
         signal.default_int_handler(signal_number, frame)
     if not waiting:
         _in_transit = hub.loop.run_callback(main.throw, KeyboardInterrupt)
-        loop.after_run = _raise_deferred
+        loop.after_run = partial(_raise_deferred, main)
 
 
 def _is_in_call(frame: FrameType | None) -> bool:
@@ -71,8 +72,8 @@ def _is_in_call(frame: FrameType | None) -> bool:
     return False
 
 
-def _raise_deferred() -> None:
-    if getcurrent() is main_greenlet():
+def _raise_deferred(main: Any) -> None:
+    if getcurrent() is main:  # other threads call `loop.run` too
         loop.after_run = None
         if _in_transit.pending:
             _in_transit.stop()

@@ -5,12 +5,16 @@ import signal
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import gevent
 import pytest
 
 from actors import LocalCluster
+from actors.runtime import sigint
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import run
 from tests.support.patience import Patience
 from tests.support.waiting import T
 
@@ -264,3 +268,16 @@ def test_sigint_in_any_greenlet_interrupts_the_main_greenlet_immediately():
         gevent.spawn(signal.raise_signal, signal.SIGINT)
         with pytest.raises(KeyboardInterrupt):
             cluster.sleep(60)
+
+
+def test_job_that_ends_on_another_thread_does_not_take_a_deferred_interrupt():
+    in_job = []
+
+    async def call():
+        (lambda: sigint._handle(signal.SIGINT, sys._getframe()))()
+        with ThreadPoolExecutor(1) as pool:
+            in_job.append(pool.submit(run, GEVENT.run_blocking(int)).exception())
+
+    with pytest.raises(KeyboardInterrupt):
+        run(call())
+    assert in_job == [None]
