@@ -103,7 +103,10 @@ MOVED = {
     ("transport_sim.hash_seeds", "transport_sim.hash_seeds"): "succession=process",
     ("transport_sim.histories", "transport_sim.histories"): "prospects=pruning",
     ("transport_sim.traces", "transport_sim.replay"): "replaying shrinking",
-    ("transport_sim.workloads", "transport_sim.workloads"): "asker=pipelining",
+    ("transport_sim.workloads", "transport_sim.workloads"): (
+        "asker=pipelining caller=real_client product_client=pipelining proposer=hostile_client reader=readings "
+        "session_client=hostile_client"
+    ),
     ("transport_sim.world", "transport_sim.world"): "roll=membership",
     ("transport_zmq", "quorate"): "daemon",
     ("transport_zmq", "quorate.cli"): "bench commands demo",
