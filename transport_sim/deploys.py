@@ -13,7 +13,7 @@ from raft.members.checksum_comparison import CHECK_MS
 from transport_sim.faults.fault_profile import FaultProfile
 from transport_sim.faults.injector import Injector
 from transport_sim.faults.rolling import RollingRestart
-from transport_sim.workloads.bank import Extended, First, Migrated, Trimmed, Undeclared, edited
+from transport_sim.workloads.bank import Extended, First, Migrated, Trimmed, Undeclared, edited, has_used_addition
 from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
@@ -109,7 +109,7 @@ class Deploys:
         )
 
         def is_noticed() -> bool:
-            return len(full) == 1 or victim.actor is None or any(map(_why_not_ready, full))
+            return len(full) == 1 or victim.actor is None or any("diverged" in _why_not_ready(host) for host in full)
 
         for _ in range(DETECTION_CHECKS):
             victim.machine.inner.cents += 100
@@ -199,7 +199,7 @@ class Deploys:
         if isinstance(error, MachineDiffers):  # a member whose snapshot is corrupt starts from the one before it
             return error.version < machine.oldest and self._cluster.faults["bit-rot"] > 0
         if isinstance(machine, First):
-            return "gift" in reference.__quorate__.schema.view.calls
+            return has_used_addition(reference.__quorate__.schema)
         return machine.oldest > 1 and isinstance(error, SchemaDiffers) and "in the log has used it" in str(error)
 
 

@@ -263,7 +263,7 @@ class Simulation:
     def _embed_members(self) -> None:
         from transport_sim.workloads.embedded import EmbeddedMembers  # imports most of the product
 
-        self.embedded = EmbeddedMembers(self.cluster, self.operator, self._replacement)
+        self.embedded = EmbeddedMembers(self.cluster, self.operator, self._replacement, self._acknowledged_commands)
         # A wiped host gets its first release back, and older releases cannot join by themselves.
         if {"membership", "crash", "bit-rot"} <= set(self._kinds) and not self.cluster.programs.differ:
             self._replacement.wipe_regularly(self._injector)
@@ -308,7 +308,7 @@ class Simulation:
     @property
     def _ledgers(self) -> list[Ledger]:
         of_processes = [client for process in self.processes for client in (process.caller, *process.store_clients)]
-        return [*self.clients, *self.session_clients, *self.real_clients, *of_processes]
+        return [*self.clients, *self.session_clients, *self.real_clients, *of_processes, *filter(None, [self.embedded])]
 
     def _acknowledged_commands(self) -> int:
         return max([client.acknowledged_position for client in self._ledgers], default=0)
@@ -358,8 +358,6 @@ class Simulation:
         if self.neighbour is not None:
             self.neighbour.check()
         recovery.check_outcomes(self._ledgers, [command for client in self._ledgers for command in client.proposed])
-        if self.embedded is not None:
-            recovery.check_outcomes([self.embedded], self.embedded.proposed)
         self.cluster.setting.application.ended(recovery.settled)
         if self.workload is not None:
             self.workload.ended(next(host.machine.store for host in recovery.settled if not host.is_witness))

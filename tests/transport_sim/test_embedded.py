@@ -24,7 +24,8 @@ def programs(cluster):
     inner = cluster._cluster
     parts = inner.scheduler, inner.rng.fork("operator"), inner.hosts
     operator = Operator(*parts, (), inner.leader, inner.record)
-    members = EmbeddedMembers(inner, operator, Replacement(*parts, inner.checker, operator, inner.leader, E * 1000))
+    replacement = Replacement(*parts, inner.checker, operator, inner.leader, E * 1000)
+    members = EmbeddedMembers(inner, operator, replacement, lambda: members.acknowledged_position)
     members.is_stopped = True
     cluster.elect("n1")
     cluster.run(2 * E)

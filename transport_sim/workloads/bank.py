@@ -15,6 +15,7 @@ from transport_sim.world.typed import MAX_SKEW_MS, START_MS
 
 from .requests import SimClient
 
+ADDITIONS = {"gift", "tip", "deposits", "at", "cents"}  # the parts that `First` lacks
 CLEARING_MS = 300
 MAX_CLOCK_ERROR_S = MAX_SKEW_MS / 1000 + 1
 
@@ -131,6 +132,12 @@ def edited(release: type[Any]) -> type[Any]:
             return _Bank.receipt(self, balance)
 
     return Edited
+
+
+def has_used_addition(in_force: Any) -> bool:
+    """Whether an entry has used a part that `First` lacks. Until then, a rollback must work."""
+    parts = in_force.schema.parts if in_force.schema else {}
+    return any((owner, name) not in in_force.unused for owner in parts for name in parts[owner].keys() & ADDITIONS)
 
 
 def teller(client: SimClient) -> Generator[Any, Any, None]:

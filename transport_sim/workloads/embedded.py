@@ -20,7 +20,7 @@ from quorate.member.joining import Joining
 from quorate.member.leadership import Lead
 from quorate.member.local import LocalState, local_reads
 from raft.driver.requests import LINEARIZABLE
-from raft.errors import MemberRemoved, OutcomeUnknown, RaftError, ReadFailed, UsageError
+from raft.errors import MemberRemoved, OutcomeUnknown, RaftError, ReadFailed
 from raft.events.observer import SnapshotFailed
 from transport_sim.cluster import Cluster
 from transport_sim.faults.operator import Operator
@@ -39,12 +39,16 @@ class EmbeddedMembers(Ledger):
     """Starts a `Program` whenever a node starts, and keeps what outlives a crash.
 
     Attributes:
+        written: returns the position of the last command that any client has had acknowledged.
         programs: the latest program of each host.
         is_stopped: whether the programs have stopped making calls.
     """
 
-    def __init__(self, cluster: Cluster, operator: Operator, replacement: Replacement) -> None:
+    def __init__(
+        self, cluster: Cluster, operator: Operator, replacement: Replacement, written: Callable[[], int]
+    ) -> None:
         super().__init__("member")
+        self.written = written
         self.cluster, self.operator, self.replacement = cluster, operator, replacement
         self.programs: dict[str, Program] = {}
         self.peers: dict[str, SimPeers] = {}
@@ -159,9 +163,7 @@ class Program:
         members, core = self._members, self._core
         command: Any = None if is_read else members.new_command()
         call: Any = Call(core, command, deadline, is_read, False)
-        call.finish = (
-            partial(self._was_read, members.acknowledged_position) if is_read else partial(self._written, command)
-        )
+        call.finish = partial(self._was_read, members.written()) if is_read else partial(self._written, command)
         self.pending += not is_read
 
         async def ask() -> None:
@@ -195,9 +197,9 @@ class Program:
             members.refused.append(command)
 
     def _read_locally(self, promise: str) -> None:
-        if self._host.machine.is_restoring:
-            return  # a thread would wait for the lock
-        with suppress(MemberRemoved, UsageError):
+        if self.actor.machine is None or self._host.machine.is_restoring:
+            return  # a witness has no state, and during a restore a thread would wait for the lock
+        with suppress(MemberRemoved):
             try:
                 count = self._local.read(None)
             except ReadFailed:
