@@ -10,7 +10,6 @@ from __future__ import annotations
 import binascii
 import struct
 from collections.abc import Collection, Iterable, Iterator
-from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Protocol
 
 from actors.errors import ReplayDiffers
@@ -31,11 +30,10 @@ FLUSH_MS = 50  # until a result that no caller waits for is written
 TRIAL_MS = 2000  # after a write, until the state is saved on trial
 TRIAL_BYTES = 1 << 16  # the pause grows by `TRIAL_MS` for this much state, which keeps the cost near 0.1 % of a core
 
-_CODE, _DIGEST, _RESULTS, _SCHEMA = b"c", b"d", b"r", b"s"
+_CODE, _DIGEST, _RESULTS, _SCHEMA = b"c", b"d", b"o", b"s"
 _FRAME = struct.Struct("<II")  # size and CRC-32
-_RESULT = struct.Struct("<QQI")  # index, term, checksum
+_RESULT = struct.Struct("<QQQ")  # index, term, checksum
 _ENTRY = struct.Struct("<QQ")  # index, term
-_INDEX, _TERM = attrgetter("index"), attrgetter("term")
 
 
 class Notes(Protocol):
@@ -74,7 +72,7 @@ class ReplayCheck(MachineWrapper):
         self._stored_index = node.log.last_index
         self._latest: dict[bytes, bytes] = {}  # the last note of each kind but results
         self._frames: list[tuple[int, bytes]] = []  # the results in the file, with the last index of each frame
-        self._unwritten: list[Any] = []  # see `Checksums.outcomes`
+        self._unwritten: list[int] = []  # see `Checksums.outcomes`
         self._checksums.outcomes = self._unwritten
         self._expected: dict[int, tuple[int, int]] = {}
         self._covered = 0  # the snapshot up to which the notes were trimmed
@@ -127,7 +125,7 @@ class ReplayCheck(MachineWrapper):
         reply = self._apply(entry)
         outcomes = self._unwritten[count:]
         del self._unwritten[count:]  # a refused outcome must not be noted
-        if self._check(entry, (outcomes[1], outcomes[2]) if outcomes else None):
+        if self._check(entry, (self._checksums.command, outcomes[2]) if outcomes else None):
             self._unwritten += outcomes
         return reply
 
@@ -235,10 +233,8 @@ class ReplayCheck(MachineWrapper):
             self._note(_SCHEMA, self._hooks.saved_schema())
         if self._unwritten:
             if self._notes is not None and not self._has_skipped:  # a note would vouch for the skipped entry
-                entries, checksums = self._unwritten[::3], self._unwritten[2::3]
-                results = map(_RESULT.pack, map(_INDEX, entries), map(_TERM, entries), checksums)
-                frame = _framed(_RESULTS + b"".join(results))
-                self._frames.append((entries[-1].index, frame))
+                frame = _framed(_RESULTS + struct.pack(f"<{len(self._unwritten)}Q", *self._unwritten))
+                self._frames.append((self._unwritten[-3], frame))
                 self._notes.append(frame)
             self._unwritten.clear()
 

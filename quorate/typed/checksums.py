@@ -32,7 +32,8 @@ class Checksums:
     Attributes:
         results: a rolling checksum of each command's results.
         entry: the entry that is being applied.
-        outcomes: the entry, name and checksum of each command, until a `ReplayCheck` takes them; None without one. The
+        command: the name of the last command; cheaper than reading it from the request.
+        outcomes: the index, term and checksum of each command, until a `ReplayCheck` takes them; None without one. The
             list is flat, because a tuple for each command would keep the garbage collector busy.
         has_news: whether a command was applied since the last comparison.
         tables: the index and table of the last comparison, by kind.
@@ -43,7 +44,8 @@ class Checksums:
     def __init__(self, machine: str) -> None:
         self.results: dict[str, int] = {}
         self.entry: Any = None
-        self.outcomes: list[Any] | None = None
+        self.command = ""
+        self.outcomes: list[int] | None = None
         self.has_news = False
         self.tables: dict[int, tuple[int, bytes]] = {}
         self.unreported: list[int] = []

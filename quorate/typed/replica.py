@@ -68,7 +68,6 @@ class Replica:
         self.alarms = Alarms()
         self.failures = Failures()
         self.watchdog = Watchdog()
-        self._called = ""  # the last command that ran; cheaper than reading its name from the request
 
     def apply(self, machine: Machine, request: bytes) -> bytes:
         """Run a command as the schema in force defines it, and record the outcome."""
@@ -76,20 +75,20 @@ class Replica:
         if schema.watched and (name := _name_in(request)) in schema.watched:
             request = schema.admit(name, request)
         outcome = answer = self.answer(machine, schema.view.commands, request)
-        name = self._called
+        checksums = self.checksums  # updated here, since a call would cost 1 % of a write
         if answer[0] in _EXTENSIONS and type(refusal := unpack(answer)) is Refusal:
             name = _name_in(request)
             if refusal.code == answers.UNKNOWN:
                 answer = self._unknown(machine, name, request) or answer
             # Only the code counts, because a message may be reworded. Any caller can invent names.
             outcome = refusal.code.encode()
-            name = "" if refusal.code in (answers.UNKNOWN, answers.TOO_EARLY) else name
+            checksums.command = "" if refusal.code in (answers.UNKNOWN, answers.TOO_EARLY) else name
         elif self.is_first or request[0] != 0x30:
             outcome = b""  # encoding 1 depends on the order of fields
-        checksums = self.checksums  # updated here, because a call would cost 1 % of a write
+        name, entry = checksums.command, checksums.entry
         checksums.results[name] = crc32(outcome, checksums.results.get(name, 0) ^ 1)  # an empty outcome counts too
         if checksums.outcomes is not None and not (schema.watched and schema.lacks_result_of(name)):
-            checksums.outcomes += checksums.entry, name, crc32(outcome)
+            checksums.outcomes += entry.index, entry.term, crc32(outcome)
         checksums.has_news = self.has_history = True
         return answer
 
@@ -119,7 +118,7 @@ class Replica:
         try:
             try:
                 if known.are_commands:
-                    self._called = declared.stored_name
+                    self.checksums.command = declared.stored_name
                 if declared.name in self.watchdog.done or not known.are_commands:
                     result = declared.call(machine, *arguments)
                 else:

@@ -96,7 +96,7 @@ class Declared:
         self._names = tuple(each.name for each in parameters)
         check_unique(place, list(self._names))
         self.pending: Collection[str] = ()
-        self._types = tuple(each.kind.types for each in parameters)
+        self._types = tuple(enumerate(each.kind.types for each in parameters))
         self._by_place = sum(each.kind is not each.KEYWORD_ONLY for each in given)
         self.call = function if self._by_place == len(given) else self._calling_by_name(function)
         # Indexed by the number of positional arguments: the defaults of the remaining parameters, or None if any of
@@ -140,7 +140,7 @@ class Declared:
         """
         others = None if kwargs or len(args) > self._by_place else self._others[len(args)]
         values = self._bound(args, kwargs) if others is None else [*args, *others]
-        for place, types in enumerate(self._types):  # faster than zip
+        for place, types in self._types:
             if type(values[place]) not in types:
                 values = self._encoded(values, encoding)
                 break
@@ -285,7 +285,7 @@ class Shape:
     Attributes:
         declared: the command or query that is called.
         since: the lowest version that the request and its arguments need.
-        types: per argument, the types that need no conversion.
+        types: per argument, its place and the types that need no conversion.
         is_usual: whether the request has all arguments, in declared order.
         is_first: whether the client reads only answers in encoding 1.
     """
@@ -298,7 +298,7 @@ class Shape:
         self._parameters = [declared.parameters[place] for place in self._places]
         self._others = [(place, each) for place, each in enumerate(declared.parameters) if each.name not in names]
         self.since = max([needs, declared.mark.since, *[each.since for each in self._parameters]])
-        self.types = tuple(each.kind.types for each in self._parameters)
+        self.types = tuple(enumerate(each.kind.types for each in self._parameters))
         self.is_usual = self._places == list(range(len(places)))
 
     def read(self, values: list[Any], version: int, encoding: Encoding) -> list[Any]:
@@ -366,7 +366,7 @@ class Requests:
             raise Rejected(UNKNOWN, "") from None
         if type(values) is not list or len(values) != len(shape.types):
             raise Rejected(UNKNOWN, "")
-        for place, types in enumerate(shape.types):
+        for place, types in shape.types:
             if type(values[place]) not in types:
                 values = shape.read(values, version, encoding)
                 break

@@ -389,10 +389,14 @@ class SessionTable:
 
     def _drop_below(self, session: Session, lowest: int) -> None:
         replies = session.replies
-        below: Iterable[int] = range(session.lowest, lowest)
-        if lowest - session.lowest > len(replies):
-            below = [sequence for sequence in replies if sequence < lowest]
         freed_bytes = 0
+        below: Iterable[int] = ()
+        if lowest - session.lowest < len(replies):
+            below = range(session.lowest, lowest)
+        elif replies and max(replies) >= lowest:
+            below = [sequence for sequence in replies if sequence < lowest]
+        else:  # the client has every reply, as is usual
+            freed_bytes, session.replies = session.reply_bytes, {}
         for sequence in below:
             reply = replies.pop(sequence, None)
             if reply is not None:

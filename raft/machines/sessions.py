@@ -148,10 +148,11 @@ class SessionMachine:
             table.expire(entry.stamp_ms)
         if self._level < FEATURE_LEVEL:
             self._follow_level(entry.index)
+        numbers = numbers_in(entry.data)
         hooks = self.hooks
         if hooks is not None:
             hooks.checksums.entry = entry
-            if entry.data and entry.data[0] == CLOCK:  # first, because alarms that are due read the clock
+            if numbers is None and entry.data and entry.data[0] == CLOCK:  # first: alarms that are due read the clock
                 hooks.set_clock((entry.data[1:], entry.stamp_ms))
         if self._pass_time is not None:
             try:
@@ -161,7 +162,6 @@ class SessionMachine:
                 raise
         if entry.index in self.skipped and self.skipped[entry.index] == entry.term:
             return self._skip(entry)
-        numbers = numbers_in(entry.data)
         if numbers is None:
             return self._apply_to_store(entry) if entry.data[:1] in STORE_KINDS else self._apply_outside(entry)
         id, sequence, lowest = numbers
@@ -399,7 +399,7 @@ class SnapshotSessionMachine(SessionMachine):
         if getattr(machine, "comparable", False) is True:
             self.state = StateDigest(self.snapshot)
         if self.hooks is not None:
-            self.state.failures = lambda: self.failures
+            self.state.failures = lambda: self.hooks.failures
 
     def snapshot(self) -> "Iterable[bytes]":
         """Serialize the current state for `restore`, as an iterable of bytes."""
