@@ -150,7 +150,8 @@ class Requester:
             except _BUSY:
                 moment = moment or Pause(deadline, SOON_S)
                 await self.leadership.wait(seen, moment.take_s())
-            except (NotLeader, NodeStopped):
+            except (NotLeader, NodeStopped) as refusal:
+                refusal.__traceback__ = None  # see `_try_each_member`
                 await self.leadership.wait(seen, deadline.left_s)
             except OutcomeUnknown as error:
                 if once:
@@ -221,6 +222,7 @@ class Requester:
                 answers[member] = refusal
                 if not unasked or not isinstance(refusal, (NotLeader, NodeStopped)):
                     raise
+                refusal.__traceback__ = None  # its frames hold `answers`, which would make a reference cycle
                 hint = refusal.leader if isinstance(refusal, NotLeader) else None
                 member = unasked.pop(unasked.index(hint) if hint in unasked else 0)
             else:

@@ -18,7 +18,7 @@ from raft.driver.actor import RaftActor
 from raft.driver.deferred_responses import can_defer
 from raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
 from raft.driver.server import TypedActor, server_actor
-from raft.errors import MachineDiffers, ProgramTooOld, QuorateError, StorageFailed
+from raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, StorageFailed
 from raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
 from raft.log import Log
 from raft.machines.session_table import SessionLimits
@@ -428,8 +428,8 @@ class Host:
 
     def tell(self, message: object) -> None:
         """Put a message in the node's mailbox, if it is running."""
-        if self.actor is not None and self.actor.actor_ref.is_alive():
-            self.actor.actor_ref.tell(message)
+        if self.actor is not None and not self.actor.actor_stopped.is_set():
+            self.actor.actor_inbox.put(message)
 
     def report_peer_down(self, member: str) -> None:
         """Notify the node that a peer's process seems to have died. The report may be false (contract E13)."""
@@ -487,6 +487,8 @@ class Host:
         def answered(error: Exception | None, result: object) -> None:
             if isinstance(error, InvariantError):
                 raise error  # the node would report the violation as a mere query error
+            if isinstance(error, ProposalRefused):
+                error.__traceback__ = None  # a reference cycle, which would keep the whole stack
             if world.has_clients:
                 world.coverage.answered(error, result)
                 reply(error, result)
