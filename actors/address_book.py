@@ -170,6 +170,8 @@ class AddressBook:
     def hints(self, member: str) -> list[str]:
         """Return a member's candidate addresses, to connect to and probe. A proven address comes last."""
         report, incarnation = self._report(member), self._incarnation(member)
+        if report and self._is_proven(member, report.address):
+            return [report.address]  # the usual case
         passed = [proven[member] for proven in self.passed_on.values() if member in proven]
         found = [report.address if report else NOWHERE, self._listed(member)]
         found += [address for of, address in passed if incarnation in (0, of)]

@@ -237,8 +237,12 @@ class Cluster:
 
     def _record_sent(self, sender: str, messages: list[tuple[str, Message]]) -> None:
         # Tuples of fields, because the messages' own `repr` is slow.
-        sent = [(receiver, _getter(message.FIELDS)(message)) for receiver, message in messages]
-        self._digest.update(f"{self.scheduler.now_us} {sender} {sent}".encode())
+        sent, last, fields = [], None, ""
+        for receiver, message in messages:
+            if message is not last:  # followers often get the same one
+                last, fields = message, repr(_getter(message.FIELDS)(message))
+            sent.append(f"({receiver!r}, {fields})")
+        self._digest.update(f"{self.scheduler.now_us} {sender} [{', '.join(sent)}]".encode())
 
     def final_digest(self) -> str:
         """Add every log's final entries to the run's digest, and return the digest."""

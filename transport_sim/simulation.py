@@ -7,6 +7,7 @@ acknowledged. A run is a pure function of its settings.
 
 from __future__ import annotations
 
+import gc
 import re
 from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Any
@@ -66,6 +67,7 @@ if TYPE_CHECKING:
 
 __all__ = ["COUNTED", "Result", "Simulation", "SimulationFailed", "Violation"]
 
+_YOUNG_OBJECTS = 200_000  # between garbage collections; most of what a run keeps lives until its end
 _PROMISE = re.compile("[A-Z][0-9]+")
 
 EMBEDDED_SHARE = 0.25  # share of our own runs on servers in which the members are embedded in programs
@@ -381,6 +383,8 @@ class Simulation:
         violation = None
         stopwatch = self.cluster.setting.application.stopwatch
         muted = MUTED.set(self.deploys is not None)
+        thresholds = gc.get_threshold()
+        gc.set_threshold(_YOUNG_OBJECTS)
         try:
             if self._meter is None:
                 stopwatch.run(SIMULATOR, self._play)
@@ -396,6 +400,7 @@ class Simulation:
             else:
                 violation = self._violation("failure", f"failed with {described(error)}", place=place_of(error))
         finally:
+            gc.set_threshold(*thresholds)
             MUTED.reset(muted)
             self.close()
         digest = self.cluster.final_digest()

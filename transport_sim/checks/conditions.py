@@ -118,8 +118,8 @@ class Conditions:
         """Return the voters among `hosts` if they can elect a leader and commit under any leader; otherwise []."""
         if not hosts:
             return []
-        end = max(_end_of(host) for host in hosts)
-        newest = next(host.node.configuration for host in hosts if _end_of(host) == end)
+        furthest = max(hosts, key=_end_of)
+        end, newest = _end_of(furthest), furthest.node.configuration
         voters = [host for host in hosts if _counts(newest, host)]
         if not any(_end_of(host) == end and newest.may_lead(host.id) for host in voters):
             return []

@@ -167,7 +167,8 @@ class Checker:
             self._check_applied(host, state)
         if state.down is not None:
             check_campaign_slot(host, state.down)
-        self._check_reported(host, state)
+        if state.reported:
+            self._check_reported(host, state)
         state.turns += 1
         if state.turns % _RECOUNT_EVERY == 0:
             self._check_pending(host, state)

@@ -133,8 +133,8 @@ class Rules:
             step.owed.clear()  # a new role or term discards the responses that wait for the disk
             self._elections.role_changed(has_term=type(step.message) not in _WITHOUT_TERM)
             self._leader = None if node.leading is None else LeaderRules(step, node.leading)
-        else:
-            step.require(node.term == step.term, "E3", "keeps its role in a new term")
+        elif node.term != step.term:
+            step.require(False, "E3", "keeps its role in a new term")
         step.remember()
 
     def sent(self, receiver: str, message: wire.Message) -> None:

@@ -24,12 +24,12 @@ class SessionTables:
 
     def turn_ended(self, host: Host) -> None:
         index = host.node.log.applied_index
-        if host.sessions is None or not host.has_machine or self._checked.get(host.id) == (host.starts, index):
+        if self._checked.get(host.id) == (host.starts, index) or host.sessions is None or not host.has_machine:
             return
         self._checked[host.id] = host.starts, index
         where, expected = f"at entry {index}, {host.id}", self._model.at(index)
         table = host.sessions._table
-        found = {id: (each.used_ms, each.lowest, set(each.replies)) for id, each in table._sessions.items()}
+        found = {id: (each.used_ms, each.lowest, each.replies.keys()) for id, each in table._sessions.items()}
         if found != expected.sessions:
             id = min(id for id in {*found, *expected.sessions} if found.get(id) != expected.sessions.get(id))
             raise InvariantError(
@@ -52,12 +52,15 @@ class SessionTables:
 
 def _check_bookkeeping(where: str, table: SessionTable) -> None:
     """Check what a table derives from its sessions, and must derive again after a restore."""
-    sessions = table._sessions.values()
-    kept = [sum(REPLY_OVERHEAD_BYTES + len(reply.value) for reply in each.replies.values()) for each in sessions]  # type: ignore[arg-type, misc]
-    counted = [each.reply_bytes for each in sessions]
-    if counted != kept or table.reply_bytes != sum(kept):
-        raise InvariantError(
-            "C5", f"{where} keeps {kept} reply bytes, but counts {counted}, in all {table.reply_bytes}"
-        )
+    total = 0
+    for id, session in table._sessions.items():
+        kept = 0
+        for reply in session.replies.values():
+            kept += REPLY_OVERHEAD_BYTES + len(reply.value)  # type: ignore[arg-type]
+        if session.reply_bytes != kept:
+            raise InvariantError("C5", f"{where} keeps {kept} reply bytes of {id}, but counts {session.reply_bytes}")
+        total += kept
+    if table.reply_bytes != total:
+        raise InvariantError("C5", f"{where} keeps {total} reply bytes, but counts {table.reply_bytes}")
     if immortal := table._sessions.keys() - {id for _, id in table._by_use}:
         raise InvariantError("C5", f"{where} would never expire session {min(immortal)}")

@@ -243,13 +243,13 @@ class TargetedFaults:
             "started": host.starts,
             "overtaken": host.disk.is_overtaken,
             "configuration": log.configurations.newest_index,
-            "read": node.reads.wait,
+            "read": "read" in self._races and node.reads.wait,
             "unsynced batch": log.last_index > log.durable_index + 2,
         }
         if leading is None:
             moments["no leader"] = node.role.leader is None and node.term
             moments["campaign"] = node.role.name == "candidate" and node.term
-            moments["joint campaign"] = node.configuration.joint and moments["campaign"]
+            moments["joint campaign"] = moments["campaign"] and node.configuration.joint
             moments["unsynced vote"] = node.vote not in (None, node.id) and not node.outbox.hard_state_is_durable
             moments["unsynced entries"] = log.last_index > log.durable_index
             moments["download"] = node.snapshots.download is not None
@@ -257,8 +257,9 @@ class TargetedFaults:
             moments["chunk"] = node.snapshots.download
             moments["votes"] = isinstance(node.role, Candidate) and len(node.role.votes)
             moments["voted"] = node.vote not in (None, node.id) and node.outbox.hard_state_is_durable and node.term
-            asked = self._network.past(host.id, VoteRequest) if node.role.leader is None and node.vote else ()
-            moments["rivals"] = any(at.message.term == node.term and at.link[0] != node.vote for at in asked)
+            if "rivals" in self._races and node.role.leader is None and node.vote:
+                asked = self._network.past(host.id, VoteRequest)
+                moments["rivals"] = any(at.message.term == node.term and at.link[0] != node.vote for at in asked)
             moments["promise"] = node.eligibility.promised_until_ms > node.now and node.eligibility.promised_until_ms
             moments["install"] = node.snapshots.installing is not None
             return moments

@@ -12,9 +12,9 @@ system stops if it cannot write them.
 
 from __future__ import annotations
 
-import copy
 import errno
 from collections.abc import Callable
+from functools import cache
 
 from .rng import RandomSource
 
@@ -31,6 +31,12 @@ class _File:
         self.unsynced: list[tuple[int, bytes]] = []
         self.used = 0  # bit set of the blocks that hold data
         self.lost = 0  # bit set of the blocks that cannot be written until the machine restarts
+
+    def copy(self) -> _File:
+        other = _File(0)
+        other.content, other.durable, other.unsynced = self.content[:], self.durable[:], self.unsynced[:]
+        other.used, other.lost = self.used, self.lost
+        return other
 
     def keep(self, offset: int, data: bytes) -> None:
         """Make data durable, except in blocks that are marked as lost."""
@@ -175,7 +181,11 @@ class FaultyDisk:
     def copy(self) -> FaultyDisk:
         """Return a copy, including unsynced data."""
         other = FaultyDisk(self._sector_bytes)
-        other._files, other._durable, other._changes = copy.deepcopy((self._files, self._durable, self._changes))
+        copy_of = cache(_File.copy)  # the directories share their files
+        other._files, other._durable, *other._changes = (
+            {name: copy_of(file) for name, file in directory.items()}
+            for directory in (self._files, self._durable, *self._changes)
+        )
         return other
 
     def flip(self, name: str, offset: int, mask: int) -> None:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raft.messages import Message, SnapshotChunk
 
@@ -99,7 +99,7 @@ class Network:
         self.trace: Recorder | None = None
         self._strays_until_us: dict[str, int] = {}  # by sender: arrival time of its last reordered message
         self._conditions_until_us: dict[float, int] = {}  # the same, by reorder probability
-        self._past: dict[tuple[str, type[Message]], deque[Packet]] | None = None
+        self._past: dict[tuple[str, type[Message]], deque[tuple[Any, ...]]] | None = None
         self._sent = 0
         self._scheduler = scheduler
         self._rng = rng
@@ -136,11 +136,11 @@ class Network:
                 self._lose(link, id, "astray")
                 continue
             rng = self._rng_of(link)
-            if rng.strikes("drop", network_conditions.drop):
+            if network_conditions.drop and rng.strikes("drop", network_conditions.drop):
                 self._lose(link, id, "loss")
                 continue
             self._carry(link, message, id, network_conditions.reorder)
-            if rng.strikes("duplicate", self._duplicate_of(message)):
+            if network_conditions.duplicate and rng.strikes("duplicate", self._duplicate_of(message)):
                 if self.trace is not None:
                     self.trace.record("duplicate", node=sender, to=receiver, id=id)
                 self._carry(
@@ -149,7 +149,7 @@ class Network:
 
     def _duplicate_of(self, message: Message) -> float:
         duplicate = self.network_conditions.duplicate
-        return max(duplicate, CHUNK_DUPLICATION) if duplicate and isinstance(message, SnapshotChunk) else duplicate
+        return max(duplicate, CHUNK_DUPLICATION) if isinstance(message, SnapshotChunk) else duplicate
 
     def _rng_of(self, link: tuple[str, str]) -> RandomSource:
         rng = self._rngs.get(link)
@@ -183,7 +183,7 @@ class Network:
         arrival = self._scheduler.now_us + rng.long_tailed(network_conditions.least_us, network_conditions.usual_us)
         last = self._last_arrival_us.get(link, 0)
         late_us = rng.between(0, network_conditions.late_us) if network_conditions.reorder else 0
-        if rng.strikes("reorder", reorder):
+        if reorder and rng.strikes("reorder", reorder):
             arrival += late_us
             self._strays_until_us[link[0]] = max(arrival, self._strays_until_us.get(link[0], 0))
             self._conditions_until_us[network_conditions.reorder] = max(
@@ -227,11 +227,11 @@ class Network:
 
     def remember(self) -> None:
         """Start recording recently delivered messages, so that `past` can return them."""
-        self._past = {}
+        self._past = defaultdict(lambda: deque(maxlen=REMEMBERED))
 
     def past(self, receiver: str, kind: type[Message]) -> Sequence[Packet]:
         """Return the most recent messages of a type that reached a member's host, oldest first."""
-        return (self._past or {}).get((receiver, kind), ())
+        return [Packet(*fields) for fields in (self._past or {}).get((receiver, kind), ())]
 
     def replay(self, packet: Packet) -> None:
         """Deliver a message again."""
@@ -256,8 +256,7 @@ class Network:
         else:
             self.delivered += 1
             if self._past is not None:
-                past = self._past.setdefault((link[1], type(message)), deque(maxlen=REMEMBERED))
-                past.append(Packet(link, message, id, place))
+                self._past[link[1], type(message)].append((link, message, id, place))
             if not self._deliver(link[1], message):
                 self._lose(link, id, "down")
             elif self.trace is not None:

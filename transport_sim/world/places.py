@@ -68,7 +68,7 @@ class HostAddresses:
 
     def of(self, id: str) -> str:
         """Return a host's current address."""
-        return self._at.get(id, initial_address(id))
+        return self._at.get(id) or initial_address(id)
 
     def move(self, hosts: Sequence[Host], swap: bool) -> None:
         """Move stopped hosts to new addresses, or with `swap`, rotate their addresses among them."""

@@ -26,11 +26,12 @@ class Scheduler:
     def at(self, time_us: int, action: Callable[..., object], *args: Any) -> None:
         """Run `action(*args)` at a virtual time, or now if that has passed."""
         self._scheduled += 1
-        heapq.heappush(self._heap, (max(time_us, self.now_us), self._scheduled, action, args))
+        heapq.heappush(self._heap, (time_us if time_us > self.now_us else self.now_us, self._scheduled, action, args))
 
     def after(self, delay_us: int, action: Callable[..., object], *args: Any) -> None:
         """Run `action(*args)` after a delay in microseconds."""
-        self.at(self.now_us + delay_us, action, *args)
+        self._scheduled += 1
+        heapq.heappush(self._heap, (self.now_us + (delay_us if delay_us > 0 else 0), self._scheduled, action, args))
 
     def next(self, action: Callable[[], None]) -> None:
         """Run `action()` at the end of the current event, before any other event."""

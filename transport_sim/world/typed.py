@@ -44,6 +44,14 @@ class TypedHooks:
     def __getattr__(self, name: str) -> Any:
         return getattr(self.inner, name)
 
+    @property
+    def schema(self) -> Any:
+        return self.inner.schema  # read in every batch, and `__getattr__` is slow
+
+    @property
+    def failures(self) -> Any:
+        return self.inner.failures
+
     def change(self, hook: str, argument: object) -> None:
         """Call a hook that changes the reference replica."""
         getattr(self.inner, hook)(argument)
