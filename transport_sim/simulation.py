@@ -23,7 +23,7 @@ from transport_sim.faults.fault_profile import draw_climate, draw_profile
 from transport_sim.faults.focus import focus_of
 from transport_sim.faults.idle_period import IdlePeriods
 from transport_sim.faults.injector import Injector
-from transport_sim.faults.kinds import KINDS
+from transport_sim.faults.kinds import KINDS, format_kinds
 from transport_sim.faults.lasting import Lasting
 from transport_sim.faults.lease_attack import LeaseAttack
 from transport_sim.faults.operator import Operator
@@ -137,6 +137,7 @@ class Simulation:
         self._kinds = checked_kinds(faults)
         self._seconds = seconds
         self._only = only
+        self._given = {"climate": climate, "storage": storage, "sync": sync}
         self._lost: str | None = None
         self._second_process = second_process
         self._user_test = user_test = UserTest(machine, tuple(clients), invariant, at_end, store_workload)
@@ -319,15 +320,16 @@ class Simulation:
     def _replay(self) -> str:
         """The command that repeats the run, or a Python expression if the run has a custom machine or sync policy."""
         nodes = len(self.cluster.setting.configuration.voters)
-        kinds = ",".join(self._kinds) or "none"
+        kinds = format_kinds(self._kinds)
         if not self._user_test and self._sync is None:
             command = f"quorate sim run --seed {self.seed} --nodes {nodes} --faults {kinds} --seconds {self._seconds!r}"
             return f"{command} --climate {self._profile.climate} --storage {self.cluster.setting.storage_option}"
-        run = f"{self.seed}, {nodes}, {('all' if self._kinds == KINDS else kinds)!r}, {self._seconds!r}"
-        asked = f", climate={self._profile.climate!r}, storage={self.cluster.setting.storage!r}, sync={self._sync!r}"
-        given = asked if self._sync is not None else ""
+        run = f"{self.seed}, {nodes}, {kinds!r}, {self._seconds!r}"
+        given = "".join(f", {name}={value!r}" for name, value in self._given.items() if value is not None)
+        if not self._second_process:
+            given += ", second_process=False"
         if self._only is not None:
-            given += f", climate={self._profile.climate!r}" * (not given) + f", only={sorted(self._only)}"
+            given += f", only={sorted(self._only)}"
         return f"Simulation({run}{self._user_test.shown() if self._user_test else ''}{given}).run()"
 
     @property

@@ -103,7 +103,8 @@ def test_json_output_is_complete_and_alone_on_stdout():
     assert summary["commits"] > 0
     assert "events per second and core" in ran.stderr
     assert set(summary["situations"]) == set(SITUATIONS)
-    assert "situation: two-leaders" in ran.stderr
+    for name, count in summary["situations"].items():
+        assert (f"situation: {name} " in ran.stderr) == bool(count)
 
 
 def test_replay_command_includes_fault_profile_and_storage(broken):

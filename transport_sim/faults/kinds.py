@@ -56,3 +56,8 @@ def parse_kinds(text: str) -> tuple[str, ...]:
         if kind not in KINDS:
             raise ValueError(f"unknown fault {kind!r}; use all, none, or a comma-separated list of {', '.join(KINDS)}")
     return kinds
+
+
+def format_kinds(kinds: tuple[str, ...]) -> str:
+    """The inverse of `parse_kinds`."""
+    return "all" if kinds == KINDS else ",".join(kinds) or "none"

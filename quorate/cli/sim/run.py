@@ -13,7 +13,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from quorate.cli.console import plain_console
 from quorate.cli.path_type import PathType
-from transport_sim.faults.kinds import parse_kinds
+from transport_sim.faults.kinds import format_kinds, parse_kinds
 from transport_sim.soaking.runner import Plan, Summary, UnwritableHistory, run_seeds
 from transport_sim.traces.writing import UnwritableTrace
 
@@ -109,7 +109,7 @@ def command(
             refuse("run", error)
     given = "".join(f" --{name} {value}" for name, value in (("climate", climate), ("storage", storage)) if value)
     replays = [
-        f"quorate sim run --seed {violation.seed} --nodes {nodes} --faults {','.join(kinds) or 'none'} "
+        f"quorate sim run --seed {violation.seed} --nodes {nodes} --faults {format_kinds(kinds)} "
         f"--seconds {seconds!r}{given}"
         for violation in summary.violations
     ]

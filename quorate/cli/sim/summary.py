@@ -34,8 +34,10 @@ def print_summary(summary: Summary, plan: Plan, replays: list[str]) -> None:
     for kind, count in sorted(summary.faults.items()):
         table.add_row(f"fault: {kind}", f"{count:,}")
     table.add_section()
-    for name in SITUATIONS:
+    reached = [name for name in SITUATIONS if summary.situations[name]]
+    for name in reached:
         table.add_row(f"situation: {name}", f"{summary.situations[name]:,}")
+    table.add_row("situations not reached (see --json)", str(len(SITUATIONS) - len(reached)))
     table.add_section()
     table.add_row("violations", f"{len(summary.violations):,}", style="bold red" if summary.violations else "green")
     console.print(table)
