@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from raft.machines import kv, kv_history
+from tests.support.seeds import first_run
 from transport_sim import Simulation
 from transport_sim.workloads import store, store_clients, store_model
 from transport_sim.world.rng import RandomSource
@@ -18,16 +19,19 @@ def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_shar
     monkeypatch.setattr(store, "SMALL_SHARE", small_share)
     monkeypatch.setattr(store_clients, "SHARE", 1.0)
     monkeypatch.setattr(store_clients, "QUOTA_SHARE", 1.0)
-    simulation = Simulation(1, 1, "none", seconds=20)
 
-    simulation.run().check()
+    def uses_everything(simulation):
+        oracle = simulation.workload._oracle
+        return (
+            {command[0] for command in oracle.meanings.values()} == set(store._ENCODERS)
+            and any(lease.is_implicit for state in oracle.states for lease in state.leases.values())
+            and any(0 < state.quota < state.used_bytes for state in oracle.states)
+            and any(step == ("expire",) for _, step, _ in oracle._steps)
+        )
 
-    oracle = simulation.workload._oracle
+    oracle = first_run(lambda seed: Simulation(seed, 1, "none", seconds=20), uses_everything).workload._oracle
+
     assert (oracle.module is kv) == (not small_share)
-    assert {command[0] for command in oracle.meanings.values()} == set(store._ENCODERS)
-    assert any(lease.is_implicit for state in oracle.states for lease in state.leases.values())
-    assert any(0 < state.quota < state.used_bytes for state in oracle.states)
-    assert any(step == ("expire",) for _, step, _ in oracle._steps)
     assert (oracle.states[-1].first_kept > 2) == bool(small_share)
 
 

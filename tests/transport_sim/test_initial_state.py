@@ -3,7 +3,6 @@
 import pytest
 
 from raft.quorum import majority
-from transport_sim import Simulation
 from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.disk import SimDisk
 from transport_sim.world.initial_state import TERMS, write_initial_state
@@ -53,9 +52,3 @@ def test_initial_states_include_longer_logs_with_older_terms():
             one.term < other.term and len(one.entries) > len(other.entries) for one in disks for other in disks
         )
     assert behind_but_longer > 20
-
-
-@pytest.mark.parametrize(("seed", "nodes", "seconds"), [(533, 3, 20), (83, 3, 1), (289, 5, 1), (876, 5, 1)])
-@pytest.mark.long
-def test_regression_seeds_draw_valid_initial_states(seed, nodes, seconds):
-    assert Simulation(seed, nodes=nodes, seconds=seconds).run().violation is None

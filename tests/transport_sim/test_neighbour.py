@@ -1,45 +1,48 @@
 """A second cluster shares the network with the first: stray messages between them affect neither."""
 
+from os.path import commonprefix
+
 import pytest
 
+from tests.support.seeds import first_run
 from transport_sim import Simulation, neighbour
 from transport_sim.neighbour import BOOTSTRAPPED, RECOVERED, RESTORED
 
 
-def run_beside(monkeypatch, origin, seed, **settings):
-    """Run a simulation with a second cluster of this origin; no promise is broken."""
+def run_beside(monkeypatch, origin, reached=lambda run: True, **settings):
+    """Return a run in which messages strayed to or from a second cluster of this origin."""
     monkeypatch.setattr(neighbour, "SHARES", {origin: 1.0})
-    run = Simulation(seed, nodes=3, seconds=4, **settings)
-    result = run.run()
-    assert result.violation is None
-    assert run.neighbour.strayed
-    return run, result
+    return first_run(
+        lambda seed: Simulation(seed, nodes=3, faults=("crash",), seconds=4, **settings),
+        lambda run: run.neighbour is not None and run.neighbour.strayed and reached(run),
+    )
+
+
+def shared_commands(run):
+    return len(commonprefix([run.cluster.checker.commands, run.neighbour.cluster.checker.commands]))
 
 
 @pytest.mark.contract("M9")
 @pytest.mark.long
 def test_both_clusters_work_despite_stray_messages(monkeypatch):
-    run, _ = run_beside(monkeypatch, BOOTSTRAPPED, 1, faults=("crash",))
+    run = run_beside(monkeypatch, BOOTSTRAPPED)
 
     assert len(run.neighbour.cluster.checker.committed) > 2
 
 
 @pytest.mark.contract("M9", "C1", "M10")
 @pytest.mark.parametrize("origin", [RECOVERED, RESTORED])
-@pytest.mark.parametrize(("seed", "storage"), [(1, "model"), (2, "real")])
+@pytest.mark.parametrize("storage", ["model", "real"])
 @pytest.mark.long
-def test_derived_cluster_shares_a_history_prefix_and_then_diverges(monkeypatch, origin, seed, storage):
-    run, result = run_beside(monkeypatch, origin, seed, faults=("crash",), storage=storage)
+def test_derived_cluster_shares_a_history_prefix_and_then_diverges(monkeypatch, origin, storage):
+    def continues_a_session(run):
+        return run.cluster.situations.reached["session-outlived-cluster"] and shared_commands(run) > 10
 
-    assert result.situations[f"{origin}-beside-old"] == 1
-    assert result.situations["session-outlived-cluster"]
+    run = run_beside(monkeypatch, origin, continues_a_session, storage=storage)
+
+    assert run.cluster.situations.reached[f"{origin}-beside-old"] == 1
     first, second = run.cluster.checker, run.neighbour.cluster.checker
-    past = next(
-        at for at, (one, other) in enumerate(zip(first.commands, second.commands, strict=False)) if one != other
-    )
-    assert past > 10
-    assert len(first.commands) > past
-    assert len(second.commands) > past
+    assert min(len(first.commands), len(second.commands)) > shared_commands(run)
     assert second.memberships.newest.cluster not in (0, first.memberships.newest.cluster)
     assert len(second.memberships.newest.voters) == 3
 

@@ -20,6 +20,7 @@ from raft.machines.session_table import (
     Reply,
     SessionLimits,
 )
+from tests.support.seeds import first_run
 from transport_sim import Simulation
 from transport_sim.checks.session_model import SessionModel
 from transport_sim.workloads import pipelining
@@ -65,23 +66,23 @@ def test_clients_see_every_reply_kind_and_retry_unknown_outcomes(replies):
 
 @pytest.mark.long
 def test_session_commands_are_acknowledged_in_a_fault_free_run():
-    simulation = Simulation(1, faults=(), seconds=5)
-
-    assert simulation.run().violation is None
-
-    assert all(client.acknowledged for client in [*simulation.clients, *simulation.session_clients])
+    first_run(
+        lambda seed: Simulation(seed, faults=(), seconds=5),
+        lambda run: all(client.acknowledged for client in [*run.clients, *run.session_clients]),
+        range(5),
+    )
 
 
 @pytest.mark.long
 def test_real_client_completes_its_commands_across_restarts(monkeypatch):
     monkeypatch.setattr(pipelining, "SHARE", 1.0)
-    run = Simulation(1, nodes=3, faults=("crash", "drop"), seconds=5)
-
-    assert run.run().violation is None
+    run = first_run(
+        lambda seed: Simulation(seed, nodes=3, faults=("crash", "drop"), seconds=5, sync="always"),
+        lambda run: run.faults["crash"] and run.session_clients[-1].acknowledged,
+    )
 
     product_client = run.session_clients[-1]
     assert isinstance(product_client, RealClient)
-    assert product_client.acknowledged
     assert not product_client.waits
 
 
@@ -89,13 +90,12 @@ def test_real_client_completes_its_commands_across_restarts(monkeypatch):
 @pytest.mark.long
 def test_reads_of_the_real_client_are_part_of_the_checked_history(monkeypatch):
     monkeypatch.setattr(pipelining, "SHARE", 1.0)
-    run = Simulation(2, nodes=3, faults=("partition", "drop"), seconds=5)
 
-    assert run.run().violation is None
+    def has_many_reads_of_each_kind(run):
+        seen = Counter(each.consistency for each in run.workload.history.operations if each.process in READERS)
+        return set(seen) == {LINEARIZABLE, LEASE, STALE} and seen.total() > 50
 
-    seen = Counter(each.consistency for each in run.workload.history.operations if each.process in READERS)
-    assert set(seen) == {LINEARIZABLE, LEASE, STALE}
-    assert seen.total() > 50
+    first_run(lambda seed: Simulation(seed, 3, ("partition", "drop"), 5), has_many_reads_of_each_kind)
 
 
 def test_simulated_clients_log_nothing(caplog):

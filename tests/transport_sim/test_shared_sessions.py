@@ -130,10 +130,12 @@ def simulate(seed):
 
 
 def test_repeated_commands_take_effect_once():
-    result, outcomes = simulate(1)
-
-    result.check()
-    assert outcomes["repeated"] > 0
+    for seed in range(20):
+        result, outcomes = simulate(seed)
+        result.check()
+        if outcomes["repeated"]:
+            return
+    pytest.fail("no command was repeated")
 
 
 @pytest.mark.long

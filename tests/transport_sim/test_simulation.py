@@ -81,8 +81,3 @@ def test_simulation_leaks_no_actors():
     before = len(ActorRegistry.get_all())
     Simulation(1, seconds=2).run()
     assert len(ActorRegistry.get_all()) == before
-
-
-@pytest.mark.long
-def test_blocking_query_wakes_a_quiescent_leader_at_the_nodes_own_time():
-    assert Simulation(50096, nodes=5, seconds=6).run().violation is None

@@ -74,7 +74,7 @@ def test_client_process_can_wait_on_a_blocking_query():
 
 def test_traces_show_calls_and_results_in_source_code_syntax():
     lines = []
-    Simulation(1, 3, seconds=2, machine=Stock, clients=[one_at_a_time], trace=lines.append).run().check()
+    Simulation(1, 3, "none", seconds=2, machine=Stock, clients=[one_at_a_time], trace=lines.append).run().check()
     calls = {line["command"].partition("(")[0] for line in lines if line.get("event") == "call"}
     assert calls == {"reservation", "reserve"}
     results = {line.get("result") for line in lines if line.get("event") == "return"}

@@ -4,6 +4,7 @@ import pytest
 
 from quorate import Machine, Simulation, command
 from raft.errors import InvalidConfig
+from tests.support.seeds import first_violation
 
 
 class First(Machine):
@@ -77,12 +78,8 @@ def call(client):
 
 
 def found(*versions, clients=(count, count)):
-    for seed in range(20):
-        simulation = Simulation(seed, 3, seconds=5, machine=versions, clients=clients, second_process=False)
-        violation = simulation.run().violation
-        if violation is not None:
-            return violation.message
-    raise AssertionError("nothing was found")
+    settings = {"seconds": 5, "machine": versions, "clients": clients, "second_process": False}
+    return first_violation(lambda seed: Simulation(seed, 3, **settings), range(20)).message
 
 
 def test_behaviour_change_between_versions_is_reported_with_both_results():

@@ -7,6 +7,7 @@ import pytest
 
 from actors import EntryTooLarge, OutcomeUnknown, ResultNotKept, SessionExpired, StaleRead, Unavailable
 from raft.errors import InvalidConfig
+from tests.support.seeds import first_violation
 from transport_sim import Simulation, SimulationFailed
 
 SEEDS = range(12)
@@ -53,12 +54,9 @@ def simulations(machine, clients=(trade, trade), seeds=SEEDS, **settings):
 
 
 def found(machine, clients=(trade, trade), seeds=range(40), **settings):
-    """Return the first violation, and how often it is found; every one must be of the same kind."""
-    for simulation in simulations(machine, clients, seeds, **settings):
-        violation = simulation.run().violation
-        if violation is not None:
-            return violation
-    raise AssertionError("nothing was found")
+    return first_violation(
+        lambda seed: Simulation(seed, 3, seconds=8, machine=machine, clients=clients, **settings), seeds
+    )
 
 
 def test_correct_machine_passes():
@@ -521,3 +519,11 @@ class Hoarding(Account):
 def test_incomplete_snapshot_is_suggested_as_a_cause_only_after_a_restore():
     assert "or on something that a snapshot lacks" in found(Hoarding).message
     assert "a snapshot lacks" not in found(Chancy).message
+
+
+@pytest.mark.parametrize("climate", ["calm", "hostile"])
+def test_replay_expression_repeats_a_run_with_an_explicit_fault_profile(climate):
+    result = Simulation(1, 3, seconds=1, climate=climate, machine=Account, clients=[trade], second_process=False).run()
+
+    assert result.replay.endswith(f"climate={climate!r}, second_process=False).run()")
+    assert eval(result.replay).digest == result.digest

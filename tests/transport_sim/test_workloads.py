@@ -2,13 +2,19 @@
 
 import pytest
 
+from actors import StaleRead
 from raft.config import Config
+from raft.machines.kv import KeyValue
+from raft.machines.kv_commands import get
+from tests.support.seeds import first_run, first_violation
 from transport_sim import Simulation
 from transport_sim.histories.files import read_history
 from transport_sim.histories.operation import Operation
-from transport_sim.workloads.store import CheckedStore
+from transport_sim.workloads.store import CheckedStore, Oracle
 from transport_sim.workloads.verdict import allowance_s, judge
+from transport_sim.workloads.workload import Workload
 from transport_sim.world.checker_state import InvariantError
+from transport_sim.world.rng import RandomSource
 
 CALM_S = 0.1
 
@@ -34,9 +40,10 @@ def test_history_file_matches_the_recorded_history(tmp_path):
     from transport_sim.soaking.runner import Plan, run_seeds
 
     path = tmp_path / "history.ndjson"
-    summary = run_seeds([3], Plan(3, ("drop", "crash"), 4), 1, lambda _: None, history=path)
-    simulation = Simulation(3, 3, ("drop", "crash"), 4)
-    simulation.run()
+    simulation = first_run(
+        lambda seed: Simulation(seed, 3, ("drop", "crash"), 4), lambda run: len(run.workload.history.operations) > 5
+    )
+    summary = run_seeds([simulation.seed], Plan(3, ("drop", "crash"), 4), 1, lambda _: None, history=path)
 
     (model,) = summary.models
     read = read_history(path, model)
@@ -143,10 +150,14 @@ def test_outdated_read_results_are_detected_in_the_run_history(monkeypatch):
     read, first_answers = CheckedStore.read, {}
     monkeypatch.setattr(CheckedStore, "read", lambda store, query: first_answers.setdefault(query, read(store, query)))
 
-    assert Simulation(0, 3, "none", seconds=2).run().violation.invariant == "C3"
+    assert first_violation(lambda seed: Simulation(seed, 3, "none", seconds=2)).invariant == "C3"
 
 
-@pytest.mark.long
-def test_slow_clock_that_understates_staleness_causes_no_violation():
-    # A member that was removed reads for 15 seconds, of which its clock counts 12.6.
-    assert Simulation(2197).run().violation is None
+def test_history_corrects_the_staleness_that_a_slow_clock_reports():
+    rng = RandomSource(0)
+    workload = Workload(rng, Oracle(rng), lambda: 0.0, CALM_S, drift_ppm=200_000)
+    read = workload.history.begin(1, "get", "key", consistency="stale")
+
+    workload.end_read(read, StaleRead(KeyValue().read(get(b"key")), staleness_s=12))
+
+    assert workload.history.operations[-1].age == pytest.approx(15)
