@@ -15,6 +15,7 @@ from transport_sim.checks.invariants import Checker
 from transport_sim.checks.quorums import suffices
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import WITNESS_DISKS, Host
+from transport_sim.world.places import initial_address
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
@@ -86,9 +87,22 @@ class Replacement:
             host.lose_disk()
             self.joiners.add(host.disk.incarnation)
             host.start()
+            self._remove_if_moved(host, host.disk.incarnation)
         if not injector.is_stopped:
             pause_us = 200_000 if self.waiting is None else 4_000_000  # leaves time for other membership changes
             self._scheduler.after(self._rng.between(0, pause_us), self.wipe_regularly, injector)
+
+    def _remove_if_moved(self, host: Host, joiner: int) -> None:
+        """Remove the old member, as the manual asks: a host replaces itself only at the same address."""
+        leader = self._leader()
+        if host is not self.waiting or host.disk.incarnation != joiner:
+            return
+        if leader is not None and not self._operator.waits:
+            known = leader.node.configuration
+            has_moved = host.address != known.addresses.get(host.id, initial_address(host.id))
+            if has_moved and known.incarnations.get(host.id, joiner) != joiner:
+                self._operator.ask(leader, [Change(host.id, REMOVED)])
+        self._scheduler.after(5 * self._timeout_us, self._remove_if_moved, host, joiner)
 
     def joined(self, host: Host) -> None:
         """End a self-replacement, if the host is in one, and check that it has succeeded."""
