@@ -8,16 +8,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from raft.changes import REMOVED, VOTER, Change
+from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.machines.session_commands import plain
 from transport_sim.checks.quorums import suffices
 from transport_sim.faults import partitions
+from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host, Reply
 
 from .cluster import Cluster
 from .recovery import HEALING_TIMEOUTS, Recovery
 
 SHARE = 0.2  # share of runs for each membership procedure; address changes happen in all runs that allow them
+INVALID_TEXTS = ("two\nlines", "x" * 256)  # as an id or an address
 BACKLOG = 60  # commands that an overloaded member receives just before its election
 
 
@@ -39,7 +41,8 @@ class Epilogue:
         procedures = [each for each in possible if self._rng.happens(SHARE)]
         if self._cluster.network.places is not None:
             procedures += [self._move_and_return, self._move_past_new_leader]
-        for procedure in self._rng.shuffle(procedures):
+        mistakes = [self._make_mistakes] if self._rng.fork("mistakes").happens(SHARE) else []
+        for procedure in self._rng.shuffle(procedures) + mistakes:
             self._recovery.converge()
             leader = self._cluster.leader()
             assert leader is not None
@@ -91,6 +94,26 @@ class Epilogue:
             spare.crash()
             self._add(leader, spare)
             spare.start()
+
+    def _make_mistakes(self, leader: Host, followers: list[Host]) -> None:
+        """Request invalid changes, then one that would leave only the leader and a dead voter (M17)."""
+        id, voters = leader.id, leader.node.configuration.voters
+        for changes in (
+            [Change(id, VOTER), Change(id, VOTER)],
+            [Change(id, "votre")],
+            [Change("new", LEARNER)],
+            [Change(id, VOTER, incarnation=leader.disk.incarnation + 1)],
+            [Change(id, VOTER, witness=True)],
+            [Change(id, VOTER, priority=1001)],
+            [Change(id, VOTER, "shared"), Change("new", LEARNER, "shared", 1)],
+            *([Change(id, VOTER, text)] for text in INVALID_TEXTS),
+            *([Change(text, LEARNER, incarnation=1)] for text in INVALID_TEXTS),
+        ):
+            if self._change(leader, *changes):
+                raise InvariantError("M2", f"{id} does not refuse {changes!r:.200}")
+        if len(voters) > 2 and followers[0].id in voters and self._can_spare(followers[:1]):
+            followers[0].crash()
+            self._change(leader, *(Change(voter, LEARNER) for voter in voters if voter not in (id, followers[0].id)))
 
     def _retire_new_leader(self, leader: Host, followers: list[Host]) -> None:
         """Make a new member the leader, have it remove itself, and restart it once the removal is on its disk."""
@@ -168,8 +191,8 @@ class Epilogue:
     def _add(self, leader: Host, host: Host) -> bool:
         return self._change(leader, Change(host.id, VOTER, host.address, host.disk.incarnation, host.is_witness))
 
-    def _change(self, leader: Host, change: Change) -> bool:
-        return self._succeeds(lambda reply: leader.change([change], reply))
+    def _change(self, leader: Host, *changes: Change) -> bool:
+        return self._succeeds(lambda reply: leader.change(list(changes), reply))
 
     def _succeeds(self, request: Callable[[Reply], bool]) -> bool:
         errors: list[Exception | None] = []

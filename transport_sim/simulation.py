@@ -10,6 +10,7 @@ from __future__ import annotations
 import gc
 import re
 from collections.abc import Callable, Collection, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from actors.log import MUTED
@@ -26,6 +27,7 @@ from transport_sim.faults.injector import Injector
 from transport_sim.faults.kinds import KINDS, format_kinds
 from transport_sim.faults.lasting import Lasting
 from transport_sim.faults.lease_attack import LeaseAttack
+from transport_sim.faults.malformed import deliver_malformed
 from transport_sim.faults.operator import Operator
 from transport_sim.faults.replacement import Replacement
 from transport_sim.faults.rolling import RollingRestart
@@ -255,6 +257,8 @@ class Simulation:
             )
         self.deploys = Deploys(cluster, self._injector) if is_typed else None
         self.neighbour = None if user_test or is_typed else draw_neighbour(cluster, root, seconds)
+        if not user_test and self._kinds == KINDS and self.neighbour is None and root.fork("malformed").happens(0.5):
+            cluster.overheard = partial(deliver_malformed, cluster.host, set())
         cluster.role_changed = self._role_changed
         cluster.storage_failed = self._injector.storage_failed
         if trace is not None:

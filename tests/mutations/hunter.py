@@ -99,7 +99,7 @@ def hunt(edits, seeds):
             continue
         # Only a promise, an assertion or a comparison of states (M16) counts. Any other error shows no check at work.
         is_check = (violation.place or "").startswith(("AssertionError", "StateDiffers"))
-        if re.fullmatch("[A-Z][0-9]+", violation.invariant) or is_check:
+        if re.fullmatch("[A-Z][0-9]+|reports", violation.invariant) or is_check:
             return seed, violation.invariant, violation.message
         own_error = own_error or violation.message
     return None, "", own_error

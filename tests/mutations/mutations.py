@@ -26,6 +26,7 @@ from .moving import MOVING
 from .mutation import Mutation, in_actors, in_core
 from .progress import PROGRESS
 from .races import RACES
+from .reports import REPORTS
 from .restored import RESTORED
 from .restoring import RESTORING
 from .saving import SAVING
@@ -410,6 +411,7 @@ MUTATIONS = (
     *RESTORED,
     *SAVING,
     *STANDING,
+    *REPORTS,
     *STORAGE_AND_CLOCKS,
     *STORAGE_FILES,
     *UNTRUSTED,

@@ -16,6 +16,8 @@ from .evidence import Evidence
 from .health import Health
 from .invariants import Checker
 from .membership_requests import MembershipRequests
+from .reasons import is_true
+from .reports import SAMPLE_EVENTS, Reports
 from .rules import Rules
 from .transfers import Transfers
 
@@ -42,6 +44,7 @@ class Audit:
         self._ages = Ages(now_us, checker.committed, timeout_ms)
         self._evidence = Evidence(now_us, hosts, checker)
         self._rules: dict[str, Rules] = {}
+        self._reports: dict[str, Reports] = {}
         self._requests = MembershipRequests(checker.memberships)
         self._transfers = Transfers(timeout_ms)
         self._health = Health(hosts, timeout_ms, longest_pause_ms)
@@ -61,6 +64,7 @@ class Audit:
 
     def started(self, host: Host) -> None:
         self._rules[host.id] = Rules(host.node)
+        self._reports[host.id] = Reports(host)
         self._ages.started(host)
         self._evidence.started(host)
         self._transfers.started(host)
@@ -80,6 +84,7 @@ class Audit:
             look(host, message)
 
     def observe(self, host: Host, event: Event) -> None:
+        self._reports[host.id].events.append(event)
         look = self._by_event.get(type(event))
         if look is not None:
             look(host, event)
@@ -92,6 +97,13 @@ class Audit:
         self._requests.turn_ended()
         self._transfers.turn_ended(host)
         self._health.turn_ended(host)
+        if len(self._reports[host.id].events) >= SAMPLE_EVENTS:
+            self._reports[host.id].check()
+
+    def failed(self, host: Host, request: object, error: Exception, asked_ms: int) -> None:
+        """Check the error that answers a request."""
+        if not is_true(error, host.node, request, host.node.now - asked_ms):
+            raise InvariantError("C2", f"{host.id} wrongly answers {request!r:.100} with {error!r}")
 
     # Requests: each method wraps the reply callback
 

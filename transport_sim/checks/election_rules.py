@@ -55,6 +55,8 @@ class ElectionRules:
             self._round = (message.term, message.round)
             if message.pause_ms:
                 self._check_timer_restarted(2 * message.pause_ms)
+            elif message.commit <= node.log.readable_index:
+                self._require(node.staleness_ms(node.now) == 0, "L5", "has applied everything, but counts as stale")
 
     def on_member_down(self, message: MemberDown) -> None:
         role = self._node.role

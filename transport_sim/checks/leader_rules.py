@@ -42,6 +42,7 @@ class LeaderRules:
         self._checked_round = 0
         self._pause_ms = 0  # as last announced
         self._sent_timeout_now = False
+        self._back_off = (node.back_off.due_ms, node.back_off.due_ms - node.now)  # its end and its length
         self._peers: dict[str, _Peer] = {}
         self._follow_configuration()
 
@@ -157,6 +158,11 @@ class LeaderRules:
         self._require(end_ms == now or leader.lease_holds(now), "L2", "does not use its lease")
         if is_new_round and self._configuration.witnesses:
             self._check_witness_mode()
+        if self._node.back_off.due_ms != self._back_off[0]:
+            due_ms, pause_ms = self._back_off[0], min(2 * self._back_off[1], 64 * config.election_timeout_ms)
+            self._back_off = (self._node.back_off.due_ms, pause_ms)
+            has_waited = now >= due_ms or self._node.disk_space.is_full
+            self._require(has_waited and self._back_off[0] == now + pause_ms, "E12", "transfers without backing off")
 
     def _check_witness_mode(self) -> None:
         node, timeout_ms = self._node, self._config.election_timeout_ms

@@ -50,17 +50,17 @@ class SimTimer:
         self._clock = clock
         self._tell = tell
         self._setting = 0
-        self._deadline_ms = 0
+        self.deadline_ms = 0
 
     def follow_clock(self) -> None:
         """Reschedule the timer after a clock jump."""
         if self._setting:
-            self.set(self._deadline_ms)
+            self.set(self.deadline_ms)
 
     def set(self, deadline_ms: int) -> None:
         """Set the deadline, replacing the previous one."""
         self._setting += 1
-        self._deadline_ms = deadline_ms
+        self.deadline_ms = deadline_ms
         self._scheduler.at(self._clock.when_us(deadline_ms), self._ring, self._setting)
 
     def _ring(self, setting: int) -> None:

@@ -18,7 +18,7 @@ from raft.driver.actor import RaftActor
 from raft.driver.deferred_responses import can_defer
 from raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
 from raft.driver.server import TypedActor, server_actor
-from raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, StorageFailed
+from raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, ReadFailed, StorageFailed
 from raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
 from raft.log import Log
 from raft.machines.session_table import SessionLimits
@@ -151,7 +151,7 @@ class Host:
 
     node: Node
     machine: Machine
-    _timer: SimTimer
+    timer: SimTimer
 
     def __init__(self, id: str, world: World, is_witness: bool, drift_ppm: int) -> None:
         self.id = id
@@ -274,7 +274,7 @@ class Host:
                     self.start()
                     return
                 machine = self.replay
-        self._timer = timer = SimTimer(world.scheduler, self._clock, self.tell)
+        self.timer = timer = SimTimer(world.scheduler, self._clock, self.tell)
         self._restorer = SimRestorer(world.scheduler, self._restore_duration_us, self.machine, self.tell)
         ports = (self.node, self._clock, timer, self, self.disk, machine, self)
         behaviour = RaftActor(*ports) if world.boards else server_actor(*ports, self._restorer, self._is_late)
@@ -406,7 +406,7 @@ class Host:
         self._clock.jump(by_us)
         self.changes += 1
         if self.actor is not None:
-            self._timer.follow_clock()
+            self.timer.follow_clock()
         if self._world.trace is not None:
             direction = "forward" if by_us >= 0 else "back"
             self._world.trace.record("clock", node=self.id, direction=direction, microseconds=abs(by_us))
@@ -482,13 +482,15 @@ class Host:
         return self._ask(ChangeMembership(changes, self._watched("change", changes, reply)))
 
     def _watched(self, what: str, subject: object, reply: Reply) -> Reply:
-        world = self._world
+        world, asked_ms = self._world, self._latest_ms
 
         def answered(error: Exception | None, result: object) -> None:
             if isinstance(error, InvariantError):
                 raise error  # the node would report the violation as a mere query error
             if isinstance(error, ProposalRefused):
                 error.__traceback__ = None  # a reference cycle, which would keep the whole stack
+            if error is not None and (what != "read" or isinstance(error, ReadFailed)):  # a query may raise anything
+                world.audit.failed(self, subject, error, asked_ms)
             if world.has_clients:
                 world.coverage.answered(error, result)
                 reply(error, result)
@@ -515,6 +517,7 @@ class Host:
 
     def observe(self, event: Event) -> None:
         """Forward a node's event. The checker does not rely on events; it inspects the node directly."""
+        self._world.audit.observe(self, event)
         if isinstance(event, RoleChanged):
             self._world.leadership.observe(event)
             self._world.role_changed(self, event.role)
@@ -531,7 +534,6 @@ class Host:
         ):
             raise snapshots.failure  # the node would treat the violation as a mere snapshot failure
         self.on_event(event)
-        self._world.audit.observe(self, event)
         self._world.coverage.observe(self, event)
 
     # Callbacks

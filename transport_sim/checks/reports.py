@@ -1,0 +1,78 @@
+"""Checks what a node reports to its runtime against its state: its events, its status and the deadline of its timer."""
+
+from typing import Any
+
+from raft.events import observer as events
+from transport_sim.world.host import Host
+
+from .step import Step
+
+SAMPLE_EVENTS = 48  # events between two checks, which would take too long after every batch
+
+
+class Reports:
+    """Checks one node, from its start until it stops. `events` collects what it has reported since the last check."""
+
+    def __init__(self, host: Host) -> None:
+        self.events: list[Any] = []
+        self._host, self._node, self._require = host, host.node, Step(host.node).require
+        self._values, self._counts = self._state()
+
+    def _state(self) -> tuple[dict[type, dict[str, object]], dict[tuple[type, type | None], int]]:
+        """Return the fields of the latest event of each type, and numbers that one type raises and another lowers."""
+        node, log, leader = self._node, self._node.log, self._node.leading
+        return {
+            events.RoleChanged: {"term": node.term, "role": node.role.name, "leader": node.role.leader},
+            events.ConfigurationChanged: {"configuration": node.configuration},
+            events.SpaceChanged: {"full": node.disk_space.is_full},
+            events.FeatureLevelRaised: {"feature_level": node.features.level},
+            events.SnapshotTaken: {"index": self._host.snapshot_index},
+            events.Committed: {"index": log.commit_index},
+            events.Applied: {"last": log.applied_index},
+            events.WriteCompleted: {"number": log.writes.done},
+        }, {
+            (events.WriteBegun, None): log.writes.issued,
+            (events.ReadServed, None): node.reads.served + node.reads.served_by_lease,
+            (events.MessageDropped, None): sum(node.dropped.values()),
+            (events.CampaignWon, events.LeadershipLost): leader is not None,
+            (events.ChangeBegun, events.ChangeEnded): leader is not None and leader.reconfiguration.ticket > 0,
+        }
+
+    def check(self) -> None:
+        """Raise `InvariantError` if a report is wrong or missing. Call this at the end of a batch."""
+        values, counts = self._state()
+        kinds: list[type | None] = list(map(type, self.events))
+        latest = dict(zip(kinds, self.events, strict=True))
+        for kind, due in values.items():
+            if events.SnapshotInstalled not in latest:  # which stands for several other events
+                shown = {name: getattr(latest[kind], name) for name in due} if kind in latest else self._values[kind]
+                self._require(shown == due, "reports", "reports {.__name__} with {}, but has {}", kind, shown, due)
+        for (up, down), count in counts.items():
+            missing = count - self._counts[up, down] - kinds.count(up) + kinds.count(down)
+            self._require(not missing, "reports", "miscounts {.__name__} by {}", up, missing)
+        self._values, self._counts, self.events = values, counts, []
+        self._check_timer()
+        if events.RoleChanged in latest or events.ConfigurationChanged in latest:
+            self._check_status()
+
+    def _check_timer(self) -> None:
+        """A late timer seldom shows, because the next message wakes the actor anyway."""
+        node, reads, set_ms = self._node, self._node.reads, self._host.timer.deadline_ms
+        oldest = [*reads._fresh[:1], *reads._asked[:1], *reads._leased[:1], *reads._confirmed[:1]]
+        due = [each.deadline for each in (node.role, node.transfer, node.eligibility.bootstrapper, *oldest) if each]
+        due.append(node.now if node.log.has_committed or reads.can_serve else None)
+        for peer in () if node.leading is None else node.leading.progress.values():
+            if peer.sent_commit < node.log.applied_index and peer.state == "replicate" and peer.may_send(node.config):
+                due.append(node.now + node.config.commit_delay_ms)
+        is_late = any(due_ms is not None and set_ms > max(due_ms, node.now) for due_ms in due)
+        self._require(not is_late, "reports", "sets its timer to {} ms, but has work due at {}", set_ms, due)
+
+    def _check_status(self) -> None:
+        node, status, members = self._node, self._node.status(), self._node.configuration
+        parts: list[Any] = [status, *status.followers]
+        own, *peers = ({name: getattr(each, name) for name in each.__slots__} for each in parts)
+        leads = status.role == "leader"
+        shown = status.learner, status.witness, bool(status.witness_mode), [peer["id"] for peer in peers]
+        followers = [id for id in members.members if leads and id != node.id]
+        due = node.id in members.learners, node.id in members.witnesses, leads and bool(members.witnesses), followers
+        self._require(shown == due, "reports", "has a status that contradicts its configuration: {}", own)
