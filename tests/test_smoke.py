@@ -3,7 +3,8 @@
 from contextlib import ExitStack, closing
 
 from quorate import Client
-from tests.support.daemons import leader_of, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import leader_of
 from tests.support.waiting import T, until
 
 

@@ -74,7 +74,7 @@ PATHS = {
     "ops": SYSTEM,
     "packaging": SYSTEM,
     "shell": SYSTEM,
-    "support/test_patience.py": SYSTEM,
+    "support/test_timeouts.py": SYSTEM,
     "api/test_package.py": SYSTEM,
     "transport_sim/explore/test_command.py": SYSTEM,
     "transport_sim/explore/test_walk.py": SYSTEM,

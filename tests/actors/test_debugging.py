@@ -27,7 +27,7 @@ from raft.events.observer import Committed, ConfigurationChanged, MessageReceive
 from raft.membership import Configuration
 from raft.messages import Append, SnapshotChunk
 from raft.snapshot import Snapshot
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
 
 SECRET = b"secret"
@@ -121,10 +121,10 @@ def test_idle_loop_is_not_reported_as_blocked():
     watch = LoopWatch()
     gevent.sleep(0.001)
     assert watch._since_s is not None, "this test runs in the loop"
-    patience = Patience(5)
+    deadline = ScaledDeadline(5)
 
     def sees_it_wait():
-        while watch._since_s is not None and not patience.is_over:
+        while watch._since_s is not None and not deadline.expired:
             time.sleep(0.001)
         return watch._since_s is None
 

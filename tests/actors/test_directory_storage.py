@@ -19,7 +19,7 @@ from raft.snapshot import Snapshot
 from raft.storage.errors import WrongOwner
 from raft.storage.fingerprint import EMPTY, extended
 from raft.storage.snapshots import PIECE_BYTES
-from tests.support.descriptors import open_descriptors
+from tests.support.leaks import open_descriptors
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.real_time  # its disks take their time in threads

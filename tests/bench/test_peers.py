@@ -16,7 +16,7 @@ from bench.peers.report import of_footprints, of_local_reads, of_speeds
 from bench.peers.system import Footprint, Load
 from quorate.cli.bench.run import BenchmarkFailed, Measured
 from tests.gateway.programs import require_programs
-from tests.support.patience import run
+from tests.support.timeouts import run
 from tests.support.waiting import until
 
 ROOT = Path(__file__).resolve().parents[2]

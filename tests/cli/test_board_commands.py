@@ -110,7 +110,7 @@ def test_board_added_later_appears_in_all_files_and_waits_to_join(files):
     for other in ("b", "n1", "n2"):
         assert files.key("c", other) == files.key(other, "c")
     assert files.board("c")["join"] is True
-    assert files.board("b")["peers"]["c"]["join"] is True, "who founds the cluster must not count it"
+    assert files.board("b")["peers"]["c"]["join"] is True, "the initial members must not count it"
     assert "join" not in files.board("b")
     assert {stat.S_IMODE(file.stat().st_mode) for file in files.contents} == {0o600}
 

@@ -14,7 +14,7 @@ import pytest
 from quorate.cli.main import SIM_COMMANDS
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import apply
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 from transport_sim.checks.situations import SITUATIONS
 from transport_sim.faults.fault_profile import CLIMATES
 from transport_sim.faults.kinds import KINDS
@@ -260,8 +260,8 @@ def test_interrupted_simulation_exits_quietly(signal_number, code, group):
     command = [sys.executable, "-m", "quorate", "sim", "run", "--seeds", "100000", "--jobs", "2"]
     process = subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE, text=True, start_new_session=True)
     children = Path(f"/proc/{process.pid}/task/{process.pid}/children")
-    patience = Patience(60)
-    while len(children.read_text().split()) < 2 and not patience.is_over:
+    deadline = ScaledDeadline(60)
+    while len(children.read_text().split()) < 2 and not deadline.expired:
         time.sleep(0.01)
 
     # Ctrl-C reaches the whole group of a terminal; a supervisor signals the group, or the process that it knows.

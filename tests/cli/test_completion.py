@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.main import SHELLS, cli
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 
 ROOT = Path(__file__).resolve().parents[2]
 T = 60
@@ -51,9 +51,9 @@ class Bash:
         os.write(self._terminal, text.encode())
 
     def wait_for(self, text):
-        patience = Patience(T)
+        deadline = ScaledDeadline(T)
         while text not in self._shown:
-            assert not patience.is_over, f"no {text!r} in {self._shown!r}"
+            assert not deadline.expired, f"no {text!r} in {self._shown!r}"
             if select.select([self._terminal], [], [], 1)[0]:
                 self._shown += os.read(self._terminal, 65536).decode(errors="replace")
 

@@ -38,13 +38,13 @@ def test_log_level_changes_at_run_time_and_dump_contains_no_user_data(tmp_path, 
     assert "confidential" not in printed
 
     daemon.stop()
-    lines = [json.loads(text) for text in daemon.told.splitlines()]
+    lines = [json.loads(text) for text in daemon.logged.splitlines()]
     changes = [at for at, line in enumerate(lines) if line["message"].startswith("log level changed")]
     events = [{line.get("event") for line in part} for part in (lines[: changes[0]], lines[changes[0] : changes[1]])]
     assert ["Applied" in each for each in events] == [False, True]
     assert {line["level"] for line in lines[changes[1] + 1 :]} <= {"warning", "error"}
     assert {"node", "term", "role", "index"} <= set(lines[-1])
-    assert "confidential" not in daemon.told
+    assert "confidential" not in daemon.logged
 
 
 def test_dump_of_unreachable_daemon_exits_1(tmp_path, closing):

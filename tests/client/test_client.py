@@ -28,8 +28,8 @@ from raft.machines.session_table import SessionLimits
 from tests.support.front_ends import FRONT_ENDS
 from tests.support.machines import Sums
 from tests.support.nodes import CONFIG, configuration_of, leader_of
-from tests.support.patience import Stopwatch
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
+from tests.support.timeouts import Stopwatch
 from tests.support.waiting import T, until
 from transport_zmq import (
     AnotherCluster,

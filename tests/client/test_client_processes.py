@@ -41,7 +41,7 @@ class Worker:
     def _run(self):
         while True:
             self._steps += 1
-            # Every second client has so little patience that outcomes are unknown around a failover.
+            # Every second client has so short a timeout that outcomes are unknown around a failover.
             timeout = 20 if self.number % 2 else 0.3
             self._chance.choice((self._count, self._store, self._touch, self._touch))(timeout)
 

@@ -10,8 +10,8 @@ from raft.machines.session_commands import set_limits
 from raft.machines.session_table import SessionLimits
 from tests.support.front_ends import FRONT_ENDS
 from tests.support.nodes import CONFIG
-from tests.support.patience import Stopwatch
 from tests.support.served import cluster, endpoints_of
+from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
 from transport_zmq import Client
 from transport_zmq.refusal import MALFORMED, Refusal

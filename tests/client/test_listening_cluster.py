@@ -7,8 +7,8 @@ import sys
 import pytest
 
 from quorate import AsyncClient, Client, ClusterClosed, InvalidConfig, LocalCluster, UsageError
-from tests.support.daemons import CALM, CHECKOUT
-from tests.support.patience import run
+from tests.support.daemons import CHECKOUT, CLEAN_ENV
+from tests.support.timeouts import run
 from tests.support.waiting import until
 
 T = 60
@@ -40,7 +40,7 @@ def test_blocking_and_asyncio_clients_share_the_cluster(cluster):
 def test_command_line_connects_from_another_process(cluster):
     def quorate(*arguments):
         command = [sys.executable, "-m", "quorate", *arguments, "--endpoints", cluster.endpoints, "--timeout", str(T)]
-        return run(command, 2 * T, {**CALM, "PYTHONPATH": str(CHECKOUT)})
+        return run(command, 2 * T, {**CLEAN_ENV, "PYTHONPATH": str(CHECKOUT)})
 
     assert quorate("put", "from", "shell").returncode == 0
     assert cluster.get("from", T) == b"shell"

@@ -8,10 +8,10 @@ import pytest
 from actors.errors import Unavailable
 from raft.errors import InvalidConfig, OutcomeUnknown
 from tests.support.children import PIPE, Child
-from tests.support.daemons import CALM, CHECKOUT, free_ports
+from tests.support.daemons import CHECKOUT, CLEAN_ENV, free_ports
 from tests.support.keyring import Keyring
-from tests.support.patience import Stopwatch
 from tests.support.served import cluster, endpoints_of
+from tests.support.timeouts import Stopwatch
 from tests.support.waiting import T, until
 from transport_zmq import Client, Unauthorized
 from transport_zmq.errors import NotAdmitted
@@ -152,7 +152,9 @@ def test_cli_reports_a_rejection_in_one_line(node, ring, tmp_path, label):
         keys = ["--key-file", tmp_path / label, "--server-key", ring.keys["n1"].public]
 
     command = [sys.executable, "-P", "-m", "quorate", "put", "k", "v", "--endpoints", node.port.address]
-    child = Child([*command, "--timeout", str(LONG), *map(str, keys)], cwd=CHECKOUT, env=CALM, stdout=PIPE, stderr=PIPE)
+    child = Child(
+        [*command, "--timeout", str(LONG), *map(str, keys)], cwd=CHECKOUT, env=CLEAN_ENV, stdout=PIPE, stderr=PIPE
+    )
 
     told = child.stderr.read().decode()
     assert child.wait() == 5

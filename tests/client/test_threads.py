@@ -13,7 +13,7 @@ from actors.runtime.gevent_actor import GeventFuture
 from quorate.client import client as client_module
 from quorate.client.client_core import ClientCore
 from quorate.recipes import Barrier, Election, Lock
-from tests.support.descriptors import no_descriptor_leaked, open_descriptors
+from tests.support.leaks import no_descriptor_leaked, open_descriptors
 from tests.support.threads import directly, in_a_thread, in_threads
 from tests.support.waiting import until
 from transport_zmq import Client, ClientClosed, InvalidAddress

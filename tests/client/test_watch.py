@@ -15,9 +15,9 @@ from tests.client.watching import Collector
 from tests.support.front_ends import InAsyncio
 from tests.support.machines import Sums
 from tests.support.nodes import configuration_of, leader_of
-from tests.support.patience import Stopwatch
 from tests.support.raw_client import RawClient, one_node
 from tests.support.served import cluster, endpoints_of, leading
+from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
 from transport_zmq import Client, ClientClosed, ClientLimits, PortOverloaded
 from transport_zmq.server import client_port as port_module

@@ -10,7 +10,7 @@ from tests.support.waiting import until
 
 __all__ = ["connect", "members"]
 
-PATIENT_S = 20
+LONG_TIMEOUT_S = 20
 
 
 class Writer:
@@ -26,7 +26,7 @@ class Writer:
         for number in range(10_000):
             value = b"%d" % number
             try:
-                self._client.put(f"k{number % 3}", value, PATIENT_S)
+                self._client.put(f"k{number % 3}", value, LONG_TIMEOUT_S)
                 self.acknowledged.append(value)
             except OutcomeUnknown:
                 self.in_doubt.append(value)
@@ -39,23 +39,23 @@ class Writer:
 @pytest.mark.contract("C1")
 def test_watch_survives_kills_of_leaders_and_of_the_serving_node(members, connect, closing):
     client = connect()
-    client.put("k0", "before", PATIENT_S)
-    collector = closing(Collector(client.watch(prefix="k", timeout=PATIENT_S)))
-    begin = client.txn().get("k0").commit(PATIENT_S).revision + 1
+    client.put("k0", "before", LONG_TIMEOUT_S)
+    collector = closing(Collector(client.watch(prefix="k", timeout=LONG_TIMEOUT_S)))
+    begin = client.txn().get("k0").commit(LONG_TIMEOUT_S).revision + 1
     writer = closing(Writer(connect()))
     for _ in range(2):
         gevent.sleep(0.3)
         killed = leader_of(client, members)
         killed.kill()
         reached = len(writer.acknowledged) + 20
-        until(lambda reached=reached: len(writer.acknowledged) > reached, timeout=PATIENT_S)  # another one leads
+        until(lambda reached=reached: len(writer.acknowledged) > reached, timeout=LONG_TIMEOUT_S)  # another one leads
         killed.run()
     writer.close()
-    lease = client.grant(0.5, PATIENT_S)
-    client.put("k9", "last", PATIENT_S, lease=lease)  # it vanishes by itself
+    lease = client.grant(0.5, LONG_TIMEOUT_S)
+    client.put("k9", "last", LONG_TIMEOUT_S, lease=lease)  # it vanishes by itself
 
-    until(lambda: collector.events and collector.events[-1].key == b"k9", timeout=PATIENT_S)
-    until(lambda: collector.events[-1].value is None, timeout=PATIENT_S)
+    until(lambda: collector.events and collector.events[-1].key == b"k9", timeout=LONG_TIMEOUT_S)
+    until(lambda: collector.events[-1].value is None, timeout=LONG_TIMEOUT_S)
     revisions = [event.revision for event in collector.events]
     values = [event.value for event in collector.events[:-2]]
     assert revisions == list(range(begin, begin + len(revisions))), "none is lost, none told twice"
@@ -63,6 +63,6 @@ def test_watch_survives_kills_of_leaders_and_of_the_serving_node(members, connec
     assert len(set(values)) == len(values)
     # The one that the writer was killed in is neither acknowledged nor in doubt.
     assert len(set(values) - set(writer.acknowledged) - set(writer.in_doubt)) <= 1
-    again = closing(Collector(connect().watch(prefix="k", from_revision=begin, timeout=PATIENT_S)))
-    until(lambda: len(again.events) >= len(collector.events), timeout=PATIENT_S)
+    again = closing(Collector(connect().watch(prefix="k", from_revision=begin, timeout=LONG_TIMEOUT_S)))
+    until(lambda: len(again.events) >= len(collector.events), timeout=LONG_TIMEOUT_S)
     assert again.events == collector.events, "whoever comes later is told the same"

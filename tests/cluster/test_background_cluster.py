@@ -10,9 +10,8 @@ from actors import ClusterClosed, InvalidConfig, LocalCluster, OutcomeUnknown, U
 from actors.client import in_time
 from quorate.recipes import Lock
 from tests.support.forked import in_a_fork
-from tests.support.patience import Patience
 from tests.support.threads import in_a_thread, in_threads
-from tests.support.waiting import T
+from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.real_time  # the time of tests is that of one thread
 
@@ -28,10 +27,7 @@ def test_background_cluster_runs_while_the_main_thread_is_busy():
     with LocalCluster(3, background=True) as cluster:
         leader = cluster.wait_for_leader(T)
         cluster.kill(leader)
-        patience = Patience(T)
-        while cluster._nodes.leadership.leader() in (None, leader):  # nothing here waits by gevent
-            time.sleep(0.01)
-            assert not patience.is_over
+        until(lambda: cluster._nodes.leadership.leader() not in (None, leader), sleep=time.sleep)  # not by gevent
 
 
 def test_background_cluster_can_be_called_from_any_thread(cluster):

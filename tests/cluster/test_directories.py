@@ -176,7 +176,7 @@ def test_restarted_no_sync_node_is_rejected_until_re_added(tmp_path):
         cluster.kill("n2")
         cluster.restart("n2")
         assert incarnation(tmp_path / "n2") != before
-        assert raft_status(cluster, "n2").configuration.members == (), "it knows nobody, and founds nothing"
+        assert raft_status(cluster, "n2").configuration.members == (), "it knows nobody, and bootstraps nothing"
         until(lambda: cluster.status()[1].refused is not None)
         assert cluster.status()[1].state.startswith("refused by n")
         assert cluster.get("key", timeout=T) == b"value"

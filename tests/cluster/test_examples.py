@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import patience
+from tests.support import timeouts
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 
@@ -55,7 +55,7 @@ def test_the_example_runs_as_a_script(example):
     command = [sys.executable, str(CHECKOUT / "examples" / example)]
     environment = {"PYTHONPATH": str(CHECKOUT)}
 
-    ran = patience.run(command, 60, environment)
+    ran = timeouts.run(command, 60, environment)
 
     assert (ran.returncode, ran.stderr) == (0, "")
     lines = ran.stdout.splitlines()
@@ -66,7 +66,7 @@ def test_the_example_runs_as_a_script(example):
 def test_simulator_finds_the_bug_in_the_example():
     command = [sys.executable, str(CHECKOUT / "examples" / "simulate_your_own.py"), "buggy"]
 
-    ran = patience.run(command, 60, {"PYTHONPATH": str(CHECKOUT)})
+    ran = timeouts.run(command, 60, {"PYTHONPATH": str(CHECKOUT)})
 
     assert (ran.returncode, ran.stderr) == (0, "")
     assert "BuggyShop.restore does not restore what snapshot saved" in ran.stdout

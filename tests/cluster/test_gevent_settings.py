@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.support.patience import run
+from tests.support.timeouts import run
 
 PATCH = "from gevent import monkey; monkey.patch_all()"
 

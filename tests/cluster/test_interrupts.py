@@ -15,7 +15,7 @@ from actors import LocalCluster
 from actors.runtime import sigint
 from actors.runtime.default_loop import GEVENT
 from actors.runtime.loop import run
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import T
 
 pytestmark = pytest.mark.system
@@ -195,8 +195,8 @@ def test_second_interrupt_aborts_a_stuck_batch():
     program = Program(LOOP_IN_A_NODE)
     lines = program.lines()
     assert next(lines) == "ready"
-    patience = Patience(T)
-    while program.process.poll() is None and not patience.is_over:
+    deadline = ScaledDeadline(T)
+    while program.process.poll() is None and not deadline.expired:
         program.interrupt()  # as often as it takes: two that come at once count as one
         time.sleep(0.05)
 

@@ -28,7 +28,7 @@ def test_leader_survives_a_process_pause_and_accepts_the_next_write(cluster):
 
     cluster.put("key", "2", T)
     assert cluster.get("key", T) == b"2"
-    cluster.sleep(LONG_S)  # whoever lost patience would campaign by now
+    cluster.sleep(LONG_S)  # a follower that timed out would campaign by now
     assert leads(cluster) == led
 
 

@@ -9,7 +9,7 @@ from tests.containers.podman import attempt, podman
 from tests.support.daemons import CHECKOUT, Pages, leader_of
 from tests.support.waiting import until
 
-FOUNDERS = ("n1", "n2", "n3")
+INITIAL_MEMBERS = ("n1", "n2", "n3")
 HTTP_PORT = 7301
 TIMEOUT_S = 60.0
 WRITES = 20  # that show that clients go on
@@ -17,7 +17,7 @@ WRITES = 20  # that show that clients go on
 MACHINE = ("-v", f"{CHECKOUT / 'tests'}:/machine/tests:ro", "-e", "PYTHONPATH=/machine")
 HARDENED = ("--read-only", "--cap-drop=all", "--security-opt=no-new-privileges")
 SETTINGS = {
-    "PEERS": ",".join(f"{id}={id}:7101" for id in FOUNDERS),
+    "PEERS": ",".join(f"{id}={id}:7101" for id in INITIAL_MEMBERS),
     "INSECURE_BIND": "true",
     "MACHINE": "tests.faults.store:DigestStore",
     "SNAPSHOT_ENTRIES": "1000",  # so that who joins gets one
@@ -114,7 +114,7 @@ class Cluster:
         self.name = f"quorate-{os.getpid()}"
         self.image = image
         self.folder = folder
-        self.members = {id: Member(id, self) for id in FOUNDERS}
+        self.members = {id: Member(id, self) for id in INITIAL_MEMBERS}
         podman("network", "create", self.name)
 
     def start(self):
@@ -128,7 +128,7 @@ class Cluster:
         podman(
             *("run", "-d", "--name", f"{self.name}-clients", "--network", self.name, *HARDENED, *MACHINE),
             *("-v", f"{self.folder}:/found", "--entrypoint", "python3", self.image, "-m", "tests.containers.clients"),
-            *(",".join(f"{id}:7201" for id in FOUNDERS), seed, "/found"),
+            *(",".join(f"{id}:7201" for id in INITIAL_MEMBERS), seed, "/found"),
         )
 
     def verdict(self):

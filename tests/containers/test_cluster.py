@@ -2,7 +2,7 @@
 
 from contextlib import closing
 
-from tests.containers.cluster import FOUNDERS, Cluster
+from tests.containers.cluster import INITIAL_MEMBERS, Cluster
 from tests.containers.image import image
 
 LATER = ("n4", "n5")
@@ -13,7 +13,7 @@ def test_container_cluster_loses_no_write_under_faults(tmp_path):
         cluster.start()
         cluster.load(seed=1)
         leader = cluster.goes_on()
-        initial_members = [cluster.members[id] for id in FOUNDERS]
+        initial_members = [cluster.members[id] for id in INITIAL_MEMBERS]
 
         leader.kill()
         cluster.goes_on(without=leader)

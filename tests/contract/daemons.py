@@ -84,7 +84,7 @@ class DaemonCluster(RealTime, Cluster):
     def close(self):
         """Ends it; nothing that went wrong in a daemon may have shown as a traceback."""
         self.discard()
-        told = {id: daemon.told for id, daemon in self._daemons.items()}
+        told = {id: daemon.logged for id, daemon in self._daemons.items()}
         assert [id for id, text in told.items() if "Traceback" in text] == [], told
 
     def discard(self):

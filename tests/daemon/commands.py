@@ -15,4 +15,4 @@ def served(daemons):
     for daemon in daemons:
         daemon.start()
     for daemon in daemons:
-        until(lambda daemon=daemon: daemon.is_ready, daemon.told)
+        until(lambda daemon=daemon: daemon.is_ready, daemon.logged)

@@ -2,7 +2,7 @@
 
 import gevent
 
-from tests.support.patience import Stopwatch
+from tests.support.timeouts import Stopwatch
 from tests.support.waiting import T, until
 
 

@@ -8,7 +8,8 @@ from quorate.client.client import Client
 from quorate.daemon.client_addresses import ClientAddresses
 from raft.config import Config
 from raft.features import FEATURE_LEVEL
-from tests.support.daemons import Daemon, free_ports, quorate, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import Daemon, free_ports, quorate
 from tests.support.slow_link import SlowLink
 from tests.support.waiting import T, until
 from transport_zmq.peers.transport import PeerTransport

@@ -6,7 +6,8 @@ import gevent
 import pytest
 
 from quorate.client.client import Client
-from tests.support.daemons import leader_of, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import leader_of
 from tests.support.waiting import until
 
 T = 30.0
@@ -19,7 +20,7 @@ def daemons(tmp_path, closing):
     for daemon in three:
         daemon.start()
     for daemon in three:
-        until(lambda daemon=daemon: daemon.is_ready, f"is {daemon.id} ready: {daemon.told}")
+        until(lambda daemon=daemon: daemon.is_ready, f"is {daemon.id} ready: {daemon.logged}")
     return three
 
 
@@ -84,12 +85,12 @@ def test_cluster_serves_requests_survives_leader_loss_and_shuts_down_cleanly(dae
     second.signal(signal.SIGTERM)
     assert second.wait() == 0
     writer.has_gone_on()
-    assert "succeeded True" in second.told.rpartition("transfer ended:")[2].partition("\n")[0], second.told
+    assert "succeeded True" in second.logged.rpartition("transfer ended:")[2].partition("\n")[0], second.logged
     rest = [daemon for daemon in daemons if daemon is not second]
     third = until(lambda: leader_of(rest))
     assert third.status["term"] == term + 1
-    assert second.told.splitlines()[-1].endswith(f"{second.id}: clean shutdown")
-    assert not any("Traceback" in daemon.told for daemon in daemons)
+    assert second.logged.splitlines()[-1].endswith(f"{second.id}: clean shutdown")
+    assert not any("Traceback" in daemon.logged for daemon in daemons)
 
     # Nothing that was acknowledged is lost.
     writer.close()
@@ -99,11 +100,11 @@ def test_cluster_serves_requests_survives_leader_loss_and_shuts_down_cleanly(dae
     follower = next(daemon for daemon in rest if daemon is not third)
     follower.signal(signal.SIGSTOP)
     third.signal(signal.SIGTERM)
-    until(lambda: "shutting down" in third.told)
+    until(lambda: "shutting down" in third.logged)
     assert third.ask("/readyz") == (503, "not ready: it is shutting down\n")
     third.signal(signal.SIGINT)
     assert third.wait() == 130
-    assert third.told.splitlines()[-1].startswith("quorate: exiting immediately on a second signal")
+    assert third.logged.splitlines()[-1].startswith("quorate: exiting immediately on a second signal")
     follower.signal(signal.SIGCONT)
     until(lambda: "no leader is known" in follower.ask("/readyz")[1], "has it missed its leader")
     follower.signal(signal.SIGINT)

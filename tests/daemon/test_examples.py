@@ -3,14 +3,14 @@
 import sys
 
 from examples.fifo_queue import FifoQueue
-from tests.support import patience
-from tests.support.daemons import CALM, CHECKOUT, bootstrapper
+from tests.support import timeouts
+from tests.support.daemons import CHECKOUT, CLEAN_ENV, bootstrapper
 from tests.support.waiting import until
 
 
 def told_by(example, daemon):
     command = [sys.executable, str(CHECKOUT / "examples" / example), daemon.client_address]
-    ran = patience.run(command, 60, {**CALM, "PYTHONPATH": str(CHECKOUT)})
+    ran = timeouts.run(command, 60, {**CLEAN_ENV, "PYTHONPATH": str(CHECKOUT)})
     assert (ran.returncode, ran.stderr) == (0, "")
     return ran.stdout.splitlines()
 

@@ -4,8 +4,9 @@ import pytest
 
 from quorate import Client, StoreFull
 from tests.daemon.commands import run, served
-from tests.support.daemons import Daemon, free_ports, trio
-from tests.support.metrics import told
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import Daemon, free_ports
+from tests.support.metrics import scrape
 from tests.support.waiting import T, until
 
 QUOTA = 64 * 1024
@@ -39,7 +40,7 @@ def test_full_store_stays_up_and_keeps_its_quota_across_restart_and_restore(tmp_
     assert_full(client, usage)
     client.keep_alive(lease, T)
     client.cluster.backup(tmp_path / "full.backup", T)
-    until(lambda: all(told(daemon)["store_size_bytes",] == usage.bytes for daemon in daemons), "the replicas agree")
+    until(lambda: all(scrape(daemon)["store_size_bytes",] == usage.bytes for daemon in daemons), "the replicas agree")
 
     for daemon in daemons:
         assert daemon.runs

@@ -14,12 +14,12 @@ def test_daemon_reports_a_hung_disk_and_exits_on_sigterm(tmp_path, closing, in_n
     daemon.data.mkdir()
     disk = Disk(build(tmp_path), tmp_path / "disk", daemon.data)
     daemon.start(environment=disk.environment, program="tests.daemon.impatient_program")
-    until(lambda: daemon.is_ready, daemon.told)
+    until(lambda: daemon.is_ready, daemon.logged)
     with disk.hanging(), quorate("put", "a", "b", "--endpoints", daemon.client_address) as put:
-        until(lambda: f"check the disk of {daemon.data}" in daemon.told, daemon.told)
+        until(lambda: f"check the disk of {daemon.data}" in daemon.logged, daemon.logged)
 
         assert daemon.stop() == 1
         put.kill()
 
-    assert "ERROR   n1: the disk stalled on the last writes, exiting" in daemon.told.splitlines()[-1]
+    assert "ERROR   n1: the disk stalled on the last writes, exiting" in daemon.logged.splitlines()[-1]
     assert put.wait(T)

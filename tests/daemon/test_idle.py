@@ -5,8 +5,9 @@ from pathlib import Path
 import gevent
 import pytest
 
-from tests.support.daemons import leader_of, trio
-from tests.support.patience import Patience
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import leader_of
+from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
 
 SECOND = 1.0
@@ -29,11 +30,11 @@ def test_idle_member_rarely_wakes(tmp_path, closing):
     members = [closing(each).start() for each in trio(tmp_path)]
     until(lambda: all(each.is_ready for each in members) and leader_of(members))
 
-    patience = Patience(15)
+    deadline = ScaledDeadline(15)
     while True:
         before = {each: switches(each) for each in members}
         gevent.sleep(SECOND)
         woke = {each.id: switches(each) - before[each] for each in members}
         if max(woke.values()) <= FEW:
             return
-        assert not patience.is_over, f"in a second: {woke}"
+        assert not deadline.expired, f"in a second: {woke}"

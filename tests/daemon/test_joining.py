@@ -6,7 +6,8 @@ import pytest
 
 from quorate.client.client import Client
 from tests.daemon.load import Writer
-from tests.support.daemons import Daemon, free_ports, leader_of, quorate, ready, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import Daemon, free_ports, leader_of, quorate, ready
 from tests.support.waiting import until
 
 T = 30.0
@@ -31,7 +32,7 @@ def joining(id, folder, *options):
     """A member that waits to be added."""
     daemon = Daemon(id, folder, free_ports(3), "", ("--join", *options))
     started(daemon)
-    until(lambda: "waits to be added" in daemon.ask("/readyz")[1], daemon.told)
+    until(lambda: "waits to be added" in daemon.ask("/readyz")[1], daemon.logged)
     return daemon
 
 
@@ -93,7 +94,7 @@ def test_cluster_with_a_witness_survives_a_member_loss_and_adds_members(tmp_path
     }
     until(lambda: all(daemon.is_ready for daemon in (*daemons, new, late)))
     writer.close()
-    assert not any("Traceback" in daemon.told for daemon in (*daemons, new, late))
+    assert not any("Traceback" in daemon.logged for daemon in (*daemons, new, late))
 
 
 def test_full_member_cannot_be_added_as_a_witness(tmp_path, closing):
@@ -121,4 +122,4 @@ def test_full_member_directory_cannot_be_used_by_a_witness(tmp_path, closing):
     daemon.start(options=("--witness",))
 
     assert daemon.wait() == 3
-    assert "the witness 'n1'" in daemon.told.splitlines()[-1]
+    assert "the witness 'n1'" in daemon.logged.splitlines()[-1]

@@ -8,8 +8,8 @@ from actors import OutcomeUnknown
 from quorate.client.client import Client
 from tests.daemon.keys import Keys
 from tests.daemon.load import Writer, refused
-from tests.support.daemons import trio
-from tests.support.ports import Stranger
+from tests.support.daemon_cluster import trio
+from tests.support.ports import UnknownPeer
 from tests.support.waiting import until
 from transport_zmq.errors import Unauthorized
 from transport_zmq.refusal import REVOKED, UNKNOWN_KEY
@@ -21,10 +21,10 @@ IDS = ("n1", "n2", "n3")
 
 def reload(daemons):
     for daemon in daemons:
-        read = daemon.told.count("reloaded the allow-list")
+        read = daemon.logged.count("reloaded the allow-list")
         daemon.signal(signal.SIGHUP)
-        until(lambda daemon=daemon, read=read: daemon.told.count("reloaded the allow-list") > read)
-        assert " more in " not in daemon.told.rpartition("reloaded the allow-list")[2].partition("\n")[0], (
+        until(lambda daemon=daemon, read=read: daemon.logged.count("reloaded the allow-list") > read)
+        assert " more in " not in daemon.logged.rpartition("reloaded the allow-list")[2].partition("\n")[0], (
             "it was held back"
         )
 
@@ -41,7 +41,7 @@ def test_rotating_all_keys_fails_no_write(tmp_path, closing):
         daemon.arguments += [",".join(f"{each.id}={each.client_address}" for each in daemons)]
         daemon.start()
     for daemon in daemons:
-        until(lambda daemon=daemon: daemon.is_ready, daemon.told)
+        until(lambda daemon=daemon: daemon.is_ready, daemon.logged)
 
     def client():
         server_keys = [keys.pairs[id].public for id in IDS]
@@ -59,7 +59,7 @@ def test_rotating_all_keys_fails_no_write(tmp_path, closing):
         writer.goes_on()
         assert daemon.stop() == 0
         daemon.start()
-        until(lambda daemon=daemon: daemon.is_ready, daemon.told)
+        until(lambda daemon=daemon: daemon.is_ready, daemon.logged)
         writer.goes_on()
         revoke(keys.allowed, before.public)
         reload(daemons)
@@ -69,7 +69,7 @@ def test_rotating_all_keys_fails_no_write(tmp_path, closing):
         # What was the node's key is worth nothing any more.
         other = next(each for each in daemons if each is not daemon)
         count = refused(other).get(UNKNOWN_KEY, 0)
-        thief = closing(Stranger(other.address, before, keys.pairs[other.id].public))
+        thief = closing(UnknownPeer(other.address, before, keys.pairs[other.id].public))
         thief.send(b"QUOR")
         until(lambda other=other, count=count: refused(other).get(UNKNOWN_KEY, 0) > count)
         thief.close()
@@ -93,4 +93,4 @@ def test_rotating_all_keys_fails_no_write(tmp_path, closing):
     assert any(refused(daemon).get(REVOKED) for daemon in daemons), "its connections were cut, not only its requests"
     new_writer.goes_on()
     assert max(writer.longest_s, new_writer.longest_s) < 10
-    assert not any("Traceback" in daemon.told for daemon in daemons)
+    assert not any("Traceback" in daemon.logged for daemon in daemons)

@@ -90,13 +90,13 @@ def test_member_without_quorum_logs_the_frozen_peer(tmp_path, closing):
         for i in range(2)
     )
     n1.start(), n2.start()
-    until(lambda: n1.is_ready and n2.is_ready, n1.told)
+    until(lambda: n1.is_ready and n2.is_ready, n1.logged)
     silent = f"n2 does not answer at {n2.address}"
 
     n2.signal(signal.SIGSTOP)
 
-    until(lambda: f"s: {silent}; start them, or check their network and their logs" in n1.told, n1.told)
-    until(lambda: f"not ready: no leader is known: {silent}" in n1.ask("/readyz")[1], n1.told)
+    until(lambda: f"s: {silent}; start them, or check their network and their logs" in n1.logged, n1.logged)
+    until(lambda: f"not ready: no leader is known: {silent}" in n1.ask("/readyz")[1], n1.logged)
 
 
 def test_rejected_member_logs_the_reason_instead_of_a_missing_leader(tmp_path, closing):
@@ -105,9 +105,9 @@ def test_rejected_member_logs_the_reason_instead_of_a_missing_leader(tmp_path, c
     first = f"n1=127.0.0.1:{ports[0]}"
     closing(Daemon("n1", tmp_path, ports[:3], first, quick)).start()
     stranger = closing(Daemon("n2", tmp_path, ports[3:], f"{first},n2=127.0.0.1:{ports[3]}", quick)).start()
-    until(lambda: "refused by n1" in stranger.told, stranger.told)
-    before = len(stranger.told)
+    until(lambda: "refused by n1" in stranger.logged, stranger.logged)
+    before = len(stranger.logged)
 
     time.sleep(0.6)  # ten election timeouts
 
-    assert "no leader" not in stranger.told[before:]
+    assert "no leader" not in stranger.logged[before:]

@@ -19,7 +19,7 @@ COMMANDS = 20
 
 @pytest.fixture
 def member(tmp_path, closing):
-    """A member that founds a cluster alone, and leads it."""
+    """A member that bootstraps a cluster alone, and leads it."""
     settings = settled(
         name="n1",
         data_dir=str(tmp_path / "data"),

@@ -5,8 +5,8 @@ import socket
 from actors.metrics.catalogue import METRICS
 from quorate.client.client import Client
 from quorate.daemon.metrics import DROP_REASONS
-from tests.support.daemons import trio
-from tests.support.metrics import told
+from tests.support.daemon_cluster import trio
+from tests.support.metrics import scrape
 from tests.support.waiting import until
 from transport_zmq import statistics as counters
 from transport_zmq.refusal import REASONS
@@ -29,7 +29,7 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
     leader = next(member for member in members if member.status["role"] == "leader")
     follower = next(member for member in members if member is not leader)
 
-    found = told(leader)
+    found = scrape(leader)
     names = {name for name, *_ in found}
     known = {each.name + ("_count" if each.buckets else "") for each in METRICS.values()}
     assert known - names == {"machine_command_duration_seconds_count"}, "the store does not time its commands"
@@ -45,11 +45,11 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
     assert {reason for name, *labels in found if name == "network_frames_refused_total" for reason in labels} == {
         *REASONS
     }
-    assert ("cluster_failure_tolerance",) not in told(follower)
+    assert ("cluster_failure_tolerance",) not in scrape(follower)
 
     client.remove(leader.id, timeout=T)
     others = [member for member in members if member is not leader]
-    until(lambda: not any(leader.id in labels for member in others for labels in told(member)), "has the leader left")
+    until(lambda: not any(leader.id in labels for member in others for labels in scrape(member)), "has the leader left")
     assert all(leader.id not in member.status["transport"]["connected"] for member in others)
 
 

@@ -8,8 +8,8 @@ import pytest
 
 from quorate.client.client import Client
 from tests.daemon.keys import Keys
-from tests.support.daemon_cluster import IDS, Daemons
-from tests.support.daemons import Daemon, free_ports, leader_of, quorate, ready, trio
+from tests.support.daemon_cluster import IDS, Daemons, trio
+from tests.support.daemons import Daemon, free_ports, leader_of, quorate, ready
 from tests.support.waiting import until
 
 T = 30.0
@@ -133,9 +133,9 @@ def test_copied_member_does_not_contact_the_original_cluster(tmp_path, closing):
     # One has nobody to talk to; it says so, and where it looks, which is not where the original is.
     first, *others = copies
     closing(first.start())
-    until(lambda: "n2 cannot be reached at" in first.ask("/readyz")[1], first.told)
-    until(lambda: "restart this member with their new addresses in --peers" in first.told, first.told)
-    assert first.told.count("WARNING") - first.told.count("the event loop") == 1  # a slow machine may hold it up
+    until(lambda: "n2 cannot be reached at" in first.ask("/readyz")[1], first.logged)
+    until(lambda: "restart this member with their new addresses in --peers" in first.logged, first.logged)
+    assert first.logged.count("WARNING") - first.logged.count("the event loop") == 1  # a slow machine may hold it up
     assert not any(original.address in first.ask("/readyz")[1] for original in originals)
 
     # Before a leader is there, after it has told the new addresses, and after another start.
@@ -203,6 +203,6 @@ def test_cluster_continues_when_two_members_advertise_the_same_address(tmp_path,
     ready(*daemons)
 
     leader = until(lambda: leader_of(daemons))
-    until(lambda: any("restart each with its own address" in daemon.told for daemon in daemons), leader.told)
+    until(lambda: any("restart each with its own address" in daemon.logged for daemon in daemons), leader.logged)
     assert leader.known_addresses == {daemon.id: daemon.address for daemon in daemons}
-    assert sum(daemon.told.count("restart each with") for daemon in daemons) <= 6
+    assert sum(daemon.logged.count("restart each with") for daemon in daemons) <= 6

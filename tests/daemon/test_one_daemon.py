@@ -11,7 +11,8 @@ import pytest
 from actors import OutcomeUnknown, RaftError
 from quorate.client.client import Client
 from raft.errors import EntryTooLarge
-from tests.support.daemons import FAST, Daemon, bootstrapper, free_ports, quorate, ready, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import FAST, Daemon, bootstrapper, free_ports, quorate, ready
 from tests.support.waiting import T, until
 from tests.typed.machines import Stock
 from transport_zmq.security.allow_list_file import allow, revoke
@@ -45,22 +46,22 @@ def test_member_joins_over_curve_and_a_key_is_revoked_at_run_time(tmp_path, clos
 
     good_list = allowed.read_text(encoding="utf-8")
     revoke(allowed, "ann")  # noticed without a signal
-    until(lambda: "reloaded the allow-list" in first.told)
+    until(lambda: "reloaded the allow-list" in first.logged)
     with pytest.raises(RaftError):
         client.put("k", "w", timeout=0.5)
     assert sum(first.status["transport"]["refused"].values()) > 0
 
     allowed.write_text("no list", encoding="utf-8")
     first.signal(signal.SIGHUP)
-    until(lambda: "line 1: expected three fields" in first.told and "keeping the previous list" in first.told)
+    until(lambda: "line 1: expected three fields" in first.logged and "keeping the previous list" in first.logged)
     assert first.is_ready
 
     # A key that is allowed again is good again; and who was removed is not ready any more.
-    reloads = {each: each.told.count("reloaded the allow-list") for each in (first, second)}
+    reloads = {each: each.logged.count("reloaded the allow-list") for each in (first, second)}
     allowed.write_text(good_list, encoding="utf-8")
     for daemon in reloads:
         daemon.signal(signal.SIGHUP)
-    until(lambda: all(each.told.count("reloaded the allow-list") > count for each, count in reloads.items()))
+    until(lambda: all(each.logged.count("reloaded the allow-list") > count for each, count in reloads.items()))
     endpoints = [first.client_address, second.client_address]
     both = closing(Client(endpoints, keys=keys, server_keys=[server, KeyPair.load(tmp_path / "n2").public]))
     both.remove("n1", timeout=T)
@@ -88,7 +89,7 @@ def test_node_failure_exits_1_and_logs_the_cause(tmp_path, closing):
         client.propose(b"x", timeout=2, session=False)
 
     assert daemon.wait() == 1
-    lines = [json.loads(line) for line in daemon.told.splitlines()]
+    lines = [json.loads(line) for line in daemon.logged.splitlines()]
     assert {line["node"] for line in lines} == {"n1"}
     assert any(line.get("event") == "RoleChanged" and line["role"] == "leader" for line in lines)
     assert lines[-1]["level"] == "error"
@@ -128,7 +129,7 @@ def test_error_with_a_lone_surrogate_is_logged_and_the_daemon_exits_1(tmp_path, 
         closing(Client(daemon.client_address, machine=None)).propose(b"\xff", timeout=2, session=False)
 
     assert daemon.wait() == 1
-    assert r"exiting: ValueError: no such command: \udcff" in daemon.told
+    assert r"exiting: ValueError: no such command: \udcff" in daemon.logged
     assert (daemon.data / "crash.json").exists()
 
 
@@ -139,7 +140,7 @@ def test_snapshot_error_message_is_in_the_log_but_not_in_status_or_dump(tmp_path
     client = closing(Client(daemon.client_address, machine=None))
     for _ in range(20):
         client.propose(b"private-key", T)
-    until(lambda: daemon.status["snapshot_failure"] and "KeyError: 'private-key'" in daemon.told)
+    until(lambda: daemon.status["snapshot_failure"] and "KeyError: 'private-key'" in daemon.logged)
 
     with quorate("debug", "dump", "--endpoints", daemon.client_address, stdout=subprocess.PIPE) as command:
         dump = command.stdout.read()
@@ -167,13 +168,13 @@ def test_unexpected_crash_leaves_a_dump_or_thread_stacks(tmp_path, closing):
     daemon = closing(bootstrapper(tmp_path, "--machine", "machines:KeyValue"))
     ready(daemon.start(folder=tmp_path))
     assert daemon.stop() == 1
-    assert "a mistake in the program" in daemon.told
+    assert "a mistake in the program" in daemon.logged
     assert json.loads((daemon.data / "crash.json").read_text(encoding="utf-8"))["status"]["role"] == "leader"
 
     ready(daemon.start(folder=tmp_path)).signal(signal.SIGSEGV)
     assert daemon.wait() == -signal.SIGSEGV
-    assert "Fatal Python error: Segmentation fault" in daemon.told
-    assert "worker.py" in daemon.told
+    assert "Fatal Python error: Segmentation fault" in daemon.logged
+    assert "worker.py" in daemon.logged
 
 
 def test_systemd_is_notified_of_readiness_and_shutdown(tmp_path, closing):
@@ -219,7 +220,7 @@ def test_clean_shutdown_marks_the_whole_log_as_durable(tmp_path, closing):
     data[data.rindex(b"here it is")] ^= 1
     segment.write_bytes(data)
     assert daemon.start().wait() == 3
-    assert f"{daemon.data}: {segment.name} is damaged at offset" in daemon.told.splitlines()[-1]
+    assert f"{daemon.data}: {segment.name} is damaged at offset" in daemon.logged.splitlines()[-1]
 
 
 def test_initial_no_sync_member_restarts_empty_and_waits_to_be_added(tmp_path, closing):

@@ -8,7 +8,8 @@ from selenium.webdriver.common.by import By
 from quorate import Machine, command
 from quorate.client.client import Client
 from tests.browser.browsers import browser, prefer, resize
-from tests.support.daemons import Daemon, bootstrapper, free_ports, leader_of, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import Daemon, bootstrapper, free_ports, leader_of
 from tests.support.waiting import until
 
 __all__ = ["browser"]

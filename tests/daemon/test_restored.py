@@ -10,8 +10,9 @@ from actors import Compacted
 from quorate.client.client import Client
 from quorate.recipes import Lock
 from tests.daemon.commands import run, served
-from tests.support.daemons import Daemon, free_ports, leader_of, trio
-from tests.support.patience import Patience
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import Daemon, free_ports, leader_of
+from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
 from transport_zmq import AnotherCluster
 
@@ -20,8 +21,8 @@ T = 30.0
 
 def next_error(watch):
     """What a watch tells that hears of no change any more."""
-    patience = Patience(T)
-    while not patience.is_over:
+    deadline = ScaledDeadline(T)
+    while not deadline.expired:
         try:
             assert watch.next(1) is None
         except (AnotherCluster, Compacted) as error:
@@ -118,14 +119,14 @@ def test_suggested_commands_recover_from_a_lost_majority(tmp_path, closing, move
         peers = ",".join([f"{survivor.id}=127.0.0.1:{ports[0]}", *(f"{each.id}={each.address}" for each in lost)])
         survivor = daemons[0] = closing(Daemon(survivor.id, tmp_path, ports, peers))
     survivor.start(options=("--data-dir", tmp_path / "recovered" / survivor.id))
-    until(lambda: survivor.is_ready, survivor.told)
+    until(lambda: survivor.is_ready, survivor.logged)
     asked = ("--endpoints", survivor.client_address, "--timeout", T)
     for daemon in lost:
         shutil.rmtree(daemon.data)
         place = daemon.arguments.index("--peers")
         daemon.arguments[place : place + 2] = ["--join"]
         daemon.start()
-        until(lambda daemon=daemon: "waits to be added" in daemon.ask("/readyz")[1], daemon.told)
+        until(lambda daemon=daemon: "waits to be added" in daemon.ask("/readyz")[1], daemon.logged)
         run("member", "add", daemon.id, "--client-endpoint", daemon.client_address, *asked)
     until(lambda: all(daemon.is_ready for daemon in daemons))
     until(lambda: lost[0].status["configuration"]["addresses"] == {each.id: each.address for each in daemons})
@@ -152,7 +153,7 @@ def test_member_with_a_pre_restore_disk_reports_cause_and_remedy(tmp_path, closi
     forgotten.start()
     served(restored)
 
-    until(lambda: "belongs to another cluster" in forgotten.ask("/readyz")[1], forgotten.told)
+    until(lambda: "belongs to another cluster" in forgotten.ask("/readyz")[1], forgotten.logged)
     assert "the one that `quorate restore` created" in forgotten.ask("/readyz")[1]
 
     forgotten.kill()

@@ -5,7 +5,8 @@ import pytest
 from quorate.client.client import Client
 from raft.features import FEATURE_LEVEL
 from tests.daemon.load import Writer, refused
-from tests.support.daemons import leader_of, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import leader_of
 from tests.support.waiting import until
 from transport_zmq.refusal import VERSION
 from transport_zmq.wire.versions import version_at
@@ -20,7 +21,7 @@ TODAYS, LATER = "quorate", "tests.daemon.later_program"
 def restart(daemon, program, *options):
     assert daemon.stop() == 0
     daemon.start(program=program, options=options)
-    until(lambda: daemon.is_ready, daemon.told)
+    until(lambda: daemon.is_ready, daemon.logged)
 
 
 def levels(daemons):
@@ -36,7 +37,7 @@ def test_mixed_versions_interoperate_throughout_a_rolling_upgrade(tmp_path, clos
     for daemon in daemons:
         daemon.start(program=TODAYS)
     for daemon in daemons:
-        until(lambda daemon=daemon: daemon.is_ready, daemon.told)
+        until(lambda daemon=daemon: daemon.is_ready, daemon.logged)
     client = closing(Client([daemon.client_address for daemon in daemons]))
     writer = closing(Writer(client))
     writer.goes_on()
@@ -69,13 +70,13 @@ def test_mixed_versions_interoperate_throughout_a_rolling_upgrade(tmp_path, clos
     assert late.stop() == 0
     late.start(program=TODAYS)
     assert late.wait() == 3
-    assert f"level {LEVEL + 1}" in late.told.splitlines()[-1]
+    assert f"level {LEVEL + 1}" in late.logged.splitlines()[-1]
     writer.goes_on()
     late.start(program=LATER)
-    until(lambda: late.is_ready, late.told)
+    until(lambda: late.is_ready, late.logged)
     assert leader_of(daemons).status["upgrade_waits_for"] == []
 
     writer.close()
     assert int(client.get("counter", timeout=T)) - writer.writes in (0, 1), "no write is lost, and none comes twice"
     assert writer.longest_s < 10
-    assert not any("Traceback" in daemon.told for daemon in daemons)
+    assert not any("Traceback" in daemon.logged for daemon in daemons)

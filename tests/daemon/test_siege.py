@@ -18,8 +18,9 @@ from raft.machines.session_commands import plain as without_session
 from raft.messages import Heartbeat
 from tests.daemon.load import Writer, refused
 from tests.support import wire
-from tests.support.daemons import Daemon, free_ports, leader_of, trio
-from tests.support.ports import Stranger
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import Daemon, free_ports, leader_of
+from tests.support.ports import UnknownPeer
 from tests.support.raw_connections import GREETING, greeted
 from tests.support.waiting import T, until
 from transport_zmq.errors import Unauthorized
@@ -87,7 +88,7 @@ class Besieged:
             daemon.arguments += [*secured, "--key-file", folder / daemon.id] if keys else []
             daemon.start()
         for daemon in self.daemons:
-            until(lambda daemon=daemon: daemon.is_ready, f"is {daemon.id} ready: {daemon.told}")
+            until(lambda daemon=daemon: daemon.is_ready, f"is {daemon.id} ready: {daemon.logged}")
         self.cluster = int(self.daemons[0].status["cluster"], 16)
         self.writer = closing(Writer(self.client("ann")))
         self.writer.goes_on()
@@ -102,7 +103,7 @@ class Besieged:
 
     def stranger(self, daemon, address, name=None, kind=zmq.PUSH):
         keys = self.keys.get(name)
-        stranger = self.closing(Stranger(address, keys, self.keys[daemon.id].public if keys else "", kind))
+        stranger = self.closing(UnknownPeer(address, keys, self.keys[daemon.id].public if keys else "", kind))
         stranger.socket.set(zmq.SNDHWM, 0)
         return stranger
 
@@ -111,7 +112,7 @@ class Besieged:
         self.writer.goes_on()
         assert self.writer.longest_s < 5
         for daemon in self.daemons:
-            assert daemon.runs, daemon.told
+            assert daemon.runs, daemon.logged
             assert resident_bytes(daemon) - self.before[daemon] < mebibytes * MEBIBYTE, daemon.id
 
 
@@ -172,7 +173,7 @@ def test_daemon_survives_floods_of_frames_connections_and_requests(besieged):
     for daemon in daemons:
         for reason in (HANDSHAKE, NOT_OURS, TRUNCATED, VERSION, CLUSTER, RECEIVER, TOO_LARGE):
             until(lambda daemon=daemon, reason=reason: refused(daemon).get(reason), reason)
-            assert daemon.told.count(f": {reason}") <= T / 10, "a flood of refusals is no flood of lines"
+            assert daemon.logged.count(f": {reason}") <= T / 10, "a flood of refusals is no flood of lines"
     besieged.holds(80)
     assert max(daemon.status["term"] for daemon in daemons) < 1 << 40
 
@@ -248,7 +249,7 @@ def test_peer_without_a_valid_key_is_rejected(tmp_path, closing):
     for daemon in daemons:
         for reason in (HANDSHAKE, UNKNOWN_KEY, ROLE, SENDER):
             until(lambda daemon=daemon, reason=reason: refused(daemon).get(reason), reason)
-            assert f": {reason}" in daemon.told
+            assert f": {reason}" in daemon.logged
 
     ann = besieged.client("ann")
     with pytest.raises(Unauthorized):
@@ -268,7 +269,7 @@ def test_daemon_survives_more_connections_than_its_file_limit(tmp_path, closing)
     ports = free_ports(3)
     daemon = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}", ("--snapshot-entries", "50")))
     daemon.start(preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (400, 400)))
-    until(lambda: daemon.is_ready, daemon.told)
+    until(lambda: daemon.is_ready, daemon.logged)
     writer = closing(Writer(closing(Client(daemon.client_address))))
     writer.goes_on()
 
@@ -282,8 +283,8 @@ def test_daemon_survives_more_connections_than_its_file_limit(tmp_path, closing)
     writer.close()
     gevent.sleep(1)
 
-    assert daemon.runs, daemon.told
+    assert daemon.runs, daemon.logged
     idle_s, cpu_s = time.monotonic(), cpu_seconds(daemon)
     gevent.sleep(1)
     assert cpu_seconds(daemon) - cpu_s < 0.5 * (time.monotonic() - idle_s), "it tries to accept all the time"
-    assert "too many connections" in daemon.told
+    assert "too many connections" in daemon.logged

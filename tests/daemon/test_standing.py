@@ -6,7 +6,8 @@ import pytest
 
 from actors.errors import Unavailable
 from quorate.client.client import Client
-from tests.support.daemons import Daemon, free_ports, quorate, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import Daemon, free_ports, quorate
 from tests.support.waiting import until
 
 T = 30.0
@@ -31,7 +32,7 @@ def serving(tmp_path, closing):
     for daemon in daemons:
         closing(daemon.start())
     for daemon in daemons:
-        until(lambda daemon=daemon: daemon.is_ready, daemon.told)
+        until(lambda daemon=daemon: daemon.is_ready, daemon.logged)
     until(lambda: all(daemon.status["feature_level"] >= 2 for daemon in daemons))
     with Client(",".join(daemon.client_address for daemon in daemons)) as client:
         client.put("key", "value", T)
@@ -46,14 +47,14 @@ def test_member_removed_while_down_reports_its_removal_and_can_be_re_added(servi
     run("member", "remove", away.id, *asked)
 
     away.start()
-    until(lambda: "it was removed from the cluster" in why_not(away), away.told)
-    until(lambda: "ready: it was removed from the cluster" in away.told, "systemd must not start it again and again")
+    until(lambda: "it was removed from the cluster" in why_not(away), away.logged)
+    until(lambda: "ready: it was removed from the cluster" in away.logged, "systemd must not start it again and again")
     client = Client(away.client_address, discover=False)
     with client, pytest.raises(Unavailable, match="this member was removed"):
         client.put("key", "other", 1)
 
     run("member", "add", away.id, "--client-endpoint", away.client_address, *asked)
-    until(lambda: away.is_ready, away.told)
+    until(lambda: away.is_ready, away.logged)
 
 
 @pytest.mark.contract("M11", "M13")
@@ -64,14 +65,14 @@ def test_member_is_replaced_on_another_host_while_the_old_process_still_runs(ser
     asked = ("--endpoints", ",".join(daemon.client_address for daemon in others), "--timeout", T)
     run("member", "remove", old.id, *asked)
     old.start()  # its host has come back, and nobody has told it
-    until(lambda: "it was removed from the cluster" in why_not(old), old.told)
+    until(lambda: "it was removed from the cluster" in why_not(old), old.logged)
 
     (tmp_path / "other host").mkdir()
     new = closing(Daemon(old.id, tmp_path / "other host", free_ports(3), "", ("--join", *QUICK)).start())
-    until(lambda: new.status, new.told)
+    until(lambda: new.status, new.logged)
     run("member", "add", new.id, "--client-endpoint", new.client_address, *part, *asked)
-    until(lambda: new.is_ready, new.told)
-    until(lambda: "it was removed from the cluster" in why_not(old), old.told)
+    until(lambda: new.is_ready, new.logged)
+    until(lambda: "it was removed from the cluster" in why_not(old), old.logged)
 
 
 @pytest.mark.contract("M12", "M9")
@@ -83,16 +84,16 @@ def test_two_members_that_lost_their_disks_suggest_a_working_remedy(serving, tmp
         shutil.rmtree(daemon.data)
         daemon.start()
     for daemon in lost:
-        until(lambda daemon=daemon: "refused by n1" in why_not(daemon), daemon.told)
+        until(lambda daemon=daemon: "refused by n1" in why_not(daemon), daemon.logged)
         assert "`quorate recover` on the directory of a member that still has its data" in why_not(daemon)
 
     assert survivor.stop() == 0
     run("recover", survivor.data, tmp_path / "recovered", "--yes")
     survivor.start(options=("--data-dir", tmp_path / "recovered" / survivor.id))
-    until(lambda: survivor.is_ready, survivor.told)
+    until(lambda: survivor.is_ready, survivor.logged)
     asked = ("--endpoints", survivor.client_address, "--timeout", T)
     for daemon in lost:
         run("member", "add", daemon.id, "--client-endpoint", daemon.client_address, *asked)
-        until(lambda daemon=daemon: daemon.is_ready, daemon.told)
+        until(lambda daemon=daemon: daemon.is_ready, daemon.logged)
     with Client(",".join(daemon.client_address for daemon in lost)) as client:
         assert client.get("key", T) == b"value"

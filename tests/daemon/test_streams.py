@@ -20,7 +20,7 @@ from raft.membership import Configuration
 from tests.daemon.raw_http import get
 from tests.daemon.settings import settled
 from tests.daemon.streaming import Watcher
-from tests.support.patience import Stopwatch
+from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
 from transport_zmq.sockets.address import Address
 from transport_zmq.statistics import Statistics
@@ -326,7 +326,7 @@ def test_http_port_that_is_meant_to_be_shared_logs_no_warning(tmp_path, logged, 
 
 @pytest.fixture
 def member(tmp_path, closing):
-    """A member that founds a cluster alone, and leads it."""
+    """A member that bootstraps a cluster alone, and leads it."""
     where = dict.fromkeys(("listen", "client_listen", "http"), "127.0.0.1:0")
     settings = settled(name="n1", data_dir=str(tmp_path / "data"), peers="n1=127.0.0.1:1", log_level="error", **where)
     member = MemberRuntime(settings, lambda error: None)

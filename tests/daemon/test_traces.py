@@ -15,7 +15,8 @@ from quorate.daemon.errors import MissingLibrary
 from quorate.daemon.member import MemberRuntime
 from tests.daemon.settings import settled
 from tests.support.collector import SOON, Collector
-from tests.support.daemons import Daemon, free_ports, leader_of, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import Daemon, free_ports, leader_of
 from tests.support.waiting import until
 
 
@@ -29,7 +30,7 @@ def started(daemons, closing):
     for daemon in daemons:
         closing(daemon).start(environment=SOON)
     for daemon in daemons:
-        until(lambda daemon=daemon: daemon.is_ready, daemon.told)
+        until(lambda daemon=daemon: daemon.is_ready, daemon.logged)
     return leader_of(daemons)
 
 
@@ -89,7 +90,7 @@ def test_member_traces_its_own_work_and_commands_of_untraced_clients(tmp_path, c
     options = ("--trace-sampling", "1", "--snapshot-entries", "50", "--log-format", "json")
     daemon = closing(Daemon("n1", tmp_path, (port, *others), f"n1=127.0.0.1:{port}", options))
     daemon.start(environment={**SOON, "OTEL_EXPORTER_OTLP_ENDPOINT": collector.url})
-    until(lambda: daemon.is_ready, daemon.told)
+    until(lambda: daemon.is_ready, daemon.logged)
     client = closing(Client(daemon.client_address))
     client.put("first", "opens the session")
 
@@ -101,7 +102,7 @@ def test_member_traces_its_own_work_and_commands_of_untraced_clients(tmp_path, c
         return [span.name for span in collector.spans]
 
     until(lambda: names().count("propose") == 102 and {"election", "snapshot"} <= {*names()}, "are all spans there")
-    lines = [json.loads(text) for text in daemon.told.splitlines()]
+    lines = [json.loads(text) for text in daemon.logged.splitlines()]
     logged = {line["trace_id"] for line in lines if line.get("event") in ("CampaignBegun", "CampaignWon")}
     assert logged == {span.trace for span in collector.spans if span.name == "election"}
     commands = {span.id: span for span in collector.spans if span.name == "propose"}

@@ -6,7 +6,7 @@ import threading
 import pytest
 
 from quorate import Client
-from tests.support.daemons import trio
+from tests.support.daemon_cluster import trio
 from tests.support.waiting import until
 from tests.typed.machines import Reservation, SoldOut, Stock
 from transport_zmq.errors import WrongMachine

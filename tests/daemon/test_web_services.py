@@ -9,7 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.support.daemons import CALM, CHECKOUT, free_ports, leader_of, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import CHECKOUT, CLEAN_ENV, free_ports, leader_of
 from tests.support.waiting import T, until
 from transport_zmq import Client
 
@@ -39,7 +40,7 @@ def ask(request, daemons, tmp_path):
     until(lambda: leader_of(daemons) and all(daemon.is_ready for daemon in daemons))
     endpoints, (port,) = ",".join(daemon.client_address for daemon in daemons), free_ports(1)
     arguments = SERVICES[request.param].replace("PORT", str(port)).replace("ENDPOINTS", endpoints).split()
-    environment = {**CALM, "PYTHONPATH": str(CHECKOUT), "ENDPOINTS": endpoints}
+    environment = {**CLEAN_ENV, "PYTHONPATH": str(CHECKOUT), "ENDPOINTS": endpoints}
     log = tmp_path / "log"
     with open(log, "w", encoding="utf-8") as file:
         command = [sys.executable, *arguments]

@@ -47,7 +47,7 @@ def test_members_can_start_in_any_order_or_late_and_restart_together(cluster):
     cluster.ready("n3", "n1")
     has_run(cluster.members["n1"], LONG_AFTER_S)
 
-    # The last one is a founder like the others, however late it is.
+    # The last one is an initial member like the others, however late it is.
     cluster.start("n2")
     cluster.ready()
     assert cluster.members["n2"].status["configuration"]["voters"] == list(IDS)
@@ -115,7 +115,7 @@ def test_two_members_that_lost_their_disks_do_not_bootstrap_an_empty_cluster(ser
     serving.ready("n3")
     serving.add("n1", "n2")
     serving.ready()
-    assert "quorate recover" in serving.members["n1"].told, "who replaces one member after the other gets nowhere"
+    assert "quorate recover" in serving.members["n1"].logged, "who replaces one member after the other gets nowhere"
 
 
 @pytest.mark.contract("M9", "M14")

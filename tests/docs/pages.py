@@ -24,8 +24,8 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.support.daemons import CALM, CHECKOUT, free_ports
-from tests.support.patience import Patience
+from tests.support.daemons import CHECKOUT, CLEAN_ENV, free_ports
+from tests.support.timeouts import ScaledDeadline
 
 RUN = ("sh", "python", "js", "ts", "toml", "ini", "text")
 FENCE = re.compile(r"^```([\w-]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -159,10 +159,10 @@ def run(page, folder, before=""):
     place.mkdir()
     defaults = {"LISTEN": "7101", "CLIENT_LISTEN": "7201", "HTTP": "7301", "ENDPOINTS": "7201"}
     environment = {
-        **CALM,
+        **CLEAN_ENV,
         **QUICK,
         **{f"QUORATE_{name}": ports(f"127.0.0.1:{port}") for name, port in defaults.items()},
-        "PATH": f"{programs}{os.pathsep}{CALM['PATH']}",
+        "PATH": f"{programs}{os.pathsep}{CLEAN_ENV['PATH']}",
         "PYTHONPATH": str(CHECKOUT),
         "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
     }
@@ -173,9 +173,9 @@ def run(page, folder, before=""):
         process = subprocess.Popen(
             shell, cwd=place, env=environment, stdout=printed, stderr=subprocess.STDOUT, start_new_session=True
         )
-        patience = Patience(SECONDS)
+        deadline = ScaledDeadline(SECONDS)
         try:
-            while process.poll() is None and not patience.is_over:
+            while process.poll() is None and not deadline.expired:
                 try:
                     process.wait(0.1)
                 except subprocess.TimeoutExpired:
@@ -189,7 +189,7 @@ def run(page, folder, before=""):
     last = max(parts)
     if not said.rstrip().endswith(f"{MARK}end"):
         at = [*first, *page][last]
-        why = "took too long" if patience.is_over else f"ended with exit code {process.returncode}"
+        why = "took too long" if deadline.expired else f"ended with exit code {process.returncode}"
         raise AssertionError(f"the block at line {at.line} {why}:\n{at.text}\nand printed:\n{parts[last][-3000:]}")
     return {number - len(first): text for number, text in parts.items() if number >= len(first)}
 

@@ -7,7 +7,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 
 
 def answers(pid):
@@ -31,10 +31,10 @@ def answers(pid):
 
 
 def main():
-    patience = Patience(60)
+    deadline = ScaledDeadline(60)
     for pid in sys.argv[1:]:
         while not answers(pid):
-            if patience.is_over:
+            if deadline.expired:
                 sys.exit(f"process {pid} is not ready")
             time.sleep(0.1)
 

@@ -18,13 +18,13 @@ from tests.faults.conditions import LEASE_PROMISE_S, Conditions, Out, bound_s
 from tests.faults.disks import Disk, build
 from tests.faults.lan import Lan, run
 from tests.faults.store import DigestStore
-from tests.support.daemons import CALM, CHECKOUT, Daemon
+from tests.support.daemons import CHECKOUT, CLEAN_ENV, Daemon
 from tests.support.waiting import until
 from transport_zmq import Client
 
-FOUNDERS = ("n1", "n2", "n3")
+INITIAL_MEMBERS = ("n1", "n2", "n3")
 LATER = "n4"  # joins while all runs
-IDS = (*FOUNDERS, LATER)
+IDS = (*INITIAL_MEMBERS, LATER)
 CLIENT_HOSTS = ("c1", "c2")
 PORTS = (7101, 7201, 7301)
 DISK = "400M"
@@ -55,10 +55,10 @@ class Member(Daemon):
     """
 
     def __init__(self, id, folder, lan, library, conditions):
-        peers = ",".join(f"{bootstrapper}={lan.addresses[bootstrapper]}:{PORTS[0]}" for bootstrapper in FOUNDERS)
+        peers = ",".join(f"{bootstrapper}={lan.addresses[bootstrapper]}:{PORTS[0]}" for bootstrapper in INITIAL_MEMBERS)
         place = {"host": lan.addresses[id], "within": lan.within(id)}
-        super().__init__(id, folder, PORTS, peers if id in FOUNDERS else "", OPTIONS, **place)
-        if id not in FOUNDERS:
+        super().__init__(id, folder, PORTS, peers if id in INITIAL_MEMBERS else "", OPTIONS, **place)
+        if id not in INITIAL_MEMBERS:
             self.arguments.append("--join")
         self.shall_run = False
         self.busy = BoundedSemaphore(1)
@@ -87,7 +87,7 @@ class Member(Daemon):
         self._leaves()
         self.signal(signal.SIGTERM)
         # Who has just been started and does not listen to signals yet ends like any process.
-        was_young = self.wait() == -signal.SIGTERM and "ready: " not in self.told[self._said_before :]
+        was_young = self.wait() == -signal.SIGTERM and "ready: " not in self.logged[self._said_before :]
         self._ended(-signal.SIGTERM if was_young else 0)
 
     def fail(self, what, within_s):
@@ -138,7 +138,7 @@ class Cluster:
         numbers = [*range(1, len(IDS) + 1), *range(101, 101 + len(CLIENT_HOSTS))]
         self.lan = Lan({host: f"10.77.0.{number}" for host, number in zip(hosts, numbers, strict=True)})
         self.folder = folder
-        self.conditions = Conditions(FOUNDERS)
+        self.conditions = Conditions(INITIAL_MEMBERS)
         library = build(folder)
         self.members = {id: Member(id, folder, self.lan, library, self.conditions) for id in IDS}
         self.small = self.members[small]
@@ -146,18 +146,21 @@ class Cluster:
         run("mount", "-t", "tmpfs", "-o", f"size={DISK}", "small", self.small.data)
         self.endpoints = ",".join(member.client_address for member in self.members.values())
         self.client = Client(self.endpoints, machine=DigestStore)
-        self.counted = set(FOUNDERS)  # who is a voter, as far as was acknowledged
+        self.counted = set(INITIAL_MEMBERS)  # who is a voter, as far as was acknowledged
         self.workloads = []
         self.over_s = math.inf
 
     def start(self):
         for member in self.members.values():
             member.start()
-        until(lambda: sum(status["ready"] for status in self.statuses().values()) >= len(FOUNDERS), "are they ready")
+        until(
+            lambda: sum(status["ready"] for status in self.statuses().values()) >= len(INITIAL_MEMBERS),
+            "are they ready",
+        )
 
     def load(self, seed):
         """Start the processes of clients."""
-        environment = {**CALM, "PYTHONPATH": str(CHECKOUT)}
+        environment = {**CLEAN_ENV, "PYTHONPATH": str(CHECKOUT)}
         for number, host in enumerate(CLIENT_HOSTS):
             arguments = [self.endpoints, 100 * (number + 1), seed, self.folder]
             command = [*self.lan.within(host), sys.executable, "-m", "tests.faults.workload", *map(str, arguments)]
@@ -206,13 +209,13 @@ class Cluster:
             if got:
                 member.busy.release()
 
-    def add(self, member, patience, learner_first=False):
+    def add(self, member, deadline, learner_first=False):
         """Have a member added that waits for it; ask again until it counts."""
-        self._repeat(patience, lambda: self._add(member, learner_first))
+        self._repeat(deadline, lambda: self._add(member, learner_first))
         self.counted.add(member.id)
 
-    def remove(self, member, patience):
-        self._repeat(patience, lambda: self.client.remove(member.id, 5))
+    def remove(self, member, deadline):
+        self._repeat(deadline, lambda: self.client.remove(member.id, 5))
         self.counted.discard(member.id)
 
     def _add(self, member, learner_first):
@@ -223,13 +226,13 @@ class Cluster:
         if learner_first:
             self.client.promote(member.id, 5)
 
-    def _repeat(self, patience, change):
+    def _repeat(self, deadline, change):
         """A change that is repeated changes nothing."""
         while True:
             try:
                 return change()
             except RaftError:
-                if patience.is_over:
+                if deadline.expired:
                     raise
                 gevent.sleep(0.2)
 

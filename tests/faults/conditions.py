@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from itertools import combinations, pairwise
 from typing import NamedTuple
 
-from tests.support.patience import Stopwatch
+from tests.support.timeouts import Stopwatch
 
 ELECTION_TIMEOUT_S = 1.0  # the default
 LEASE_PROMISE_S = 0.5  # longer than the default, so that leases are held

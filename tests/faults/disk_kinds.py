@@ -9,7 +9,7 @@ from raft.errors import RaftError
 from tests.faults.cluster import DISK
 from tests.faults.conditions import ELECTION_TIMEOUT_S, Out, Slow
 from tests.faults.victims import WITHIN_S, NotDone, leader_or_any, names, taken
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 
 FLOOD_BYTES = 1 << 20
 FLOODS = 200
@@ -95,9 +95,9 @@ def _stay(cluster, lasts_s, members):
 
 def _wait(waited, enough):
     """Wait until all of these disks, or any, have held somebody up for longer than they had."""
-    patience = Patience(WITHIN_S)
+    deadline = ScaledDeadline(WITHIN_S)
     while not enough(member.disk.waited != before for member, before in waited.items()):
-        if patience.is_over:
+        if deadline.expired:
             raise NotDone(f"not all of {names(waited)} wrote anything")
         gevent.sleep(0.01)
 
@@ -125,9 +125,9 @@ def full_disk(cluster, lasts_s, chance):
 
 def _fill(cluster, member):
     """Write large values until the member says that its disk is full; returns how many it took."""
-    patience, floods = Patience(WITHIN_S), 0
+    deadline, floods = ScaledDeadline(WITHIN_S), 0
     while not cluster.statuses().get(member.id, {}).get("disk_full", False):
-        if patience.is_over or floods == FLOODS:
+        if deadline.expired or floods == FLOODS:
             raise NotDone(f"it was not full after {floods} MiB")
         with suppress(RaftError):
             cluster.client.put("flood", os.urandom(FLOOD_BYTES), 5)

@@ -16,8 +16,8 @@ from tests.faults.cluster import CLIENT_HOSTS
 from tests.faults.conditions import Changing, Cut, Out, Poor
 from tests.faults.disk_kinds import failing_disk, full_disk, hanging_disk, power_loss, slow_disk, slow_disks
 from tests.faults.victims import WITHIN_S, NotDone, leader_or_any, names, taken
-from tests.support.daemons import CALM, CHECKOUT
-from tests.support.patience import Patience
+from tests.support.daemons import CHECKOUT, CLEAN_ENV
+from tests.support.timeouts import ScaledDeadline
 
 
 def kill(cluster, lasts_s, chance):
@@ -102,7 +102,7 @@ def delay(cluster, lasts_s, chance):
     for sender, receiver in (pair, pair[::-1]):
         host, _, port = cluster.members[receiver].address.rpartition(":")
         command = [*cluster.lan.within(sender), sys.executable, "-m", "tests.faults.relay", host, port, str(delay_ms)]
-        environment = {**CALM, "PYTHONPATH": str(CHECKOUT)}
+        environment = {**CLEAN_ENV, "PYTHONPATH": str(CHECKOUT)}
         relays.append(subprocess.Popen(command, cwd=CHECKOUT, env=environment, stdout=subprocess.PIPE, text=True))
     with cluster.conditions.during(Poor(*pair), Poor(*pair[::-1])):
         try:
@@ -135,8 +135,8 @@ def rolling(cluster, lasts_s, chance):
             member.stop()
             member.start()
             done.append(member)
-            patience = Patience(WITHIN_S)
-            while member.id in cluster.counted and not patience.is_over:
+            deadline = ScaledDeadline(WITHIN_S)
+            while member.id in cluster.counted and not deadline.expired:
                 if cluster.statuses().get(member.id, {}).get("ready"):
                     break
                 gevent.sleep(0.1)
@@ -152,32 +152,32 @@ def churn(cluster, lasts_s, chance):
 
 
 def _churn(cluster, chance):
-    patience = Patience(WITHIN_S)
+    deadline = ScaledDeadline(WITHIN_S)
     told = []
     for member in [member for member in cluster.members.values() if member.id not in cluster.counted]:
         with cluster.held(member, WITHIN_S) as held:
             if held:
-                _added(cluster, member, patience, chance, told)
+                _added(cluster, member, deadline, chance, told)
     member = leader_or_any(cluster, chance)
     with cluster.held(member, WITHIN_S) as held:
         if not held:
             raise NotDone(f"others are at work on {member.id}; {', '.join(told)}")
         try:
-            cluster.remove(member, patience)
+            cluster.remove(member, deadline)
         except RaftError as error:
             raise NotDone(f"{member.id} was not removed: {error}") from error
         member.kill()
         member.wipe()
         member.start()
         told.append(f"{member.id} was removed")
-        _added(cluster, member, Patience(WITHIN_S), chance, told)
+        _added(cluster, member, ScaledDeadline(WITHIN_S), chance, told)
     return ", ".join(told)
 
 
-def _added(cluster, member, patience, chance, told):
+def _added(cluster, member, deadline, chance, told):
     learner_first = chance.random() < 0.5
     try:
-        cluster.add(member, patience, learner_first)
+        cluster.add(member, deadline, learner_first)
     except RaftError as error:
         raise NotDone(f"{', '.join([*told, member.id])} was not added: {error}") from error
     told.append(f"{member.id} was added{' and promoted' if learner_first else ''}")

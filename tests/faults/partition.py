@@ -6,7 +6,7 @@ Runs in a private network and prints how long frames took to arrive again after 
 import gevent
 
 from tests.faults.lan import run
-from tests.support.patience import Stopwatch
+from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
 from transport_zmq.sockets import connection
 from transport_zmq.sockets.address import Address

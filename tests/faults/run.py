@@ -15,14 +15,14 @@ import gevent
 
 from raft.errors import RaftError
 from tests.faults import judge
-from tests.faults.cluster import CLIENT_HOSTS, FOUNDERS, UNTIL_JUDGED, Cluster
+from tests.faults.cluster import CLIENT_HOSTS, INITIAL_MEMBERS, UNTIL_JUDGED, Cluster
 from tests.faults.conditions import ELECTION_TIMEOUT_S, judged, stalls
 from tests.faults.kinds import KINDS
 from tests.faults.pulse import Pulse
 from tests.faults.schedule import FIRST_ACTS, schedule
 from tests.faults.victims import NotDone
 from tests.faults.watcher import Watcher
-from tests.support.patience import Patience, Stopwatch
+from tests.support.timeouts import ScaledDeadline, Stopwatch
 from tests.support.waiting import until
 
 CALM_S = 2.0  # with load and without faults, before the first act
@@ -39,7 +39,7 @@ class Run:
         self._seed = seed
         self._done = Counter()
         self._record = open(folder / "schedule.ndjson", "w", encoding="utf-8")  # noqa: SIM115
-        self._cluster = Cluster(folder, random.Random(f"{seed} small").choice(FOUNDERS))
+        self._cluster = Cluster(folder, random.Random(f"{seed} small").choice(INITIAL_MEMBERS))
         self._watcher = Watcher(self._cluster)
 
     def go(self):
@@ -126,7 +126,7 @@ class Run:
         self.found["recovery_s"] = round(stopwatch.seconds, 3)
         assert stopwatch.seconds < RECOVERY_S, f"the first write took {stopwatch.seconds:.1f} s when all was mended"
         for member in self._cluster.missing():
-            self._cluster.add(member, Patience(RECOVERY_S))
+            self._cluster.add(member, ScaledDeadline(RECOVERY_S))
 
     def _tell(self, line):
         if sys.stderr.isatty():

@@ -12,8 +12,9 @@ import httpx
 import pytest
 
 from tests.gateway.served import Gateway, connect
-from tests.support.daemons import leader_of, trio
-from tests.support.patience import Patience
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import leader_of
+from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
 from transport_sim.histories import ADD, CAS, COUNTER, DELETE, GET, KV, PUT, Recorder, check
 
@@ -121,7 +122,7 @@ class Caller:
 
 def send(http, gateways, method, path, repeats=None, **options):
     """Repeat a request until a gateway gives a final response, and count the causes in `repeats`."""
-    deadline = Patience(T)
+    deadline = ScaledDeadline(T)
     while True:
         try:
             response = http.request(method, random.choice(gateways).url + path, **options)
@@ -134,7 +135,7 @@ def send(http, gateways, method, path, repeats=None, **options):
             assert cause == ("outcome-unknown" if "headers" in options else "unavailable"), response.text
         if repeats is not None:
             repeats[cause] += 1
-        assert not deadline.is_over, f"{method} {path}: {cause}"
+        assert not deadline.expired, f"{method} {path}: {cause}"
         time.sleep(0.02)
 
 

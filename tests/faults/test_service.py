@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from tests.faults.service import KINDS
-from tests.support import patience
+from tests.support import timeouts
 from tests.support.daemons import CHECKOUT
 
 SECONDS = os.environ.get("QUORATE_FAULT_SECONDS", "60")
@@ -19,7 +19,7 @@ AROUND_S = 400  # the start, the last fault, and the verdict
 def test_replicas_lose_no_write_and_fence_their_jobs_under_faults(in_namespaces, tmp_path, capsys):
     command = [*in_namespaces, sys.executable, "-m", "tests.faults.service", SECONDS, SEED, str(tmp_path)]
 
-    ran = patience.run(command, float(SECONDS) + AROUND_S, os.environ, CHECKOUT)
+    ran = timeouts.run(command, float(SECONDS) + AROUND_S, os.environ, CHECKOUT)
 
     details = f"seed {SEED}; logs, events and histories: {tmp_path}\n{ran.stdout}{ran.stderr}"
     assert ran.returncode == 0, details

@@ -21,10 +21,10 @@ from tests.faults.store import DigestStore
 from transport_sim.histories import ADD, CAS, COUNTER, DELETE, GET, KV, PUT, Recorder, write_history
 from transport_zmq import Client
 
-# Of each client in a process. Who has little patience sees many unknown outcomes; who writes waits where nothing can be
+# Of each client in a process. A short timeout sees many unknown outcomes; who writes waits where nothing can be
 # written, and only who reads nothing but sees what a leader tells that does not know of its successor.
 TIMEOUT_S = (0.3, 2.0, 20.0, 20.0)
-READERS_PATIENCE_S = (0.5, 2.0)
+READERS_TIMEOUT_S = (0.5, 2.0)
 PAUSE_S = 0.06  # on average half of it, between two steps: many minutes of this must be judged
 # Keys are used for a while only, so that each is judged by itself, and many are at rest when a fault comes.
 SHARED_S, COUNTED_S, OWN_S = 5, 30, 60
@@ -33,7 +33,7 @@ WRITER = {"touch": 10, "count": 4, "keep": 2, "renew": 3, "look": 3}
 READER = {"read": 8, "read_counter": 2, "look": 1}
 WORKERS = (
     *((attempt_timeout_s, WRITER) for attempt_timeout_s in TIMEOUT_S),
-    *((each, READER) for each in READERS_PATIENCE_S),
+    *((each, READER) for each in READERS_TIMEOUT_S),
 )
 
 

@@ -15,7 +15,7 @@ import tempfile
 from collections import defaultdict
 from pathlib import PurePosixPath
 
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 
 KB = 1024
 PICO_W_FLASH_BYTES = 848 * KB
@@ -186,15 +186,15 @@ class Emulator:
         return *head, self._read(length)
 
     def _read(self, length):
-        patience = None
+        deadline = None
         while len(self._unread) < length:
             if select.select([self._process.stdout], [], [], 1)[0]:
                 data = os.read(self._process.stdout.fileno(), 1 << 16)
                 assert data, f"the emulator has ended: {self._process.stderr.read().decode()}\n{self.console}"
                 self._unread += data
             else:
-                patience = patience or Patience(MAX_COMPUTE_S)
-                assert not patience.is_over, f"the board hangs:\n{self.console}"
+                deadline = deadline or ScaledDeadline(MAX_COMPUTE_S)
+                assert not deadline.expired, f"the board hangs:\n{self.console}"
         data, self._unread = self._unread[:length], self._unread[length:]
         return data
 

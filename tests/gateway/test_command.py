@@ -12,15 +12,15 @@ from click.testing import CliRunner
 from quorate import Client
 from quorate.cli.main import cli
 from tests.gateway.served import Gateway, T, connect, problem
-from tests.support.daemons import CALM, CHECKOUT, Daemon, free_ports
-from tests.support.patience import run
+from tests.support.daemons import CHECKOUT, CLEAN_ENV, Daemon, free_ports
+from tests.support.timeouts import run
 from tests.support.waiting import until
 
 
 def refusal(*options, prelude=""):
     """Run a gateway that must not start; return its exit code and its last line."""
     program = f"{prelude}\nfrom quorate.__main__ import main\nmain()"
-    ran = run([sys.executable, "-c", program, "gateway", *map(str, options)], T, CALM, CHECKOUT)
+    ran = run([sys.executable, "-c", program, "gateway", *map(str, options)], T, CLEAN_ENV, CHECKOUT)
     assert "Traceback" not in ran.stderr
     return ran.returncode, ran.stderr.splitlines()[-1]
 

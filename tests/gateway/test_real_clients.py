@@ -10,8 +10,8 @@ import pytest
 from tests.docs import pages
 from tests.gateway.programs import NODE_MODULES, SCHEMATHESIS, require_programs
 from tests.gateway.served import Gateway, connect, one_member
-from tests.support import patience
-from tests.support.daemons import CALM
+from tests.support import timeouts
+from tests.support.daemons import CLEAN_ENV
 
 HERE = Path(__file__).parent
 MACHINE = "tests.gateway.laundry:Laundry"
@@ -31,7 +31,7 @@ def url(tmp_path):
 
 
 def run(*command, cwd, **variables):
-    return patience.run(list(map(str, command)), 300, CALM | variables, cwd)
+    return timeouts.run(list(map(str, command)), 300, CLEAN_ENV | variables, cwd)
 
 
 def test_shell_and_curl_use_the_same_cluster(tmp_path):

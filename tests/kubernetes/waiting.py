@@ -4,7 +4,7 @@ import subprocess
 import time
 from contextlib import suppress
 
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
 
 MAX_WAIT_S = 240.0
@@ -18,9 +18,9 @@ def eventually(condition, what):
 
 def finish(process):
     """Wait for a process, and return it as a completed process. Kill it and fail if it takes too long."""
-    patience = Patience(MAX_WAIT_S)
+    deadline = ScaledDeadline(MAX_WAIT_S)
     try:
-        while not patience.is_over:
+        while not deadline.expired:
             with suppress(subprocess.TimeoutExpired):
                 output, errors = process.communicate(timeout=PAUSE_S)
                 return subprocess.CompletedProcess(process.args, process.returncode, output, errors)

@@ -6,7 +6,7 @@ import pytest
 
 from tests.machines_aws.machines import BOOT_LOG, IMAGE, Machines, podman
 
-FOUNDERS = ["n1", "n2", "n3"]
+INITIAL_MEMBERS = ["n1", "n2", "n3"]
 UNITS = (
     "quorate.service",
     "quorate-prepare.service",
@@ -27,12 +27,12 @@ def machines(tmp_path_factory):
     machines = Machines(tmp_path_factory.mktemp("machines"), state_machine="tickets:Tickets")
     try:
         machines.aws.put("bundles", "bundle.tar", b"truncated")
-        machines.create("n1", "n2", initial_members=FOUNDERS)
+        machines.create("n1", "n2", initial_members=INITIAL_MEMBERS)
         first = machines.running["n1"]
         first.logs("did NOT match")
         machines.publish("bundle.tar")
         first.waits_for("journalctl --unit quorate-prepare | grep --quiet 'waiting for the keys'")
-        machines.create("n3", initial_members=FOUNDERS)
+        machines.create("n3", initial_members=INITIAL_MEMBERS)
         first.waits_for("systemctl is-active --quiet quorate")
         machines.publish("ssm", "cloudwatch")
         for machine in machines.running.values():
@@ -89,13 +89,13 @@ def test_replacement_instance_restarts_its_member_with_all_data(machines):
     old = machines.running["n1"]
     old.run("quorate", "put", "greeting", "hello")
 
-    new = machines.replace("n1", FOUNDERS)
+    new = machines.replace("n1", INITIAL_MEMBERS)
     new.serves()
 
     machines.running["n2"].run("quorate-machine", "caught-up")
     assert new.address != old.address
     assert new.run("quorate", "get", "greeting") == "hello\n"
-    assert new.members() == (True, FOUNDERS)
+    assert new.members() == (True, INITIAL_MEMBERS)
 
 
 def test_member_that_lost_its_volume_waits_to_be_added(machines):
@@ -108,7 +108,7 @@ def test_member_that_lost_its_volume_waits_to_be_added(machines):
     machines.renew_keys()
     other.run("quorate-machine", "add", "n3")
     other.run("quorate-machine", "caught-up")
-    assert lost.members() == (True, FOUNDERS)
+    assert lost.members() == (True, INITIAL_MEMBERS)
 
 
 def test_backup_on_a_cut_off_member_restores_every_acknowledged_write(machines):
@@ -143,4 +143,4 @@ def test_backup_on_a_cut_off_member_restores_every_acknowledged_write(machines):
 
     assert others[-1].run("quorate", "get", "greeting") == "acknowledged\n"
     assert int(first.run("quorate", "call", "take")) > ticket  # only the custom machine knows how to skip its numbers
-    assert first.members() == (True, FOUNDERS)
+    assert first.members() == (True, INITIAL_MEMBERS)

@@ -8,7 +8,7 @@ from quorate import KeyPair
 from tests.docs.pages import CHECKOUT
 from tests.machines_aws.machines import AGENTS, BUNDLES, RELEASE, Machines
 
-FOUNDERS = ["n1", "n2", "n3"]
+INITIAL_MEMBERS = ["n1", "n2", "n3"]
 
 
 @pytest.fixture(scope="module")
@@ -16,7 +16,7 @@ def machines(tmp_path_factory):
     machines = Machines(tmp_path_factory.mktemp("machines"))
     try:
         machines.publish(*BUNDLES.values(), *AGENTS)
-        machines.create(*FOUNDERS, initial_members=FOUNDERS, checkout=RELEASE)
+        machines.create(*INITIAL_MEMBERS, initial_members=INITIAL_MEMBERS, checkout=RELEASE)
         for machine in machines.running.values():
             machine.serves()
         yield machines
@@ -31,7 +31,7 @@ def writes(machines, tmp_path_factory):
     keys = KeyPair.generate()
     keys.save(key_file)
     machines.aws.parameter("clients/ann", f"client {keys.public}")
-    server_keys = {member: machines.aws.parameters()[f"members/{member}"] for member in FOUNDERS}
+    server_keys = {member: machines.aws.parameters()[f"members/{member}"] for member in INITIAL_MEMBERS}
 
     def writes(leader):
         machines.renew_keys()
@@ -47,7 +47,7 @@ def writes(machines, tmp_path_factory):
 
 
 def test_old_endpoints_work_while_an_added_member_leads(machines, writes):
-    machines.create("n4", initial_members=FOUNDERS)
+    machines.create("n4", initial_members=INITIAL_MEMBERS)
     machines.running["n4"].serves()
     machines.renew_keys()
     machines.running["n1"].run("quorate-machine", "add", "n4")

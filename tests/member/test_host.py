@@ -11,8 +11,8 @@ from actors.debugging import gil_watch, scheduling
 from actors.runtime import background
 from quorate.member.settings import settings_from
 from tests.member.members import create, running
-from tests.support import patience
-from tests.support.daemons import CALM, CHECKOUT, free_ports
+from tests.support import timeouts
+from tests.support.daemons import CHECKOUT, CLEAN_ENV, free_ports
 from tests.support.scenario import Scenario
 from tests.support.waiting import until
 
@@ -37,7 +37,7 @@ SETTINGS = dict(name="n1", peers="n1=127.0.0.1:{port}", data_dir="data", electio
 def run_host(folder, program, before="", port=None):
     """Run a program that embeds a cluster of one, and return its output. It must print nothing to stderr."""
     source = before + HOST.format(port=port or free_ports(1)[0]) + program
-    done = patience.run([sys.executable, "-c", source], 60, {**CALM, "PYTHONPATH": str(CHECKOUT)}, folder)
+    done = timeouts.run([sys.executable, "-c", source], 60, {**CLEAN_ENV, "PYTHONPATH": str(CHECKOUT)}, folder)
     assert (done.returncode, done.stderr) == (0, "")
     return done.stdout
 
@@ -133,8 +133,8 @@ def test_members_share_the_hosts_prometheus_registry(tmp_path):
 @pytest.mark.contract("H2")
 def test_default_timeouts_let_a_leader_survive_a_pause_of_one_and_a_half_seconds():
     config = settings_from(None, {"name": "n1", "peers": "n1=127.0.0.1:1", "data_dir": "data"}).config
-    timeouts = {name: getattr(config, name) for name in ("election_timeout_ms", "heartbeat_interval_ms")}
-    with Scenario(**timeouts) as cluster:
+    timing = {name: getattr(config, name) for name in ("election_timeout_ms", "heartbeat_interval_ms")}
+    with Scenario(**timing) as cluster:
         cluster.elect("n1")
         term = cluster.node("n1").term
         for offset_ms in range(0, 2000, 130):  # at every phase of the heartbeat and of the quorum check

@@ -13,8 +13,8 @@ from actors.runtime.native_threads import NativeEvent
 from quorate import AsyncMember, InvalidConfig, Machine, Member, QuorateError, command, recover, restore
 from raft.leader import Leader
 from tests.member.members import QUICK, Flags, T, async_running, create, running
-from tests.support import patience
-from tests.support.daemons import CALM, CHECKOUT, free_ports
+from tests.support import timeouts
+from tests.support.daemons import CHECKOUT, CLEAN_ENV, free_ports
 from tests.support.waiting import async_until, until
 
 
@@ -358,7 +358,7 @@ print(waiter.get())
 def test_waiting_for_the_end_lets_other_greenlets_run(tmp_path, patch):
     source = patch + GEVENT_HOST.format(port=free_ports(1)[0])
 
-    done = patience.run([sys.executable, "-c", source], 90, {**CALM, "PYTHONPATH": str(CHECKOUT)}, tmp_path)
+    done = timeouts.run([sys.executable, "-c", source], 90, {**CLEAN_ENV, "PYTHONPATH": str(CHECKOUT)}, tmp_path)
 
     assert done.stdout == "False True False\nstopped\nTrue\n", done.stderr
     assert "Traceback" not in done.stderr

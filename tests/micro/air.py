@@ -22,7 +22,7 @@ from raft.ready import Restored
 AROUND_BYTES = 80  # what a datagram has around it in the air, and the pause after it, in bytes
 HELD_BYTES = 13  # what it takes beside its own bytes in the buffer of its receiver
 CONFIG = Config(**fitting(16384))  # as boards have it
-PATIENCE_MS = 120_000
+TIMEOUT_MS = 120_000
 AGAIN_MS = 5_000  # after which a command without a result is proposed again
 
 
@@ -61,7 +61,7 @@ class Air:
         self._count += 1
         heappush(self._events, (time_us, self._count, action))
 
-    def pass_until(self, is_reached, grace_ms=PATIENCE_MS):
+    def pass_until(self, is_reached, grace_ms=TIMEOUT_MS):
         """Let time pass until something is reached; return whether it was."""
         end_us = self.now_us + 1000 * grace_ms
         while not is_reached():
@@ -177,7 +177,7 @@ class Mesh:
 
     def commit(self, command):
         """Propose a command until it is applied somewhere; return whether that happened in time."""
-        for _ in range(PATIENCE_MS // AGAIN_MS):
+        for _ in range(TIMEOUT_MS // AGAIN_MS):
             if self.air.pass_until(self.leader):
                 self.leader().actor.on_receive(Propose(command, lambda error, result: None))
             if self.air.pass_until(lambda: any(command in member.applied for member in self.members), AGAIN_MS):

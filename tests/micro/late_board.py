@@ -12,7 +12,7 @@ CLOCK = Clock()
 
 from tests.micro.mesh import Mesh  # noqa: E402
 
-PATIENCE_MS = 60_000
+TIMEOUT_MS = 60_000
 
 
 async def run(folder):
@@ -25,7 +25,7 @@ async def run(folder):
     mesh.air.loss = 20
     c = mesh.start("c")
     while c.machine.snapshot() != a.machine.snapshot():
-        assert CLOCK.now_ms() < PATIENCE_MS, c.status()
+        assert CLOCK.now_ms() < TIMEOUT_MS, c.status()
         await asyncio.sleep(0.01)
     print(len(c.machine.read(None)), "keys")
 

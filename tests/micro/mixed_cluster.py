@@ -43,13 +43,13 @@ class Board:
 
     def ask(self, what):
         """What the prompt of the board answers."""
-        before = len(self.told)
+        before = len(self.logged)
         self._process.stdin.write(f"{what}\n")
         self._process.stdin.flush()
-        return until(lambda: self.told[before:].partition("\n")[0], what)
+        return until(lambda: self.logged[before:].partition("\n")[0], what)
 
     @property
-    def told(self):
+    def logged(self):
         return (self.folder / "log").read_text()
 
     def signal(self, number):

@@ -28,7 +28,7 @@ from tests.micro.mesh import Mesh  # noqa: E402
 IDS = ("a", "b", "c", "d", "e")
 KEYS = ("x", "y")
 STORM_MS = 40_000
-PATIENCE_MS = 60_000
+TIMEOUT_MS = 60_000
 MAP_BYTES = (300, 700, 4096)  # for no, one and two of the largest values
 CLEANUP_S = 0.5
 
@@ -257,7 +257,7 @@ class Storm:
         for id in IDS:
             if id not in self.mesh.boards:
                 self.start(id)
-        until_ms = CLOCK.now_ms() + PATIENCE_MS
+        until_ms = CLOCK.now_ms() + TIMEOUT_MS
         await asyncio.sleep(7)
         for id in self.others:
             self.users[id].cancel()

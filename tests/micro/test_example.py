@@ -28,7 +28,7 @@ def test_example_drives_the_pump_from_one_board_at_a_time(interpreter, tmp_path,
         return "".join(switch[0] for switch in switches()[-1:] if switch[1] == "+")
 
     until(lambda: boards["a"].ask("await put('setpoint', 21.5)") in ("None", "setpoint: 21.5"))
-    until(lambda: all("setpoint: 21.5" in board.told for board in boards.values()), "every board sees the setpoint")
+    until(lambda: all("setpoint: 21.5" in board.logged for board in boards.values()), "every board sees the setpoint")
     first = until(driver, "the pump runs")
     others = [board for id, board in boards.items() if id != first]
 

@@ -16,7 +16,7 @@ from tests.micropython.interpreters import find, none_found
 from tests.support.boards import launch
 from tests.support.daemons import free_ports
 
-PATIENT = ("--timeout", "60")
+LONG_TIMEOUT = ("--timeout", "60")
 
 
 def quorate(*arguments, **environment):
@@ -45,23 +45,23 @@ def test_laptop_writes_reads_and_watches_a_mesh_that_loses_its_leader(tmp_path, 
     with ExitStack() as stack:
         boards = {id: owned(stack, launch(interpreter.argv, tmp_path / id)) for id in "abc"}
 
-        assert run("put", "setpoint", "21.5", *PATIENT) == (0, "ok\n")
-        watching = [*command, "watch", "--prefix", "--initial", "set", "--json", *PATIENT]
+        assert run("put", "setpoint", "21.5", *LONG_TIMEOUT) == (0, "ok\n")
+        watching = [*command, "watch", "--prefix", "--initial", "set", "--json", *LONG_TIMEOUT]
         watch = owned(stack, subprocess.Popen(watching, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
         assert json.loads(watch.stdout.readline())["value"] == "21.5"
-        assert run("put", "--value-json", "setpoint", "21.7", *PATIENT) == (0, "ok\n")
+        assert run("put", "--value-json", "setpoint", "21.7", *LONG_TIMEOUT) == (0, "ok\n")
         assert json.loads(watch.stdout.readline())["value"] == 21.7
-        assert quorate("put", "note", "\x1b[2J[red]\n", *PATIENT) == (0, "ok\n")
-        assert run("get", "--prefix", "", *PATIENT) == (0, "note \\x1b[2J[red]\\n\nsetpoint 21.7\n")
-        code, output = run("status", "--json", *PATIENT)
+        assert quorate("put", "note", "\x1b[2J[red]\n", *LONG_TIMEOUT) == (0, "ok\n")
+        assert run("get", "--prefix", "", *LONG_TIMEOUT) == (0, "note \\x1b[2J[red]\\n\nsetpoint 21.7\n")
+        code, output = run("status", "--json", *LONG_TIMEOUT)
         assert code == 0, output
 
         leader = next(node["id"] for node in json.loads(output)["nodes"] if node["role"] == "leader")
         boards[leader].kill()
         boards[leader].wait()
-        assert run("delete", "setpoint", *PATIENT) == (0, "ok\n")
+        assert run("delete", "setpoint", *LONG_TIMEOUT) == (0, "ok\n")
         assert json.loads(watch.stdout.readline())["change"] == "delete"
-        assert quorate("get", "setpoint", *PATIENT) == (1, "quorate: there is no key setpoint\n")
+        assert quorate("get", "setpoint", *LONG_TIMEOUT) == (1, "quorate: there is no key setpoint\n")
         code, output = quorate("status", "--timeout", "1")
         assert code == 1
         assert f"{leader}: no answer" in output

@@ -10,7 +10,7 @@ import threading
 import pytest
 
 from tests.support.boards import launch, smallest_interpreter
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 
 SETTINGS = {"id": "a", "link": "udp://127.0.0.1:0", "peers": {}, "config": {"election_timeout_ms": 300}}
 PRELUDE = """
@@ -77,9 +77,9 @@ class Program:
 
     def expect(self, text):
         """Wait for a text, and return what was printed between the previous one and it."""
-        patience = Patience(20)
+        deadline = ScaledDeadline(20)
         while text not in self.output[self._seen :]:
-            assert not patience.is_over and not self.output.endswith("(end)"), f"no {text!r} in:\n{self.output}"
+            assert not deadline.expired and not self.output.endswith("(end)"), f"no {text!r} in:\n{self.output}"
             with contextlib.suppress(queue.Empty):
                 self.output += self._chunks.get(timeout=0.1)
         before = self.output[self._seen :].partition(text)[0]

@@ -36,7 +36,7 @@ def test_two_daemons_and_a_board_survive_the_loss_of_any_member(interpreter, tmp
     writer.write()
 
     assert writer.missing() == []
-    assert "Traceback" not in board.told
+    assert "Traceback" not in board.logged
 
 
 def test_board_is_added_to_a_running_cluster(interpreter, tmp_path, closing):  # noqa: F811

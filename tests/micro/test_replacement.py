@@ -14,7 +14,7 @@ from quorate.cli.commands.boards import command
 from tests.micropython.interpreters import find, none_found
 from tests.support.boards import launch
 from tests.support.daemons import free_ports
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
 
 CONFIG = {"election_timeout_ms": 300}
@@ -75,15 +75,15 @@ class RunningMesh:
 
     def change(self, line, members):
         """Type a membership change on the leader, again if leadership moves, until it is in force."""
-        patience = Patience(60)
+        deadline = ScaledDeadline(60)
         while True:
             for id in self.processes:
                 if self.ask(id, "status()['role']") == "leader":
                     answer = self.ask(id, line)
                     if self.ask(id, "status()['members']") == members:
                         return self.expect(None, id, "await put('changed', 'yes')")
-                    assert not patience.is_over, answer
-            assert not patience.is_over, "no leader"
+                    assert not deadline.expired, answer
+            assert not deadline.expired, "no leader"
             time.sleep(0.05)
 
     def add(self, id, members):

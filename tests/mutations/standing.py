@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from .mutation import in_core
 
-_FOUNDER = "tests/raft/test_founder.py"
+_BOOTSTRAP = "tests/raft/test_bootstrap.py"
 _REMOVAL = "tests/raft/test_removal.py"
 
 STANDING = (
@@ -13,14 +13,14 @@ STANDING = (
         "members/bootstrap",
         "        self.is_free = not self._pending\n",
         "        self.is_free = True\n",
-        "tests/transport_sim/test_scenarios_founding.py",
+        "tests/transport_sim/test_scenarios_bootstrap.py",
     ),
     in_core(
         "refusal forgotten while the one that refuses is silent",
         "members/bootstrap",
         "        if self._refusing:\n            self._ask(",
         "        if self._refusing and now < self._deadline_ms:\n            self._ask(",
-        _FOUNDER,
+        _BOOTSTRAP,
     ),
     in_core(
         "only a member that knows of a commit refuses an empty disk",
@@ -38,14 +38,14 @@ STANDING = (
         '    def why_no_vote(self, request: "VoteRequest", now: int) -> "str | None":\n'
         '        """Return the reason why this node may not vote now, regardless of the candidate\'s log, or None."""\n'
         "        if False:\n",
-        _FOUNDER,
+        _BOOTSTRAP,
     ),
     in_core(
         "the cluster's id is stored with the next entry only",
         "node",
         "outbox.hard_state_is_unstaged or self.identity.has_unstaged",
         "outbox.hard_state_is_unstaged",
-        "tests/transport_sim/test_scenarios_founding.py",
+        "tests/transport_sim/test_scenarios_bootstrap.py",
     ),
     in_core(
         "an old answer silences a member",

@@ -11,7 +11,8 @@ from tests.faults.conftest import in_namespaces
 from tests.ops.dashboard import FILE
 from tests.ops.prometheus import Prometheus, hastened, program, promtool
 from tests.ops.troubled import TroubledCluster
-from tests.support.daemons import quorate, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import quorate
 from tests.support.waiting import until
 from tests.typed.machines import Process
 

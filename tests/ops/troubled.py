@@ -10,8 +10,9 @@ import zmq
 from actors.errors import Unavailable
 from raft.errors import OutcomeUnknown, TransferFailed, TransferRefused
 from tests.faults.disks import Disk, build
-from tests.support.daemons import leader_of, trio
-from tests.support.ports import Stranger
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import leader_of
+from tests.support.ports import UnknownPeer
 from tests.support.waiting import T, until
 from transport_zmq import Client
 
@@ -98,7 +99,7 @@ class TroubledCluster:
     @contextmanager
     def strangers(self, id):
         """Somebody sends nonsense to a member."""
-        stranger = Stranger(self._member(id).client_address, kind=zmq.DEALER)
+        stranger = UnknownPeer(self._member(id).client_address, kind=zmq.DEALER)
 
         def send():
             while True:

@@ -13,7 +13,7 @@ from pathlib import Path, PurePosixPath
 import pytest
 
 from tests.micro.packages import listed
-from tests.support import patience
+from tests.support import timeouts
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 NOT_SHIPPED = {"tests", "docs", "bench", "ops", "examples"}
@@ -23,7 +23,7 @@ KINDS = ("wheel", "sdist")
 def run(command, folder, **environment):
     """Runs a command as a user would: nothing of this process's Python settings reaches it."""
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
-    return patience.run(command, 120, {**inherited, **environment}, folder)
+    return timeouts.run(command, 120, {**inherited, **environment}, folder)
 
 
 def run_to_success(command, folder):

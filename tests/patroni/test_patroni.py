@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.patroni.nodes import BIN, CHECKOUT, Cluster, require_patroni, wait_for
-from tests.support import patience
+from tests.support import timeouts
 
 
 @pytest.fixture
@@ -123,5 +123,5 @@ def test_backend():
     require_patroni()
     cases = Path(__file__).with_name("backend_cases.py")
     command = [BIN / "python", "-m", "pytest", "--noconftest", "-p", "no:cacheprovider", cases]
-    result = patience.run(command, 180, {"PATH": os.defpath, "PYTHONPATH": str(CHECKOUT)}, cwd=CHECKOUT)
+    result = timeouts.run(command, 180, {"PATH": os.defpath, "PYTHONPATH": str(CHECKOUT)}, cwd=CHECKOUT)
     assert result.returncode == 0, result.stdout + result.stderr

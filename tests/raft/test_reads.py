@@ -9,7 +9,7 @@ from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, High
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, leading, only
 
-PATIENCE_MS = 4 * ELECTION_TIMEOUT_MS
+TIMEOUT_MS = 4 * ELECTION_TIMEOUT_MS
 BEAT_MS = 100
 
 
@@ -368,12 +368,12 @@ def test_unconfirmed_read_fails_instead_of_being_dropped():
     member = follower()
     ticket = member.read()
 
-    member.wait(PATIENCE_MS - 1)
+    member.wait(TIMEOUT_MS - 1)
     assert member.answered(ticket) == []
     member.wait(1)
 
     assert member.answered(ticket) == [ReadFailed]
-    member.wait(PATIENCE_MS)
+    member.wait(TIMEOUT_MS)
     assert member.answered(ticket) == [ReadFailed], "once"
 
 
@@ -383,7 +383,7 @@ def test_read_timeout_on_a_lagging_member_reports_apply_lag():
     ticket = member.read()
     member.hear(ReadReply("b", 2, last_request(member).nonce, 1, 9))
 
-    member.wait(PATIENCE_MS)
+    member.wait(TIMEOUT_MS)
 
     (error,) = [answer.error for answer in member.answers if answer.ticket == ticket]
     assert "did not apply the entries" in str(error)
@@ -399,9 +399,9 @@ def test_node_deadline_includes_the_oldest_pending_read():
     member.now = 70
     member.read()
 
-    assert member.node.deadline == 50 + PATIENCE_MS
+    assert member.node.deadline == 50 + TIMEOUT_MS
     member.wait(member.node.deadline - member.now)
-    assert member.node.deadline == 70 + PATIENCE_MS
+    assert member.node.deadline == 70 + TIMEOUT_MS
 
 
 @pytest.mark.contract("L1")
@@ -420,7 +420,7 @@ def test_newer_lease_read_does_not_extend_an_older_reads_deadline():
 
     # Act: leadership is lost, and nobody leads any more.
     member.hear(HigherTerm("c", 3))
-    member.wait(asked_ms + PATIENCE_MS - member.now)
+    member.wait(asked_ms + TIMEOUT_MS - member.now)
 
     # Assert
     assert (member.answered(older), member.answered(newer)) == ([ReadFailed], [])
@@ -466,7 +466,7 @@ def test_leader_unaware_of_being_deposed_serves_no_stale_read():
     assert cluster.role("a") == "leader"
 
     ticket = cluster.read("a")
-    cluster.run(PATIENCE_MS - 10)
+    cluster.run(TIMEOUT_MS - 10)
     assert (cluster.role("a") == "leader", cluster.answered("a", ticket)) == (False, [])
     cluster.heal()
     cluster.run(500)
@@ -482,7 +482,7 @@ def test_read_after_a_leader_change_is_served_by_the_new_leader():
     cluster.crash("a")
 
     ticket = cluster.read("b")
-    cluster.run(PATIENCE_MS)
+    cluster.run(TIMEOUT_MS)
 
     assert cluster.answered("b", ticket) == [cluster.nodes["b"].log.commit_index]
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.docs.pages import end_session
-from tests.support.daemons import CALM, CHECKOUT
+from tests.support.daemons import CHECKOUT, CLEAN_ENV
 from tests.support.waiting import until
 
 T = 60
@@ -50,8 +50,8 @@ class Shell:
         launcher.write_text(f'#!/bin/sh\nexec "{sys.executable}" -P -m quorate "$@"\n')
         launcher.chmod(0o755)
         self._environment = {
-            **CALM,
-            "PATH": f"{folder}:{CALM['PATH']}",
+            **CLEAN_ENV,
+            "PATH": f"{folder}:{CLEAN_ENV['PATH']}",
             "PYTHONPATH": str(CHECKOUT),
             "QUORATE_ENDPOINTS": endpoints,
             "TERM": "dumb",

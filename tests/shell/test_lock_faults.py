@@ -7,7 +7,8 @@ from contextlib import ExitStack, closing
 import pytest
 
 from tests.shell.shells import Shell, exit_code
-from tests.support.daemons import leader_of, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import leader_of
 from tests.support.waiting import until
 
 LOOPS = 8

@@ -17,7 +17,7 @@ from actors.storage.backup_file import opened_backup, write_backup
 from raft.snapshot import Snapshot
 from raft.storage.segment import HEADER_BYTES
 from tests.storage.backups import ConfigurationToCome, make_stopped, refused, run
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import T
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -105,10 +105,10 @@ def test_backup_does_not_disturb_a_running_member(tmp_path):
 def counted_on(process, known, more):
     """Waits until the process has counted on, and returns the last number that it has said."""
     said = known
-    patience = Patience(T)
+    deadline = ScaledDeadline(T)
     while said < known + more:
         assert process.poll() is None, process.stderr.read()
-        assert not patience.is_over, f"it does not go on behind {said}"
+        assert not deadline.expired, f"it does not go on behind {said}"
         words = (process.stdout.read() or b"").split()
         said = int(words[-1]) if words else said
         time.sleep(0.01)

@@ -32,7 +32,7 @@ QUORATE = (sys.executable, "-m", "quorate")
 STORE = ("--machine", "quorate:KeyValue")
 VALUE = bytes(range(256)) * 2000  # more than a pipe holds
 SNAPSHOT = Snapshot(1, 1, 1, Configuration(("n1",), cluster=1))
-PATIENCE_S = 120
+TIMEOUT_S = 120
 
 
 @pytest.fixture(scope="module")
@@ -216,7 +216,7 @@ def test_terminal_is_refused(made, start):
         writing = start(*QUORATE, "backup", made / "seeded", "-", stdout=terminal)
         reading = start(*QUORATE, "verify", "-", stdin=terminal)
         for process in (writing, reading):
-            assert process.wait(PATIENCE_S) == 2
+            assert process.wait(TIMEOUT_S) == 2
             assert b"is a terminal" in process.stderr.read()
     finally:
         os.close(ours)
@@ -230,7 +230,7 @@ def test_link_to_standard_output_is_not_replaced(made, start, tmp_path):
     with (tmp_path / "redirected").open("wb") as redirected:
         process = start(*QUORATE, "backup", made / "seeded", link, "--force", stdout=redirected)
 
-    assert process.wait(PATIENCE_S) == 2
+    assert process.wait(TIMEOUT_S) == 2
     assert b"is standard output; give - as the file" in process.stderr.read()
     assert link.is_symlink()
 
@@ -238,10 +238,10 @@ def test_link_to_standard_output_is_not_replaced(made, start, tmp_path):
 @pytest.mark.system
 def test_broken_pipe_is_an_error(made, start):
     process = start(*QUORATE, "backup", made / "seeded", "-", stdout=subprocess.PIPE)
-    assert select.select([process.stdout], [], [], PATIENCE_S)[0]
+    assert select.select([process.stdout], [], [], TIMEOUT_S)[0]
     process.stdout.close()
 
-    assert process.wait(PATIENCE_S) == 2
+    assert process.wait(TIMEOUT_S) == 2
     assert process.stderr.read() == b"quorate: -: Broken pipe\n"
 
 
@@ -277,11 +277,11 @@ main()
 def test_signal_leaves_no_temporary_files(command, number, made, tmp_path, start):
     arguments = [word.format(made=made, new=tmp_path / "new") for word in command.split()]
     process = start(sys.executable, "-c", STALLING, *arguments, stdout=subprocess.PIPE)
-    assert select.select([process.stdout], [], [], PATIENCE_S)[0]
+    assert select.select([process.stdout], [], [], TIMEOUT_S)[0]
     assert list(tmp_path.glob(".*.part"))
 
     process.send_signal(number)
 
-    assert process.wait(PATIENCE_S) == 128 + number
+    assert process.wait(TIMEOUT_S) == 128 + number
     assert b"Traceback" not in process.stderr.read()
     assert list(tmp_path.iterdir()) == []

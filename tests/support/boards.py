@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from tests.micropython.interpreters import find, none_found
-from tests.support.daemons import CALM, CHECKOUT
+from tests.support.daemons import CHECKOUT, CLEAN_ENV
 
 MAIN = ("-m", "micro.main")
 
@@ -31,7 +31,7 @@ def launch(argv, folder, program=MAIN, *, modules=CHECKOUT, text=True, **setting
         modules: where it finds modules, as in `MICROPYPATH`.
         settings: for `subprocess.Popen`.
     """
-    environment = {**CALM, "MICROPYPATH": f".frozen:{modules}"}
+    environment = {**CLEAN_ENV, "MICROPYPATH": f".frozen:{modules}"}
     return subprocess.Popen(
         [*argv, *program], cwd=folder, env=environment, stdin=subprocess.PIPE, text=text, **settings
     )

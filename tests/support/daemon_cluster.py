@@ -39,7 +39,7 @@ class Daemons:
         return daemon
 
     def move(self, *ids, ports=()):
-        """Give stopped members new addresses, and a `--peers` that lists them. Other members are not told.
+        """Give stopped members new addresses, and a `--peers` that lists them. Other members are not notified.
 
         Args:
             ports: the peer, client and HTTP ports of each; free ones by default.
@@ -74,7 +74,7 @@ class Daemons:
         for id in ids or IDS:
             member, program = self.members[id], self.programs.get(id)
             self._log_offsets[id] = member.log.stat().st_size if member.log.exists() else 0
-            member.start(**(program.place if program else {}))
+            member.start(**(program.launch if program else {}))
 
     def joiner(self, id):
         """Return a new member, not started, that will wait to be added."""
@@ -115,3 +115,8 @@ class Daemons:
     def log(self, id):
         """What a member has logged since its last start."""
         return self.members[id].log.read_bytes()[self._log_offsets[id] :].decode()
+
+
+def trio(folder, options=()):
+    """The members of a new cluster, for tests that start and close each one themselves."""
+    return list(Daemons(folder, options).members.values())

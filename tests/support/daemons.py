@@ -16,7 +16,7 @@ from pathlib import Path
 from tests.support.waiting import until
 
 CHECKOUT = Path(__file__).resolve().parents[2]
-CALM = {name: text for name, text in os.environ.items() if not name.startswith("QUORATE_")}
+CLEAN_ENV = {name: text for name, text in os.environ.items() if not name.startswith("QUORATE_")}
 FAST = ("--election-timeout-ms", "150", "--heartbeat-interval-ms", "20")
 
 
@@ -24,7 +24,7 @@ def quorate(
     *arguments, environment=(), folder=CHECKOUT, program="quorate", within=(), python=sys.executable, **settings
 ):
     """Starts the command, or another module that takes the same arguments; `within` is what precedes it."""
-    variables = {**CALM, "PYTHONPATH": str(CHECKOUT), "COLUMNS": "120", **dict(environment)}
+    variables = {**CLEAN_ENV, "PYTHONPATH": str(CHECKOUT), "COLUMNS": "120", **dict(environment)}
     command = [*within, python, "-P", "-m", program, *map(str, arguments)]
     return subprocess.Popen(command, cwd=folder, env=variables, text=True, **settings)
 
@@ -38,7 +38,7 @@ def port_numbers():
     worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
     workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
     numbers = [port for port in range(10_000, 32_000) if port // 10 % workers == worker]
-    begin = random.SystemRandom().randrange(len(numbers))  # another test run may be under way
+    begin = random.SystemRandom().randrange(len(numbers))  # another test run may be running
     return itertools.cycle([*numbers[begin:], *numbers[:begin]])
 
 
@@ -56,7 +56,7 @@ def free_ports(count, kind=socket.SOCK_STREAM):
 
 
 class Pages:
-    """What a member tells by HTTP, at the address `http`."""
+    """What a member reports over HTTP, at the address `http`."""
 
     http = ""
 
@@ -135,19 +135,12 @@ class Daemon(Pages):
         return self.wait()
 
     @property
-    def told(self):
+    def logged(self):
         return self.log.read_text(encoding="utf-8")
 
     def close(self):
         if self.runs:
             self.kill()
-
-
-def trio(folder, options=()):
-    """Three members of one cluster, not started."""
-    ports = free_ports(9)
-    members = ",".join(f"n{i + 1}=127.0.0.1:{ports[3 * i]}" for i in range(3))
-    return [Daemon(f"n{i + 1}", folder, ports[3 * i : 3 * i + 3], members, options) for i in range(3)]
 
 
 def leader_of(daemons):
@@ -158,7 +151,7 @@ def leader_of(daemons):
 
 
 def bootstrapper(folder, *options):
-    """A member that founds a cluster alone."""
+    """A member that bootstraps a cluster alone."""
     ports = free_ports(3)
     return Daemon("n1", folder, ports, f"n1=127.0.0.1:{ports[0]}", (*FAST, *options))
 
@@ -168,7 +161,7 @@ def ready(*daemons):
     for daemon in daemons:
         until(
             lambda daemon=daemon: daemon.is_ready or not daemon.runs,
-            lambda daemon=daemon: f"is {daemon.id} ready:\n{daemon.told[-3000:]}",
+            lambda daemon=daemon: f"is {daemon.id} ready:\n{daemon.logged[-3000:]}",
         )
-        assert daemon.runs, daemon.told[-3000:]
+        assert daemon.runs, daemon.logged[-3000:]
     return daemons[0]

@@ -19,10 +19,10 @@ def in_a_fork(action):
         signal.signal(signal.SIGALRM, signal.SIG_DFL)
         signal.alarm(HANGS_S)
         try:
-            told = repr(action())
+            outcome = repr(action())
         except BaseException as error:
-            told = f"{type(error).__name__}: {error}"
-        os.write(write, told.encode())
+            outcome = f"{type(error).__name__}: {error}"
+        os.write(write, outcome.encode())
         os._exit(0)
     os.close(write)
     try:

@@ -3,6 +3,8 @@
 import logging
 from contextlib import contextmanager
 
+import pytest
+
 
 @contextmanager
 def captured_log():
@@ -20,3 +22,10 @@ def captured_log():
     finally:
         logger.removeHandler(handler)
         logger.setLevel(level)
+
+
+@pytest.fixture
+def logged():
+    """Collects what is logged while the test runs, one string per record, as a user would see it."""
+    with captured_log() as lines:
+        yield lines

@@ -18,8 +18,8 @@ def value(text, name, **labels):
     return parsed(text)[name, frozenset(labels.items())]
 
 
-def told(daemon):
-    """What a daemon tells: {(name without prefix, labels beside the node): value}."""
+def scrape(daemon):
+    """A daemon's metrics: {(name without prefix, labels beside the node): value}."""
     code, text = daemon.ask("/metrics")
     assert code == 200
     found = {}

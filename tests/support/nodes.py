@@ -17,7 +17,7 @@ from raft.machines.kv import KeyValue
 from raft.machines.session_commands import plain
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import T
 from transport_zmq.peers.transport import PeerTransport, RoutingObserver
 from transport_zmq.sockets.address import resolve
@@ -132,9 +132,9 @@ def leader_of(nodes):
 
 def put(nodes, key, value, timeout=T):
     """Puts a value by whoever leads, until it is acknowledged."""
-    patience = Patience(timeout)
+    deadline = ScaledDeadline(timeout)
     while True:
-        assert not patience.is_over, "no leader takes a command"
+        assert not deadline.expired, "no leader takes a command"
         leader = leader_of(nodes)
         if leader is None:
             gevent.sleep(0.01)

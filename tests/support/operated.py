@@ -32,7 +32,7 @@ class Cluster(Daemons):
     """Three members, and what was written to them.
 
     From the first write on a guard reads it at every member that says it is ready, all the time: where it is missing,
-    an empty cluster has taken the place of the one with the data, and the scene fails.
+    an empty cluster has replaced the one with the data, and the scene fails.
 
     Args:
         folder: where data directories and logs are.

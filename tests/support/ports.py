@@ -4,7 +4,7 @@ import gevent
 import zmq
 
 from raft.membership import Configuration
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
 from transport_zmq.errors import CannotListen, TransportError
 from transport_zmq.peers.transport import PeerTransport
@@ -16,7 +16,7 @@ LIMITS = Limits(frame_bytes=2_000_000, frame_items=100_000, queue_bytes=4_000_00
 
 
 class Inbox:
-    """Keeps what it is told."""
+    """Keeps the messages that it receives."""
 
     def __init__(self):
         self.messages = []
@@ -66,12 +66,12 @@ class Port:
 
 def reopened(name, address, **settings):
     """A port at the address of one that was just released: ZeroMQ's own thread gives it back a moment later."""
-    patience = Patience(10)
+    deadline = ScaledDeadline(10)
     while True:
         try:
             return Port(name, listen=address, **settings)
         except CannotListen:
-            assert not patience.is_over, f"{address} is not given back"
+            assert not deadline.expired, f"{address} is not given back"
             gevent.sleep(0.01)
 
 
@@ -80,7 +80,7 @@ def configuration(**addresses):
     return Configuration(tuple(sorted(addresses)), addresses={name: at for name, at in addresses.items() if at})
 
 
-class Stranger:
+class UnknownPeer:
     """A socket of whoever likes to send something to a port.
 
     Args:

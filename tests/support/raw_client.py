@@ -3,16 +3,16 @@
 import zmq
 
 from tests.support.nodes import leader_of
-from tests.support.ports import Stranger
+from tests.support.ports import UnknownPeer
 from tests.support.raw_connections import MEBIBYTE
 from tests.support.served import cluster
 from tests.support.waiting import until
 from transport_zmq.wire.client_codec import ANSWERS, REQUESTS, Request, RowPacker, RowReader, frame_of, split
 
-PATIENCE_MS = 5000
+TIMEOUT_MS = 5000
 
 
-class RawClient(Stranger):
+class RawClient(UnknownPeer):
     """Speaks to a port as it likes."""
 
     def __init__(self, address, keys=None, server_key=""):
@@ -20,7 +20,7 @@ class RawClient(Stranger):
         self._reader = RowReader(64 * MEBIBYTE)
         self._last = 0
 
-    def ask(self, *asked, cluster=0, grace_ms=PATIENCE_MS):
+    def ask(self, *asked, cluster=0, grace_ms=TIMEOUT_MS):
         """Sends requests, each a kind and an argument, in one frame."""
         packer = RowPacker()
         pieces = []

@@ -3,21 +3,13 @@
 from traceback import format_exception
 
 import gevent
-import pykka
 import pytest
 
-from tests.support.logs import captured_log
+from tests.support.leaks import assert_hub_is_idle
 from tests.support.ports import Port, configuration
 from tests.support.served import cluster, endpoints_of
 from tests.support.waiting import until
 from transport_zmq import Client
-
-
-@pytest.fixture
-def logged():
-    """Collects what is logged while the test runs, one text per record, as a user would see it."""
-    with captured_log() as lines:
-        yield lines
 
 
 @pytest.fixture
@@ -46,11 +38,7 @@ def nothing_left_behind(monkeypatch):
 
     monkeypatch.setattr(hub, "handle_error", handle_error)
     yield
-    actors = pykka.ActorRegistry.get_all()
-    pykka.ActorRegistry.stop_all()  # else each later test fails, too
-    assert actors == []
-    hub.loop.update_now()  # a test that did not wait leaves the loop in the past, and its timeout already over
-    assert hub.join(timeout=10)
+    assert_hub_is_idle()
     assert failed == []
 
 

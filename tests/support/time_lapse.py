@@ -17,7 +17,7 @@ from threading import get_ident
 
 import gevent
 
-TIMEOUT_S = 10.0  # how long a thread of this process may work before time goes on without it
+TIMEOUT_S = 10.0  # how long a thread of this process may work before time continues without it
 LATE_S = 0.0001  # a timer never rings early, and hardly ever at its very moment
 QUICKNESS = 4  # how much quicker than this machine the one is that is imagined, so that a slow one does too
 
@@ -92,7 +92,7 @@ class Lapse:
     def __init__(self, loop):
         self._began = _real_monotonic(), _thread_time()
         self._skipped = 0.0
-        self._timers = []  # a heap of (when, tie-breaker, timer); a timer that was stopped or set anew stays in it
+        self._timers = []  # a heap of (when, tie-breaker, timer); a timer that was stopped or set again stays in it
         self._numbers = count()
         self._loop = loop
         self._outside = None  # since when the loop waits for something outside, and how much of that counts
@@ -105,7 +105,7 @@ class Lapse:
         self._ring.start(self._ring_due)
         self._hurry = _Loop.idle(loop)  # while it is active the loop does not wait
         self._hurry.start(int)  # a loop that is about to wait calls `_before_waiting` only the next time
-        self._alarm = _Loop.timer(loop, 0)
+        self._wakeup = _Loop.timer(loop, 0)
         self._keeper = _Loop.async_(loop)  # while it is active the loop does not end
 
     def now(self):
@@ -125,7 +125,7 @@ class Lapse:
 
     def _before_waiting(self):
         self._hurry.stop()
-        self._alarm.stop()
+        self._wakeup.stop()
         at = self._next()
         if at is None:
             self._keeper.stop()
@@ -144,8 +144,8 @@ class Lapse:
     def _wait(self, max_s, delay):
         """Lets the loop wait for events, but no longer than so many seconds; then the delay is over."""
         self._outside = _real_monotonic(), max_s, delay
-        self._alarm = _Loop.timer(self._loop, max_s)
-        self._alarm.start(int, update=True)
+        self._wakeup = _Loop.timer(self._loop, max_s)
+        self._wakeup.start(int, update=True)
 
     def _after_waiting(self):
         if self._outside is not None:
@@ -163,7 +163,7 @@ class Lapse:
 
     def close(self):
         """Leaves the loop alone."""
-        for watcher in (self._before, self._after, self._ring, self._hurry, self._alarm, self._keeper):
+        for watcher in (self._before, self._after, self._ring, self._hurry, self._wakeup, self._keeper):
             watcher.stop()
             watcher.close()
 

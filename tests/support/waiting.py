@@ -4,7 +4,7 @@ import asyncio
 
 import gevent
 
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 
 T = 30.0  # a timeout that only a hang reaches
 PAUSE_S = 0.01
@@ -17,18 +17,18 @@ def until(condition, what="", timeout=T, *, pause_s=PAUSE_S, sleep=gevent.sleep,
         what: describes the wait in the failure. A function is called only then.
         sleep, clock: for code that runs outside gevent, or in simulated time.
     """
-    patience = Patience(timeout, clock)
+    deadline = ScaledDeadline(timeout, clock)
     while not (result := condition()):
-        assert not patience.is_over, _failure(what, timeout)
+        assert not deadline.expired, _failure(what, timeout)
         sleep(pause_s)
     return result
 
 
 async def async_until(condition, what="", timeout=T):
     """Like `until`, without blocking the asyncio loop."""
-    patience = Patience(timeout)
+    deadline = ScaledDeadline(timeout)
     while not (result := condition()):
-        assert not patience.is_over, _failure(what, timeout)
+        assert not deadline.expired, _failure(what, timeout)
         await asyncio.sleep(PAUSE_S)
     return result
 

@@ -150,7 +150,7 @@ def test_command_with_unknown_outcome_is_resent_unchanged_and_counted_once(clien
 
     for _ in range(3):
         client.proposals[-1][1](OutcomeUnknown("lost"), None)
-        client.scheduler.run_until(client.scheduler.now_us + 280_000)  # less than any client's patience
+        client.scheduler.run_until(client.scheduler.now_us + 280_000)  # less than any client's timeout
         assert client.proposals[-1][0] == first
 
     assert client.retries == 1

@@ -17,7 +17,7 @@ from click.testing import CliRunner
 
 from quorate.cli.sim.soak import command
 from tests.mutations.run import ROOT
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 from tests.transport_sim.traces import mutated
 from transport_sim.faults.fault_profile import CLIMATES
 from transport_sim.simulation import Violation
@@ -284,8 +284,8 @@ def test_interrupt_saves_progress_before_exiting(tmp_path, signal_number, code):
         [sys.executable, "-c", SOAK, *FAST, "--state", str(directory), "--json"],
         env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, start_new_session=True,
     )  # fmt: skip
-    patience = Patience(60)
-    while not (directory / "state.json").exists() and not patience.is_over:
+    deadline = ScaledDeadline(60)
+    while not (directory / "state.json").exists() and not deadline.expired:
         time.sleep(0.01)
 
     os.killpg(process.pid, signal_number)

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
+from tests.support.waiting import until
 from transport_sim.workers import MAX_AHEAD, NoAnswer, TimeIsUpError, Workers
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -131,17 +132,14 @@ def test_workers_do_not_outlive_their_parent(fork, tmp_path):
     process = subprocess.Popen(
         [sys.executable, "-c", program, tmp_path], cwd=ROOT, env={**os.environ, "PYTHONPATH": str(ROOT)}
     )
-    patience = Patience(60)
-    while len(pids := [int(file.name) for file in tmp_path.iterdir()]) < 2 and not patience.is_over:
+    deadline = ScaledDeadline(60)
+    while len(pids := [int(file.name) for file in tmp_path.iterdir()]) < 2 and not deadline.expired:
         time.sleep(0.02)
     process.kill()
     process.wait()
     assert len(pids) == 2
 
-    patience = Patience(30)
-    while any(is_alive(pid) for pid in pids) and not patience.is_over:
-        time.sleep(0.02)
-    assert not any(is_alive(pid) for pid in pids)
+    until(lambda: not any(is_alive(pid) for pid in pids), "have the workers exited", sleep=time.sleep)
 
 
 def is_alive(pid):

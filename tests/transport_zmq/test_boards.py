@@ -11,7 +11,7 @@ from raft.errors import InvalidChange
 from raft.machines.result_codec import Budget
 from raft.membership import Configuration
 from raft.messages import Append, Heartbeat, HeartbeatEcho
-from tests.support.ports import Stranger
+from tests.support.ports import UnknownPeer
 from tests.support.waiting import until
 from tests.transport_zmq.boards import SIGNATURE, Server, TinyBoard, key_file, new_key
 from transport_zmq.refusal import CLUSTER, FORGED, NOT_OURS, SENDER, UNKNOWN_KEY
@@ -129,7 +129,7 @@ def test_board_is_authenticated_only_by_its_own_key(closing, server, board):
 
     # Nor does a frame from the network of the servers.
     frame = Header(PEER, 99, 11, "b", "n1", "127.0.0.1:9").encode() + END
-    closing(Stranger(server.transport.address)).send(frame)
+    closing(UnknownPeer(server.transport.address)).send(frame)
     until(lambda: server.refused[SENDER])
 
     assert not with_another_key.link.connected

@@ -17,11 +17,11 @@ from raft.machines import kv_commands, kv_history, kv_quota, result_codec
 from raft.machines.session_commands import in_session, plain
 from tests.support.keyring import Keyring
 from tests.support.nodes import CONFIG
-from tests.support.patience import Stopwatch
-from tests.support.ports import Stranger
-from tests.support.raw_client import PATIENCE_MS, RawClient, one_node
+from tests.support.ports import UnknownPeer
+from tests.support.raw_client import TIMEOUT_MS, RawClient, one_node
 from tests.support.raw_connections import MEBIBYTE, half_open, resident_bytes
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
+from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
 from transport_zmq import Client, ClientLimits, PortOverloaded, Unauthorized
 from transport_zmq.errors import NotAnswerable, NotUnderstood
@@ -345,14 +345,14 @@ def test_client_that_never_reads_does_not_block_other_clients(tmp_path, closing)
     load = closing(Load(good))
     load.goes_on()
     before = resident_bytes()
-    raw = closing(Stranger("127.0.0.1:1", kind=zmq.DEALER))
+    raw = closing(UnknownPeer("127.0.0.1:1", kind=zmq.DEALER))
     raw.socket.set(zmq.RCVHWM, 1)
     raw.socket.connect(f"tcp://{node.port.address}")
     encode, encoded = node.port._translator._encode, []
     node.port._translator._encode = lambda result: (encoded.append(result), encode(result))[1]
 
     for number in range(1, 301):
-        raw.send(frame_of(REQUESTS, 0, [RowPacker().pack(Request(READ, number, PATIENCE_MS, GET))]))
+        raw.send(frame_of(REQUESTS, 0, [RowPacker().pack(Request(READ, number, TIMEOUT_MS, GET))]))
         gevent.sleep(0)
     until(lambda: node.statistics.dropped[SLOW_CLIENT] > 100, timeout=10)
     load.goes_on()
@@ -391,7 +391,7 @@ def test_burst_of_large_replies_is_eventually_delivered(tmp_path, closing):
 def test_error_replies_to_a_client_that_never_reads_are_bounded(tmp_path, closing):
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, answer_bytes=20_000)
     node = one_node(tmp_path, closing, limits=limits)
-    raw = closing(Stranger("127.0.0.1:1", kind=zmq.DEALER))
+    raw = closing(UnknownPeer("127.0.0.1:1", kind=zmq.DEALER))
     raw.socket.set(zmq.RCVHWM, 1)
     raw.socket.connect(f"tcp://{node.port.address}")
 
@@ -409,12 +409,12 @@ def test_unread_replies_are_dropped_after_a_timeout(tmp_path, closing, monkeypat
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, answer_bytes=40 * MEBIBYTE)  # more than the kernel holds
     node = one_node(tmp_path, closing, limits=limits)
     closing(client_of([node])).put("k", bytes(MEBIBYTE))
-    raw = closing(Stranger("127.0.0.1:1", kind=zmq.DEALER))
+    raw = closing(UnknownPeer("127.0.0.1:1", kind=zmq.DEALER))
     raw.socket.set(zmq.RCVHWM, 1)
     raw.socket.connect(f"tcp://{node.port.address}")
 
     for number in range(1, 61):
-        raw.send(frame_of(REQUESTS, 0, [RowPacker().pack(Request(READ, number, PATIENCE_MS, GET))]))
+        raw.send(frame_of(REQUESTS, 0, [RowPacker().pack(Request(READ, number, TIMEOUT_MS, GET))]))
     until(lambda: node.port._unread, timeout=5)
 
     until(lambda: not node.port._callers, timeout=5)
@@ -427,11 +427,11 @@ def test_longest_stalled_readers_are_disconnected_first(tmp_path, closing):
     node = one_node(tmp_path, closing, limits=limits)
     good = closing(client_of([node]))
     good.put("k", bytes(MEBIBYTE))
-    reads = [RowPacker().pack(Request(READ, number, PATIENCE_MS, GET)) for number in range(1, 51)]
+    reads = [RowPacker().pack(Request(READ, number, TIMEOUT_MS, GET)) for number in range(1, 51)]
     before = resident_bytes()
 
     for _ in range(8):
-        raw = closing(Stranger("127.0.0.1:1", kind=zmq.DEALER))
+        raw = closing(UnknownPeer("127.0.0.1:1", kind=zmq.DEALER))
         raw.socket.set(zmq.RCVHWM, 1)
         raw.socket.connect(f"tcp://{node.port.address}")
         for _ in "to nobody", "to the node":  # in turns
@@ -520,7 +520,7 @@ def test_reusing_an_in_flight_request_id_is_rejected(tmp_path, closing):
     node = one_node(tmp_path, closing)
     raw = closing(RawClient(node.port.address))
     packer = RowPacker()
-    proposal = Request(PROPOSE, 1, PATIENCE_MS, plain(kv_commands.put(b"k", b"1")))
+    proposal = Request(PROPOSE, 1, TIMEOUT_MS, plain(kv_commands.put(b"k", b"1")))
 
     raw.send(frame_of(REQUESTS, 0, [packer.pack(proposal), packer.pack(proposal)]))
 

@@ -12,9 +12,9 @@ from tests.golden.wire import samples
 from tests.support import wire
 from tests.support.keyring import Keyring
 from tests.support.nodes import CONFIG, Node, configuration_of, have, leader_of, put
-from tests.support.patience import Stopwatch
-from tests.support.ports import Stranger
+from tests.support.ports import UnknownPeer
 from tests.support.raw_connections import MEBIBYTE, half_open, resident_bytes
+from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
 from transport_zmq.refusal import (
     CLUSTER,
@@ -114,7 +114,7 @@ def test_cluster_survives_half_open_connections_and_garbage(request, kind, closi
 
 def test_member_that_never_reads_does_not_block_other_members(tmp_path, closing):
     nodes = [closing(Node(id, tmp_path)) for id in IDS]
-    deaf = closing(Stranger("127.0.0.1:1", kind=zmq.PULL)).socket
+    deaf = closing(UnknownPeer("127.0.0.1:1", kind=zmq.PULL)).socket
     deaf.set(zmq.RCVHWM, 1)
     addresses = {node.id: node.transport.address for node in nodes}
     addresses["n4"] = f"127.0.0.1:{deaf.bind_to_random_port('tcp://127.0.0.1')}"
@@ -155,7 +155,7 @@ def test_malformed_and_misaddressed_frames_are_rejected(plain, closing):
     before = resident_bytes()
 
     for node in plain:
-        stranger = closing(Stranger(node.transport.address))
+        stranger = closing(UnknownPeer(node.transport.address))
         for _ in range(50):
             stranger.send(*bad_frames(chance, node.transport._cluster, node.id))
             gevent.sleep(0)
@@ -176,7 +176,7 @@ def test_malformed_and_misaddressed_frames_are_rejected(plain, closing):
 def test_implausible_messages_are_rejected_by_the_core(plain, closing):
     client = closing(Client(plain))
     for node in plain:
-        stranger = closing(Stranger(node.transport.address))
+        stranger = closing(UnknownPeer(node.transport.address))
         for sender in IDS:
             header = Header(PEER, node.transport._cluster, 12345, sender, node.id)
             stranger.send(wire.frame_of(header, [VoteRequest(sender, 1 << 40, 1 << 40, 1 << 40)]))
@@ -191,9 +191,9 @@ def test_implausible_messages_are_rejected_by_the_core(plain, closing):
 def test_replayed_and_reordered_frames_are_harmless(tmp_path, closing):
     nodes = [closing(Node(id, tmp_path)) for id in IDS]
     addresses = {node.id: node.transport.address for node in nodes}
-    middle = closing(Stranger(addresses["n2"]))
+    middle = closing(UnknownPeer(addresses["n2"]))
     caught = []
-    ear = closing(Stranger("127.0.0.1:1", kind=zmq.PULL)).socket
+    ear = closing(UnknownPeer("127.0.0.1:1", kind=zmq.PULL)).socket
     addresses["n2"] = f"127.0.0.1:{ear.bind_to_random_port('tcp://127.0.0.1')}"
 
     def pass_on():
@@ -230,12 +230,12 @@ def test_peer_without_a_valid_key_is_rejected(curve, closing, ring):
 
     for node, frame in zip(curve, frames, strict=True):
         server_key = ring.keys[node.id].public
-        closing(Stranger(node.transport.address)).send(frame)
-        closing(Stranger(node.transport.address, ring.keys["somebody"], server_key)).send(frame)
+        closing(UnknownPeer(node.transport.address)).send(frame)
+        closing(UnknownPeer(node.transport.address, ring.keys["somebody"], server_key)).send(frame)
         wrong = next(id for id in IDS if id != node.id)
-        closing(Stranger(node.transport.address, ring.keys[wrong], ring.keys[wrong].public)).send(frame)
+        closing(UnknownPeer(node.transport.address, ring.keys[wrong], ring.keys[wrong].public)).send(frame)
         third = next(id for id in IDS if id not in (node.id, "n2")) if node.id != "n2" else "n1"
-        closing(Stranger(node.transport.address, ring.keys[third], server_key)).send(
+        closing(UnknownPeer(node.transport.address, ring.keys[third], server_key)).send(
             wire.frame_of(Header(PEER, node.transport._cluster, 0, "n9", node.id), [Heartbeat("n9", 1 << 40, 1)])
         )
     for node in curve:

@@ -10,7 +10,7 @@ import zmq
 from raft.messages import Heartbeat
 from tests.support import wire
 from tests.support.keyring import Keyring
-from tests.support.ports import LIMITS, Port, Stranger, refused
+from tests.support.ports import LIMITS, Port, UnknownPeer, refused
 from tests.support.raw_connections import MEBIBYTE, greeted, half_open
 from tests.support.waiting import until
 from transport_zmq.refusal import FLOOD, HANDSHAKE, NOT_OURS, PARTS, REVOKED, TOO_MANY_CONNECTIONS, UNFINISHED
@@ -28,7 +28,7 @@ FEW = Limits(LIMITS.frame_bytes, LIMITS.frame_items, LIMITS.queue_bytes, connect
 
 def speaking(port, closing, *keys):
     """Somebody who has brought a frame."""
-    stranger = closing(Stranger(port.address, *keys))
+    stranger = closing(UnknownPeer(port.address, *keys))
     before = len(port.messages)
     stranger.send(FRAME)
     until(lambda: len(port.messages) > before)
@@ -72,7 +72,7 @@ def test_every_connection_is_eventually_inspected(closing, monkeypatch):
     n1 = closing(Port("n1"))
     for _ in range(5):
         speaking(n1, closing)
-    attacker = closing(Stranger(n1.address))
+    attacker = closing(UnknownPeer(n1.address))
     until(lambda: n1.statistics.handshakes == 6)
 
     attacker.socket.send_multipart([bytes(1 << 20)] * 200)
@@ -156,7 +156,7 @@ def test_key_reload_disconnects_revoked_peers_and_reauthenticates_silent_peers(t
     n1 = closing(Port("n1", listen=f"{host}:0", security=ring.security("n1")))
     server = ring.keys["n1"].public
     gone = speaking(n1, closing, ring.keys["n2"], server)
-    silent = closing(Stranger(n1.address, ring.keys["n3"], server))
+    silent = closing(UnknownPeer(n1.address, ring.keys["n3"], server))
     until(lambda: n1.statistics.handshakes == 2)
 
     del ring.lines["n2"]
@@ -215,7 +215,7 @@ def test_heartbeats_never_count_as_an_unfinished_message(closing, monkeypatch):
 def test_flooding_sender_is_disconnected_and_others_stay_connected(closing, monkeypatch):
     monkeypatch.setattr(inbound, "BACKLOG_BYTES", 200_000)
     n1 = closing(Port("n1", limits=Limits(frame_bytes=50_000, frame_items=1000, queue_bytes=100_000)))
-    quiet, loud = speaking(n1, closing), closing(Stranger(n1.address))
+    quiet, loud = speaking(n1, closing), closing(UnknownPeer(n1.address))
     loud.socket.set(zmq.SNDHWM, 0)
 
     for _ in range(100_000):
@@ -243,7 +243,7 @@ def test_heavy_sender_is_not_disconnected_while_the_receiver_keeps_up(closing, m
 def test_connection_to_a_hung_process_is_closed_and_others_stay_open(closing, monkeypatch):
     monkeypatch.setattr(listener, "SILENCE_MS", 400)
     n1 = closing(Port("n1"))
-    stranger = closing(Stranger(n1.address))  # it answers heartbeats, as ZeroMQ does
+    stranger = closing(UnknownPeer(n1.address))  # it answers heartbeats, as ZeroMQ does
     stranger.send(FRAME)
     until(lambda: n1.messages)
 

@@ -10,9 +10,9 @@ from raft.members.leader_loss import MemberDown
 from raft.messages import Append, Heartbeat, HeartbeatEcho, SnapshotChunk
 from raft.snapshot import Snapshot
 from tests.support import wire
-from tests.support.patience import Stopwatch
-from tests.support.ports import LIMITS, Port, Stranger, configuration
+from tests.support.ports import LIMITS, Port, UnknownPeer, configuration
 from tests.support.slow_link import SlowLink
+from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
 from transport_zmq.errors import CannotListen, InsecureBind, InvalidAddress
 from transport_zmq.sockets.connection import ZEROMQ_FRAMES
@@ -117,7 +117,7 @@ def test_messages_to_unconnected_or_unknown_peers_are_dropped_immediately(closin
 
 def test_peer_that_never_reads_uses_bounded_memory_and_does_not_block_the_sender(closing):
     n1 = closing(Port("n1"))
-    slow = closing(Stranger("127.0.0.1:1", kind=zmq.PULL)).socket
+    slow = closing(UnknownPeer("127.0.0.1:1", kind=zmq.PULL)).socket
     slow.set(zmq.RCVHWM, 1)
     port = slow.bind_to_random_port("tcp://127.0.0.1")
     n1.transport.follow(configuration(n1=n1.address, n2=f"127.0.0.1:{port}"))
@@ -146,7 +146,7 @@ def test_peer_that_never_reads_uses_bounded_memory_and_does_not_block_the_sender
 
 def test_heartbeats_are_not_queued_behind_a_snapshot(closing):
     n1 = closing(Port("n1"))
-    slow = closing(Stranger("127.0.0.1:1", kind=zmq.PULL)).socket
+    slow = closing(UnknownPeer("127.0.0.1:1", kind=zmq.PULL)).socket
     slow.set(zmq.RCVHWM, 1)
     port = slow.bind_to_random_port("tcp://127.0.0.1")
     n1.transport.follow(configuration(n1=n1.address, n2=f"127.0.0.1:{port}"))
@@ -168,7 +168,7 @@ def test_heartbeats_are_not_queued_behind_a_snapshot(closing):
 
 def test_flooded_port_yields_to_other_greenlets(closing):
     n1 = closing(Port("n1"))
-    stranger = closing(Stranger(n1.address))
+    stranger = closing(UnknownPeer(n1.address))
     frame = wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)])
     seen = []
 

@@ -9,7 +9,7 @@ import zmq
 
 from raft.messages import Heartbeat, HeartbeatEcho
 from tests.support import wire
-from tests.support.ports import LIMITS, Port, Stranger, refused
+from tests.support.ports import LIMITS, Port, UnknownPeer, refused
 from tests.support.waiting import until
 from transport_zmq.refusal import (
     CLUSTER,
@@ -32,7 +32,7 @@ def test_rejected_frames_are_counted_by_reason(closing, pair, logged):
     mine = HeartbeatEcho("n1", 1, 1, 0)
     mine.cluster, mine.incarnation = 7, 1
     n1.transport.send([("n2", mine)])  # from now on n1 is known to be of cluster 7
-    stranger = closing(Stranger(n1.address))
+    stranger = closing(UnknownPeer(n1.address))
     header = Header(PEER, 7, 1, "n2", "n1")
     beat = Heartbeat("n2", 1, 1)
     good = wire.frame_of(header, [beat])
@@ -67,7 +67,7 @@ def test_rejected_frames_are_counted_by_reason(closing, pair, logged):
 @pytest.mark.contract("C4")
 def test_multipart_message_is_rejected_and_closes_its_connection(closing):
     n1 = closing(Port("n1"))
-    stranger, other = closing(Stranger(n1.address)), closing(Stranger(n1.address))
+    stranger, other = closing(UnknownPeer(n1.address)), closing(UnknownPeer(n1.address))
     frame = wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)])
     until(lambda: n1.statistics.handshakes == 2)
 
@@ -84,7 +84,7 @@ def test_multipart_message_is_rejected_and_closes_its_connection(closing):
 @pytest.mark.contract("C4")
 def test_exception_while_handling_a_frame_does_not_close_the_port(closing, monkeypatch):
     n1 = closing(Port("n1"))
-    stranger = closing(Stranger(n1.address))
+    stranger = closing(UnknownPeer(n1.address))
     failed = []
     monkeypatch.setattr(gevent.get_hub(), "handle_error", lambda *error: failed.append(error))
     receive = n1.transport._listener._on_frame
@@ -116,7 +116,7 @@ def test_zmtp_1_0_peer_is_rejected(closing):
 @pytest.mark.contract("C4")
 def test_repeated_refusals_are_logged_once(closing, logged):
     n1 = closing(Port("n1"))
-    stranger = closing(Stranger(n1.address))
+    stranger = closing(UnknownPeer(n1.address))
 
     for _ in range(500):
         stranger.send(b"garbage")
@@ -129,11 +129,11 @@ def test_repeated_refusals_are_logged_once(closing, logged):
 @pytest.mark.contract("C4")
 def test_grossly_oversized_frame_closes_its_connection_before_being_buffered(closing):
     n1 = closing(Port("n1"))
-    stranger = closing(Stranger(n1.address))
+    stranger = closing(UnknownPeer(n1.address))
 
     stranger.send(bytes(2 * LIMITS.frame_bytes + 1))
     stranger.send(wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)]))
-    other = closing(Stranger(n1.address))
+    other = closing(UnknownPeer(n1.address))
     other.send(wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 2)]))
     until(lambda: n1.messages)
 
@@ -144,7 +144,7 @@ def test_grossly_oversized_frame_closes_its_connection_before_being_buffered(clo
 @pytest.mark.contract("C4")
 def test_wrong_socket_type_fails_the_handshake(closing):
     n1 = closing(Port("n1"))
-    dealer = closing(Stranger(n1.address, kind=zmq.DEALER))
+    dealer = closing(UnknownPeer(n1.address, kind=zmq.DEALER))
     dealer.send(wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)]))
 
     until(lambda: n1.statistics.connections)

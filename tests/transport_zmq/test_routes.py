@@ -10,9 +10,9 @@ from raft.entries import COMMAND, Entry
 from raft.events.observer import DEBUG, ESSENTIAL, ConfigurationChanged
 from raft.messages import Append, Heartbeat, HeartbeatEcho
 from tests.support import wire
-from tests.support.descriptors import no_descriptor_leaked
 from tests.support.keyring import Keyring
-from tests.support.ports import Port, Stranger, configuration, refused, reopened
+from tests.support.leaks import no_descriptor_leaked
+from tests.support.ports import Port, UnknownPeer, configuration, refused, reopened
 from tests.support.waiting import until
 from transport_zmq.peers.transport import RoutingObserver
 from transport_zmq.refusal import HANDSHAKE, RECEIVER
@@ -236,7 +236,7 @@ def test_advertised_address_is_used_although_the_old_address_still_answers(closi
     n1.transport.send([("n2", BEAT)])
     refused(n3, RECEIVER)
 
-    stranger = closing(Stranger(n1.address))
+    stranger = closing(UnknownPeer(n1.address))
     stranger.send(wire.frame_of(Header(PEER, 7, 99, "n2", "n1", "127.0.0.1:1"), []))
     stranger.send(wire.frame_of(Header(PEER, 7, 2, "n2", "n1", n2.address), []))
     stranger.send(wire.frame_of(Header(PEER, 7, 3, "n3", "n1", n3.address), []))
@@ -317,7 +317,7 @@ def test_reply_to_another_probe_is_ignored(closing):
     until(lambda: n1.is_connected_to("n2"))
     header, nonce = Header(probes.ANSWER, 7, 2, "n2", "n1", n2.address), n1.link_to("n2").nonce
     probe = Header(PEER, 7, nonce, "n1", "n2")
-    sender = closing(Stranger(n1.address))
+    sender = closing(UnknownPeer(n1.address))
 
     sender.send(probes.answer(header, probe._replace(incarnation=nonce ^ 1), {"n3": (3, n2.address)}))
     until(lambda: n1.statistics.frames_received == 1)

@@ -10,7 +10,7 @@ from raft.membership import Configuration
 from raft.messages import Heartbeat
 from tests.support import wire
 from tests.support.keyring import Keyring
-from tests.support.ports import Port, Stranger, refused, reopened
+from tests.support.ports import Port, UnknownPeer, refused, reopened
 from tests.support.waiting import until
 from transport_zmq.refusal import HANDSHAKE, NOT_OURS, REVOKED, ROLE, SENDER, TRUNCATED, UNKNOWN_KEY
 from transport_zmq.wire.frame import PEER, Header
@@ -36,7 +36,7 @@ def stranger(closing, ring, n1):
     """Makes a socket that speaks to n1 with some keys, or none, believing that n1 has some key."""
 
     def make(label, server="n1"):
-        return closing(Stranger(n1.address, ring.keys.get(label), ring.keys[server].public if label else ""))
+        return closing(UnknownPeer(n1.address, ring.keys.get(label), ring.keys[server].public if label else ""))
 
     return make
 
@@ -186,7 +186,7 @@ def test_no_message_is_sent_to_a_peer_with_a_revoked_key(closing, ring, n1):
 
 def test_no_message_is_sent_to_an_impostor_port(closing, ring, n1):
     ring.add("impostor", None)
-    impostor = closing(Stranger("127.0.0.1:1", kind=zmq.PULL)).socket
+    impostor = closing(UnknownPeer("127.0.0.1:1", kind=zmq.PULL)).socket
     ring.keys["impostor"].apply_to(impostor)
     impostor.set(zmq.CURVE_SERVER, 1)
     port = impostor.bind_to_random_port("tcp://127.0.0.1")

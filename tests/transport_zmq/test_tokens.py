@@ -16,7 +16,7 @@ from quorate import AsyncClient, Client, Lock, NotAdmitted, OutcomeUnknown, Unau
 from quorate.cli.commands.asking import _PlainClient
 from quorate.cli.main import cli
 from tests.support.keyring import Keyring
-from tests.support.ports import Stranger, refused
+from tests.support.ports import UnknownPeer, refused
 from tests.support.served import cluster, endpoints_of, leading
 from tests.support.tokens import NEW, OLD, assert_is_locked_out, token
 from tests.support.waiting import T, until
@@ -130,7 +130,7 @@ def test_client_with_a_stray_token_is_told_to_unset_it(tmp_path, closing):
 
 
 def test_request_without_a_credential_is_neither_parsed_nor_answered(node, closing):
-    stranger = closing(Stranger(node.port.address, Token.parse(token()).keys[MEMBER_KEY], MEMBER_KEY, zmq.DEALER))
+    stranger = closing(UnknownPeer(node.port.address, Token.parse(token()).keys[MEMBER_KEY], MEMBER_KEY, zmq.DEALER))
 
     stranger.send(HELLO_FRAME)
 
@@ -143,7 +143,7 @@ def test_connection_without_a_credential_is_closed_after_a_while(tmp_path, closi
     monkeypatch.setattr(listener, "CREDENTIAL_S", 0.1)
     node = cluster(closing, tmp_path, ids=("n1",), ring=SecretFiles(tmp_path))[0]
 
-    closing(Stranger(node.port.address, KeyPair.generate(), MEMBER_KEY, zmq.DEALER))
+    closing(UnknownPeer(node.port.address, KeyPair.generate(), MEMBER_KEY, zmq.DEALER))
 
     until(lambda: node.statistics.handshakes >= 2)  # it reconnects each time
 
@@ -168,7 +168,7 @@ def test_admin_token_cannot_connect_to_the_peer_port(node, closing):
     admin = token("n1", "admin")
     closing(Client(node.port.address, token=admin)).put("k", "v", T)  # its key is now verified
 
-    closing(Stranger(node.transport.address, Token.parse(admin).keys[MEMBER_KEY], MEMBER_KEY))
+    closing(UnknownPeer(node.transport.address, Token.parse(admin).keys[MEMBER_KEY], MEMBER_KEY))
 
     refused(node, ROLE)
 

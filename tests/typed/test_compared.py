@@ -10,7 +10,7 @@ import pytest
 from examples.compared.counter_quorate import Counter
 from examples.compared.locks_quorate import Locks
 from quorate import Simulation
-from tests.support import patience
+from tests.support import timeouts
 from transport_sim.faults.kinds import KINDS
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -24,7 +24,7 @@ TRUE_CLOCKS = [kind for kind in KINDS if kind not in ("drift", "clock-jump")]  #
 def test_both_services_respond_like_their_counterparts_in_other_libraries():
     command = [sys.executable, str(COMPARED / "same.py"), "quorate"]
 
-    ran = patience.run(command, 60, {"PYTHONPATH": str(CHECKOUT)})
+    ran = timeouts.run(command, 60, {"PYTHONPATH": str(CHECKOUT)})
 
     assert (ran.returncode, ran.stderr) == (0, "")
     assert ran.stdout.splitlines() == ["quorate: Counter is right", "quorate: Locks is right"]

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.support.daemons import CALM, CHECKOUT, quorate
+from tests.support.daemons import CHECKOUT, CLEAN_ENV, quorate
 from tests.support.waiting import until
 
 FIRST = "229e916ab4f95871a5f853692a78b9f8b9e3dce2"
@@ -39,18 +39,20 @@ class Program(NamedTuple):
     folder: Path
 
     @property
-    def place(self):
+    def launch(self):
         """What `Daemon.start` and `quorate` take."""
         return {"python": self.python, "environment": {"PYTHONPATH": self.modules}, "folder": self.folder}
 
     def run(self, *arguments):
         """What a command prints, which must succeed."""
-        return _told(quorate(*arguments, **self.place, **PIPES), f"{self.name}: {arguments}")
+        return _told(quorate(*arguments, **self.launch, **PIPES), f"{self.name}: {arguments}")
 
     def start_file(self, file, *arguments, **settings):
         """Starts a file of Python in its environment; the folder of the file is not on the path."""
         command = [self.python, "-P", file, *arguments]
-        return subprocess.Popen([*map(str, command)], env={**CALM, "PYTHONPATH": self.modules}, text=True, **settings)
+        return subprocess.Popen(
+            [*map(str, command)], env={**CLEAN_ENV, "PYTHONPATH": self.modules}, text=True, **settings
+        )
 
     def run_file(self, file, *arguments):
         """What a file of Python prints, which must succeed."""

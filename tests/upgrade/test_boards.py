@@ -32,15 +32,15 @@ def test_previous_release_skips_a_board_and_reports_it(released, interpreter, tm
     # One server goes back.
     assert old.stop() == 0
     writer.write()
-    old = closing(Daemon("n1", tmp_path, ports[:3], "", QUICK)).start(**released.place)
+    old = closing(Daemon("n1", tmp_path, ports[:3], "", QUICK)).start(**released.launch)
     until(lambda: old.is_ready or not old.runs, "ready")
     writer.write()
-    until(lambda: "b cannot be reached there" in old.told, "does it say so")
+    until(lambda: "b cannot be reached there" in old.logged, "does it say so")
 
     # With the board the new program goes on alone, and the old one waits for it.
     old.kill()
     writer.write()
-    old.start(**released.place)
+    old.start(**released.launch)
     until(lambda: old.is_ready)
     assert writer.missing() == []
 

@@ -3,13 +3,14 @@
 import pytest
 
 from quorate import Client
-from tests.support.daemons import leader_of, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import leader_of
 from tests.support.waiting import T, until
 
 
 @pytest.mark.contract("C9")
 def test_client_survives_its_only_endpoint_in_a_cluster_of_the_previous_release(previous, tmp_path, closing):
-    members = [closing(member).start(**previous.place) for member in trio(tmp_path)]
+    members = [closing(member).start(**previous.launch) for member in trio(tmp_path)]
     leader = until(lambda: leader_of(members))
     client = closing(Client(leader.client_address))
     client.put("key", "1", T)

@@ -12,7 +12,7 @@ from transport_zmq.refusal import FRAME_KIND, MALFORMED, VERSION
 def test_write_names_the_remedy_while_the_leader_runs_the_previous_release(previous, tmp_path, closing):
     own, *ports = free_ports(4)
     peers = f"n1=127.0.0.1:{own},old=127.0.0.1:{ports[0]}"
-    old = closing(Daemon("old", tmp_path, ports, peers)).start(**previous.place)
+    old = closing(Daemon("old", tmp_path, ports, peers)).start(**previous.launch)
     # The member never campaigns by itself.
     member = Member(name="n1", peers=peers, data_dir=tmp_path / "n1", election_timeout_ms=600_000, wait_ready=False)
 
@@ -29,4 +29,4 @@ def test_write_names_the_remedy_while_the_leader_runs_the_previous_release(previ
         client.cluster.transfer_leadership("n1", timeout=T)
 
         assert member.cas("k", "v", "w", timeout=T)
-    assert [reason for reason in (FRAME_KIND, MALFORMED, VERSION) if reason in old.told] == []
+    assert [reason for reason in (FRAME_KIND, MALFORMED, VERSION) if reason in old.logged] == []

@@ -25,9 +25,9 @@ def member(folder, keys, *options):
 
 
 def start(daemon, program):
-    daemon.start(**program.place)
+    daemon.start(**program.launch)
     until(lambda: daemon.is_ready or not daemon.runs, "is it ready")
-    assert daemon.runs, daemon.told
+    assert daemon.runs, daemon.logged
 
 
 def connected(daemon, keys):

@@ -45,7 +45,7 @@ def test_level_rises_only_after_the_remedy(case, tmp_path, closing):
     def start(program, module, source, *options):
         (tmp_path / f"{module}.py").write_text(source, encoding="utf-8")
         daemon = Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}", ("--machine", f"{module}:Bank", *options))
-        closing(daemon).start(**{**program.place, "folder": tmp_path})
+        closing(daemon).start(**{**program.launch, "folder": tmp_path})
         until(lambda: daemon.is_ready, "is it ready")
         return daemon
 
@@ -55,7 +55,7 @@ def test_level_rises_only_after_the_remedy(case, tmp_path, closing):
     snapshots = sorted(tmp_path.rglob("*.snap"))
 
     member = start(programs.TODAYS, "after", after)
-    until(lambda: error in member.told, "is it reported")
+    until(lambda: error in member.logged, "is it reported")
     assert member.status["feature_level"] == programs.LEVELS[commit]
     assert member.stop() == 0
     assert sorted(tmp_path.rglob("*.snap")) == snapshots

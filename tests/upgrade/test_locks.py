@@ -34,7 +34,7 @@ def test_clients_of_both_versions_never_hold_a_lock_at_the_same_time(released, t
 def test_lock_works_against_a_member_of_the_previous_release(previous, tmp_path, closing):
     ports = free_ports(3)
     member = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}"))
-    member.start(**previous.place)
+    member.start(**previous.launch)
     until(lambda: member.is_ready, "does it lead")
     client = closing(Client(member.client_address))
     lock = Lock(client, "printer", ttl=15)

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support.daemon_cluster import IDS
-from tests.support.daemons import leader_of, trio
+from tests.support.daemon_cluster import IDS, trio
+from tests.support.daemons import leader_of
 from tests.support.operated import DISK_LOST, QUICK, Cluster, quorate
 from tests.support.waiting import until
 from tests.upgrade.programs import PREVIOUS_LEVEL, TODAYS
@@ -70,9 +70,9 @@ def test_witness_accepts_entries_and_snapshots_from_the_other_release(witness_is
     options = ("--witnesses", "n3", "--snapshot-entries", "10", "--snapshot-tail-entries", "0", *QUICK)
     *full, witness = [closing(daemon) for daemon in trio(tmp_path, options)]
     of_witness, of_full = (previous, TODAYS) if witness_is_old else (TODAYS, previous)
-    witness.start(**of_witness.place)
+    witness.start(**of_witness.launch)
     for member in full:
-        member.start(**of_full.place)
+        member.start(**of_full.launch)
 
     endpoints = ",".join(member.client_address for member in full)
 
@@ -84,11 +84,11 @@ def test_witness_accepts_entries_and_snapshots_from_the_other_release(witness_is
     write(1)
     witness.kill()
     write(15)
-    witness.start(**of_witness.place)
+    witness.start(**of_witness.launch)
     full[1].kill()
     write(3)  # each needs the witness, which first needs a snapshot
 
     witness.kill()
-    witness.start(**of_witness.place)
+    witness.start(**of_witness.launch)
     write(1)
     assert witness.status["first_index"] > 1

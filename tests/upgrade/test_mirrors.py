@@ -10,7 +10,7 @@ WAIT_S = 30
 
 def test_mirror_of_an_old_member_without_revisions(previous, tmp_path, closing):
     ports = free_ports(3)
-    member = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}")).start(**previous.place)
+    member = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}")).start(**previous.launch)
     until(lambda: member.is_ready, "the member is ready")
     client = closing(Client(member.client_address))
     for key in ("p/a", "p/b"):

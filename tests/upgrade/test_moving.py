@@ -3,8 +3,8 @@
 import pytest
 
 from quorate import Client
-from tests.support.daemon_cluster import IDS, Daemons
-from tests.support.daemons import Daemon, free_ports, ready, trio
+from tests.support.daemon_cluster import IDS, Daemons, trio
+from tests.support.daemons import Daemon, free_ports, ready
 from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS
 from transport_zmq.refusal import FRAME_KIND, MALFORMED, VERSION
@@ -15,7 +15,7 @@ QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "100")
 def start(daemons, programs, serving=3):
     """Starts them, and waits until the first ones serve."""
     for daemon, program in zip(daemons, programs, strict=True):
-        daemon.start(**program.place)
+        daemon.start(**program.launch)
     ready(*daemons[:serving])
 
 
@@ -37,9 +37,9 @@ def test_mixed_version_members_reconnect_after_all_have_moved(released, tmp_path
     assert (after[0].data / "addresses").exists()
     after[0].kill()
     released.run("wal", "verify", after[0].data)
-    after[0].start(**released.place)
+    after[0].start(**released.launch)
     until(lambda: after[0].ask("/livez")[0] == 200 or not after[0].runs)
-    assert after[0].runs, after[0].told
+    assert after[0].runs, after[0].logged
 
     # With today's program everywhere the cluster remembers where all are.
     for daemon in after:
@@ -75,4 +75,4 @@ def test_members_move_in_a_cluster_with_the_previous_release(previous, upgraded,
 
     with Client(cluster.endpoints) as client:
         assert client.get("kept", 30) == b"1"
-    assert [reason for reason in (FRAME_KIND, MALFORMED, VERSION) if reason in cluster.members["n3"].told] == []
+    assert [reason for reason in (FRAME_KIND, MALFORMED, VERSION) if reason in cluster.members["n3"].logged] == []

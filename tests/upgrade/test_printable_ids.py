@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.daemons import trio
+from tests.support.daemon_cluster import trio
 from tests.support.terminal import on_terminal
 from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS
@@ -15,19 +15,19 @@ SHOWN = "n4\\x1b[2J\\nn5"
 def test_member_with_unprintable_id_survives_an_upgrade_and_can_be_removed(released, tmp_path, closing):
     daemons = [closing(daemon) for daemon in trio(tmp_path)]
     for daemon in daemons:
-        daemon.start(**released.place)
+        daemon.start(**released.launch)
     until(lambda: all(daemon.is_ready for daemon in daemons))
     at = ("--endpoints", ",".join(daemon.client_address for daemon in daemons), "--timeout", "30")
     released.run("member", "add", EVIL, "--address", "h:1\x07", "--incarnation", "7", "--learner", *at)
 
     for daemon in daemons:
         assert daemon.stop() == 0
-        told_before = len(daemon.told)
-        daemon.start(**TODAYS.place)
+        told_before = len(daemon.logged)
+        daemon.start(**TODAYS.launch)
         until(lambda daemon=daemon: daemon.is_ready or not daemon.runs)
         TODAYS.run("put", "by", daemon.id, *at)
-        assert SHOWN in daemon.told[told_before:]
-        assert "\x1b" not in daemon.told[told_before:]
+        assert SHOWN in daemon.logged[told_before:]
+        assert "\x1b" not in daemon.logged[told_before:]
 
     listed, _ = on_terminal("member", "list", *at)
     assert "\x1b" not in listed

@@ -155,4 +155,4 @@ def test_cluster_keeps_serving_during_a_rolling_upgrade(commit, keys, tmp_path, 
     assert verdict.linearizable, (verdict.violated, verdict.undecided)
     for member in cluster.initial_members:
         assert refused(member).get(VERSION, 0) == 0, "nobody was sent what it cannot read"
-        assert "Traceback" not in member.told
+        assert "Traceback" not in member.logged

@@ -23,7 +23,7 @@ def test_upgraded_member_gains_the_store(release, snapshot_entries, request, tmp
     member = closing(Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}", options))
 
     def start(program):
-        member.start(**{**program.place, "folder": tmp_path})
+        member.start(**{**program.launch, "folder": tmp_path})
         until(lambda: member.is_ready, "the member is ready")
 
     start(request.getfixturevalue(release))

@@ -47,7 +47,7 @@ def serve(member, **settings):
 @pytest.mark.parametrize("options", [(), ("--snapshot-entries", 10)], ids=["log only", "snapshots"])
 def test_store_without_revisions_switches_over_at_level_5(release, member, tmp_path, options):
     program, level = release
-    with serve(member, options=options, **program.place) as client:
+    with serve(member, options=options, **program.launch) as client:
         for number in range(30):
             client.put("a", str(number), WAIT_S)
         refusals = [client.propose(command, WAIT_S) for command in LEVEL_5_COMMANDS]
@@ -73,7 +73,7 @@ def test_store_without_revisions_switches_over_at_level_5(release, member, tmp_p
 
 @pytest.mark.contract("C6", "C7")
 def test_new_calls_fall_back_or_name_the_remedy_on_an_old_member(release, member):
-    with serve(member, **release[0].place) as client:
+    with serve(member, **release[0].launch) as client:
         client.put("p/a", "old", WAIT_S)
         page = client.prefix("p/", timeout=WAIT_S)
         item = client.put_item("p/a", "new", WAIT_S, ttl=3600)

@@ -7,7 +7,8 @@ from actors.tracing.client import ClientTracing
 from quorate.client.client import Client
 from tests.daemon.load import refused
 from tests.support.collector import SOON, Collector
-from tests.support.daemons import leader_of, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import leader_of
 from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS
 
@@ -19,12 +20,12 @@ def test_previous_release_rejects_no_message_from_tracing_members(released, tmp_
     collector = closing(Collector())
     daemons = [closing(daemon) for daemon in trio(tmp_path)]
     old, *new = daemons
-    old.start(**released.place)
+    old.start(**released.launch)
     for daemon in new:
         options = ("--otlp", collector.url, "--trace-sampling", "1")
-        daemon.start(options=options, **{**TODAYS.place, "environment": {**TODAYS.place["environment"], **SOON}})
+        daemon.start(options=options, **{**TODAYS.launch, "environment": {**TODAYS.launch["environment"], **SOON}})
     for daemon in daemons:
-        until(lambda daemon=daemon: daemon.is_ready, daemon.told)
+        until(lambda daemon=daemon: daemon.is_ready, daemon.logged)
     tracing = ClientTracing(TracerProvider().get_tracer("test"), sampling=1)
     client = closing(Client([daemon.client_address for daemon in daemons], tracing=tracing))
 
@@ -47,4 +48,4 @@ def test_previous_release_rejects_no_message_from_tracing_members(released, tmp_
 
     assert refused(old) == {}
     assert [refused(daemon) for daemon in new] == [{}, {}]
-    assert "refused" not in old.told
+    assert "refused" not in old.logged

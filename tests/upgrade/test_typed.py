@@ -9,7 +9,8 @@ import pytest
 
 from quorate import LocalCluster, restore
 from raft.features import FEATURE_LEVEL
-from tests.support.daemons import leader_of, trio
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import leader_of
 from tests.support.shell import Shell
 from tests.support.waiting import T, until
 from tests.upgrade.programs import TODAYS
@@ -29,7 +30,7 @@ def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, typed_relea
     sizes = []
 
     def start(member, program):
-        member.start(**{**program.place, "folder": tmp_path})
+        member.start(**{**program.launch, "folder": tmp_path})
 
     def write(*programs):
         until(lambda: all(member.is_ready for member in members), "are all members ready")
@@ -69,7 +70,7 @@ def test_directories_open_whole_when_all_members_upgrade_together(snapshot_entri
     # The last start reads what today's release has stored.
     for number, program in enumerate([typed_release, typed_release, TODAYS, TODAYS], 1):
         for member in members:
-            member.start(**{**program.place, "folder": tmp_path})
+            member.start(**{**program.launch, "folder": tmp_path})
         until(lambda: all(member.is_ready for member in members), "are all members ready")
         if program is TODAYS:
             until(lambda: {member.status["feature_level"] for member in members} == {FEATURE_LEVEL}, "the level")
@@ -83,14 +84,14 @@ def test_call_finds_the_one_member_that_can_describe_the_machine(previous, tmp_p
     members = [closing(member) for member in trio(tmp_path, ("--machine", "typed_program:Catalog"))]
     shell = Shell("--endpoints", ",".join(member.client_address for member in members), "--timeout", "60")
     for member in members:
-        member.start(**{**previous.place, "folder": tmp_path})
+        member.start(**{**previous.launch, "folder": tmp_path})
     until(lambda: all(member.is_ready for member in members), "are all members ready")
     assert "upgrade at least one member" in shell("call", code=5)
 
     leader = until(lambda: leader_of(members))
     follower = next(member for member in members if member is not leader)
     assert follower.stop() == 0
-    follower.start(**{**TODAYS.place, "folder": tmp_path})
+    follower.start(**{**TODAYS.launch, "folder": tmp_path})
     until(lambda: follower.is_ready, "is the upgraded member ready")
 
     item = {"value": {"a": "on", "b": None}, "price": "1.50", "added": "2026-07-01T00:00:00+02:00"}
@@ -102,6 +103,6 @@ def test_call_finds_the_one_member_that_can_describe_the_machine(previous, tmp_p
     for member in members:
         if member is not follower:
             assert member.stop() == 0
-            member.start(**{**TODAYS.place, "folder": tmp_path})
+            member.start(**{**TODAYS.launch, "folder": tmp_path})
             until(lambda member=member: member.is_ready, "is the upgraded member ready")
     until(lambda: shell.run("call", "discount", '{"value": 5}').stdout == "5\n", "has the refusal ended")

@@ -26,7 +26,7 @@ def start(directory, closing, **place):
 
 
 def test_watch_on_an_old_member_has_no_details(previous, tmp_path, closing):
-    client = closing(Client(start(tmp_path, closing, **previous.place)))
+    client = closing(Client(start(tmp_path, closing, **previous.launch)))
     plain = closing(client.watch("k", timeout=WAIT_S))
 
     for value in (b"1", b"2"):

@@ -11,7 +11,7 @@ from quorate.daemon.maelstrom.lines import Lines
 from raft.config import Config
 from raft.messages import Append, Heartbeat
 from tests.support.daemons import quorate
-from tests.support.patience import Patience
+from tests.support.waiting import until
 from transport_zmq.wire.codec import MessageUnpacker
 from transport_zmq.wire.frame import split
 from transport_zmq.wire.limits import Limits
@@ -60,10 +60,7 @@ class Node:
         """Ends its stdin, and returns its exit code."""
         self._lines.close(1.0)
         self.process.stdin.close()
-        patience = Patience(T)
-        while self.process.poll() is None:
-            assert not patience.is_over, f"{self.id} does not end"
-            gevent.sleep(0.01)
+        until(lambda: self.process.poll() is not None, f"has {self.id} exited", T)
         self._gone()
         return self.process.returncode
 
@@ -76,7 +73,7 @@ class Node:
         self.process.stdout.close()
 
     @property
-    def told(self):
+    def logged(self):
         return self.log.read_text(encoding="utf-8")
 
 
@@ -153,10 +150,7 @@ class Maelstrom:
 
     def leader_other_than(self, *ids):
         """Waits for a leader that is none of these."""
-        patience = Patience(T)
-        while self.leader() is None or self.leader() in ids:
-            assert not patience.is_over, "nobody is elected"
-            gevent.sleep(0.01)
+        until(lambda: self.leader() not in (None, *ids), "is a leader elected", T)
         return self.leader()
 
     def _carry(self, node, line):

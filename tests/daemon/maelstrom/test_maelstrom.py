@@ -93,8 +93,8 @@ def test_node_implements_the_maelstrom_protocol(alone):
 
     assert node.end() == 0
     assert alone.strays == []
-    assert "Traceback" not in node.told
-    assert node.told.count("dropped a line of stdin") == 6
+    assert "Traceback" not in node.logged
+    assert node.logged.count("dropped a line of stdin") == 6
 
 
 def test_options_that_do_not_apply_to_maelstrom_are_rejected(tmp_path):
@@ -243,7 +243,7 @@ def test_history_is_linearizable_under_message_loss_delay_and_partitions(trio):
 
     workers.end()
     assert trio.strays == []
-    assert not any("Traceback" in node.told for node in trio.nodes.values())
+    assert not any("Traceback" in node.logged for node in trio.nodes.values())
 
 
 @pytest.mark.contract("C3", "S4")

@@ -15,7 +15,7 @@ from click.testing import CliRunner
 from quorate.cli.sim.explore import command
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import apply
-from tests.support.patience import Patience
+from tests.support.waiting import until
 
 CHECKOUT = Path(__file__).resolve().parents[3]
 SMALL = ["--nodes", "2", "--max-terms", "1", "--max-timeouts", "1", "--max-commands", "0", "--jobs", "1"]
@@ -136,10 +136,7 @@ def test_interrupted_exploration_saves_its_checkpoint(tmp_path):
         text=True,
         start_new_session=True,
     )
-    deadline = Patience(60)
-    while not handles(process, signal.SIGTERM):  # its handler for SIGINT is installed just before
-        assert not deadline.is_over
-        time.sleep(0.05)
+    until(lambda: handles(process, signal.SIGTERM), timeout=60, sleep=time.sleep)  # installed just after SIGINT
     try:
         process.communicate(timeout=4)
     except subprocess.TimeoutExpired:

@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.sim.shrink import command
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 from tests.transport_sim.traces import mutated, sample
 from transport_sim import Simulation
 from transport_sim.replay.replaying import Recipe
@@ -173,9 +173,9 @@ def test_interrupt_leaves_no_files(failing, tmp_path):
         cwd=folder, env=environment, stderr=subprocess.PIPE, text=True, start_new_session=True,
     )  # fmt: skip
     children = f"/proc/{process.pid}/task/{process.pid}/children"
-    patience = Patience(60)
+    deadline = ScaledDeadline(60)
     with open(children) as listed:
-        while len(listed.read().split()) < 2 and not patience.is_over:
+        while len(listed.read().split()) < 2 and not deadline.expired:
             time.sleep(0.01)
             listed.seek(0)
 

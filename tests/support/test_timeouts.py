@@ -6,7 +6,7 @@ import time
 import gevent
 import pytest
 
-from tests.support import patience, time_lapse
+from tests.support import time_lapse, timeouts
 
 time_lapse.install()
 
@@ -14,30 +14,30 @@ time_lapse.install()
 @pytest.mark.parametrize(("share", "lasts_s"), [(1.0, 10), (0.25, 40)])
 def test_timeout_scales_with_machine_load(monkeypatch, share, lasts_s):
     now = [100.0]
-    monkeypatch.setattr(patience, "_share", lambda: share)
-    waiting = patience.Patience(10, lambda: now[0])
+    monkeypatch.setattr(timeouts, "_share", lambda: share)
+    waiting = timeouts.ScaledDeadline(10, lambda: now[0])
 
-    while not waiting.is_over:
+    while not waiting.expired:
         now[0] += 1
 
     assert now[0] == 100 + lasts_s + 1
 
 
 def test_cpu_share_is_between_0_and_1():
-    assert 0 < patience._share() <= 1
+    assert 0 < timeouts._share() <= 1
 
 
 def test_slow_call_warnings_are_filtered_from_stderr():
     slow = "Counter of node n1 was slow: apply command add took 108 ms, at entry 6; the node did nothing else meanwhile"
     program = "import sys; print(*sys.argv[1:], sep=chr(10), file=sys.stderr)"
 
-    ran = patience.run([sys.executable, "-c", program, slow, "something else"], 60, {})
+    ran = timeouts.run([sys.executable, "-c", program, slow, "something else"], 60, {})
 
     assert ran.stderr == "something else\n"
 
 
 def test_time_lapse_skips_an_hour_and_fires_timers_in_order(monkeypatch):
-    gevent.sleep(0)  # the loop is about to wait, and goes on there
+    gevent.sleep(0)  # the loop is about to wait, and continues there
     began_s, rang = time.monotonic(), []
     passing = time_lapse.lapse(monkeypatch)
     next(passing)

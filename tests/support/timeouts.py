@@ -1,6 +1,6 @@
-"""How long tests wait before they call something lost: by what the machine can do, and not by the clock alone.
+"""Timeouts that scale with the machine's load.
 
-A second counts whole while whoever wants a processor has one. While three times as many want one as there are, only a
+A second counts in full while every runnable process has a CPU. With three runnable processes for each CPU, only a
 third of it counts: so a busy machine decides no result, and what is broken or slow still fails its test.
 To bound the cost of a computation, count its work (`tests/support/work.py`) instead of timing it.
 """
@@ -14,7 +14,7 @@ SLOW_CALL = re.compile(r"^.* was slow: .* the node did nothing else meanwhile\n"
 
 
 def _share():
-    """Which part of a processor each of those gets that want one; 1 where nobody tells."""
+    """The share of a CPU that each runnable process gets; 1 if the load is unknown."""
     try:
         with open("/proc/loadavg", encoding="ascii") as file:
             last_minute, _, _, now, _ = file.read().split()
@@ -27,7 +27,7 @@ class Stopwatch:
     """Counts seconds from now on; the more often it is looked at, the better it knows how busy the machine was.
 
     Args:
-        clock: tells the time, in seconds; that of the machine when None.
+        clock: returns the time, in seconds; that of the machine when None.
     """
 
     def __init__(self, clock=None):
@@ -43,31 +43,31 @@ class Stopwatch:
         return self._seconds
 
 
-class Patience:
-    """Some seconds of patience, which begin at once; ask often whether they are over."""
+class ScaledDeadline:
+    """A deadline that moves back while the machine is busy. Poll it often, since each poll samples the load."""
 
     def __init__(self, seconds, clock=None):
         self._seconds = seconds
         self._stopwatch = Stopwatch(clock)
 
     @property
-    def is_over(self):
+    def expired(self):
         return self._stopwatch.seconds > self._seconds
 
 
 def run(command, seconds, env, cwd=None):
-    """Run a program to its end, and return what it has printed; as `subprocess.run` with a timeout, but patient.
+    """Run a program to its end, and return what it has printed; as `subprocess.run` with a scaled timeout.
 
     Warnings that a call of a state machine was slow are left out: on a busy machine any call may be.
     """
     pipe = subprocess.PIPE
     with subprocess.Popen(command, env=env, cwd=cwd, stdout=pipe, stderr=pipe, text=True) as process:
-        patience = Patience(seconds)
+        deadline = ScaledDeadline(seconds)
         while True:
             try:
                 stdout, stderr = process.communicate(timeout=1)
                 return subprocess.CompletedProcess(command, process.returncode, stdout, SLOW_CALL.sub("", stderr))
             except subprocess.TimeoutExpired:
-                if patience.is_over:
+                if deadline.expired:
                     process.kill()
                     raise

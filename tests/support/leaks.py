@@ -1,12 +1,13 @@
-"""The open file descriptors of this process, for tests that look for leaks."""
+"""Checks that a test leaks no file descriptor, actor or greenlet."""
 
 import gc
 import os
 from contextlib import contextmanager, suppress
 
 import gevent
+import pykka
 
-from tests.support.patience import Patience
+from tests.support.timeouts import ScaledDeadline
 
 
 def open_descriptors():
@@ -24,7 +25,17 @@ def no_descriptor_leaked(timeout=10):
     gc.collect()  # or a leaked descriptor could take the number of one that garbage held
     before = open_descriptors()
     yield
-    patience = Patience(timeout)
+    deadline = ScaledDeadline(timeout)
     while leaked := open_descriptors() - before:
-        assert not patience.is_over, f"still open: {sorted(leaked)}"
+        assert not deadline.expired, f"still open: {sorted(leaked)}"
         gevent.sleep(0.01)
+
+
+def assert_hub_is_idle():
+    """No actor is registered, and no timer, watcher or greenlet is left."""
+    hub = gevent.get_hub()
+    actors = pykka.ActorRegistry.get_all()
+    pykka.ActorRegistry.stop_all()  # else each later test fails, too
+    assert actors == []
+    hub.loop.update_now()  # a test that did not wait leaves the loop in the past, and its timeout already over
+    assert hub.join(timeout=10)
