@@ -157,3 +157,11 @@ def test_valid_assignment_changes_only_that_setting():
     config.snapshot_entries = 5
 
     assert vars(config) == {**vars(Config()), "snapshot_entries": 5}
+
+
+@pytest.mark.parametrize("threshold", ["snapshot_entries", "snapshot_bytes"])
+@pytest.mark.parametrize("make", [Config, Config().replaced], ids=["new", "replaced"])
+def test_explicit_snapshot_threshold_disables_deferral(make, threshold):
+    assert make().snapshot_growth_percent == 50
+    assert make(**{threshold: 5}).snapshot_growth_percent == 0
+    assert make(**{threshold: 5}, snapshot_growth_percent=7).snapshot_growth_percent == 7

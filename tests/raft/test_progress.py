@@ -335,3 +335,21 @@ def test_invariants_hold_for_any_event_order(events):
         assert progress.match_index >= match_before
         assert len(progress._flights) <= WINDOW.window_messages
         assert progress._flying_bytes < WINDOW.window_bytes + 31
+
+
+def test_late_rejection_of_an_acknowledged_entry_does_not_answer_the_probe():
+    progress = replicating(10)
+    progress.rejected(12, 11, now=0)
+    progress.sent(14, 50, 0, 0, 0)
+
+    progress.rejected(10, 4, now=0)
+
+    assert not progress.may_send(WINDOW)
+
+
+def test_restore_advances_only_beyond_its_previous_best():
+    progress = replicating()
+
+    for now, taken_bytes, advanced_ms in [(10, 40, 10), (20, 60, 20), (30, 5, 20), (40, 60, 20), (50, 61, 50)]:
+        progress.chunk_received(10, 100, taken_bytes, now)
+        assert (progress.restoring, progress.restored_ms) == ((taken_bytes, 100), advanced_ms)
