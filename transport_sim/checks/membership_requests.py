@@ -98,7 +98,12 @@ class MembershipRequests:
 
     def _check_done(self, host: Host, changes: Sequence[Change], index: int) -> None:
         membership = self._memberships.at(index)
+        known = host.node.log.configurations.at(index)
         for change in changes:
+            has_address = change.address in (None, known.addresses.get(change.member, ""))
+            has_priority = change.priority in (None, known.priority(change.member))
+            if change.part != REMOVED and not (has_address and has_priority):
+                raise InvariantError("M1", f"{host.id} reports {change!r} as done without its address or priority")
             is_bound = change.part == REMOVED or not change.incarnation
             is_bound = is_bound or membership.incarnations.get(change.member) == change.incarnation
             if membership.outgoing or part_of(membership, change.member) != change.part or not is_bound:

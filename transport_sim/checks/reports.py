@@ -17,6 +17,7 @@ class Reports:
         self.events: list[Any] = []
         self._host, self._node, self._require = host, host.node, Step(host.node).require
         self._values, self._counts = self._state()
+        self._campaigns = 0  # those that have begun and not ended
 
     def _state(self) -> tuple[dict[type, dict[str, object]], dict[tuple[type, type | None], int]]:
         """Return the fields of the latest event of each type, and numbers that one type raises and another lowers."""
@@ -50,17 +51,25 @@ class Reports:
         for (up, down), count in counts.items():
             missing = count - self._counts[up, down] - kinds.count(up) + kinds.count(down)
             self._require(not missing, "reports", "miscounts {.__name__} by {}", up, missing)
-        self._values, self._counts, self.events = values, counts, []
+        self._values, self._counts = values, counts
         self._check_timer()
         if events.RoleChanged in latest or events.ConfigurationChanged in latest:
             self._check_status()
+        # A vote continues the campaign of its pre-vote.
+        self._campaigns += sum([each.kind != "vote" for each in self.events if type(each) is events.CampaignBegun])
+        self._campaigns -= kinds.count(events.CampaignWon) + kinds.count(events.CampaignLost)
+        self._require(self._campaigns == self._node.role.name.endswith("candidate"), "reports", "miscounts campaigns")
+        self.events = []
 
     def _check_timer(self) -> None:
         """A late timer seldom shows, because the next message wakes the actor anyway."""
-        node, reads, set_ms = self._node, self._node.reads, self._host.timer.deadline_ms
+        host, node, reads, set_ms = self._host, self._node, self._node.reads, self._host.timer.deadline_ms
         oldest = [*reads._fresh[:1], *reads._asked[:1], *reads._leased[:1], *reads._confirmed[:1]]
         due = [each.deadline for each in (node.role, node.transfer, node.eligibility.bootstrapper, *oldest) if each]
         due.append(node.now if node.log.has_committed or reads.can_serve else None)
+        log_timer = host.actor and host.actor.behaviour._log_timer
+        due.append(log_timer._deadline if log_timer else None)
+        due.append(node.now if host.replay and host.replay.sessions.hooks.checksums.unreported else None)
         for peer in () if node.leading is None else node.leading.progress.values():
             if peer.sent_commit < node.log.applied_index and peer.state == "replicate" and peer.may_send(node.config):
                 due.append(node.now + node.config.commit_delay_ms)
