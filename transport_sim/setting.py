@@ -112,6 +112,7 @@ def draw_setting(
         max_apply_entries=rng.pick((2, 4096)),
         max_pending_reads=3 if focus and rng.fork("reads").happens(0.2) else Config().max_pending_reads,
         snapshot_entries=rng.pick((10, 100, 10_000)),
+        snapshot_bytes=1_500 if not of_users and rng.fork("snapshot bytes").happens(0.15) else Config().snapshot_bytes,
         snapshot_growth_percent=rng.fork("growth").pick((0, 0, 50)),
         snapshot_tail_entries=rng.pick((0, 10, 1000)),
         snapshot_chunk_bytes=rng.pick((4000 if focus else 200, 1000, 262_144)),

@@ -75,7 +75,7 @@ def recovered(first: Cluster, rng: RandomSource, survivor: Host, ids: Sequence[s
     entries, membership = first.checker.on_disk(survivor)
     if not entries or membership is None or survivor.id not in membership.members:
         return None
-    if isinstance(disk, StoredDisk):
+    if isinstance(disk, StoredDisk) and not disk.files.has_small_limits:
         files = disk.files
     else:
         create_directory(files := FaultyDisk(), survivor.id, disk, SEGMENT_BYTES)

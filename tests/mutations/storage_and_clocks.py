@@ -19,6 +19,13 @@ def in_storage(name: str, file: str, before: str, after: str) -> Mutation:
 
 
 STORAGE_AND_CLOCKS = (
+    in_storage("corrupt identity is trusted", "identity", " or not is_sealed(data[12:], version)", ""),
+    in_storage("start fails on a full disk", "renewal", "if error.errno not in _NO_SPACE:", "if error.errno:"),
+    in_storage("clean shutdown writes no sync mark", "store", "        if self.wants_mark:\n", "        if False:\n"),
+    in_storage("old snapshots are never deleted", "store", "KEPT_SNAPSHOTS = 2", "KEPT_SNAPSHOTS = 2000"),
+    in_storage("old segments are never deleted", "store", "        operations += self._purge()\n", ""),
+    in_storage("ballast does not grow with the state", "store", "        self._snapshot_bytes = writer.size\n", ""),
+    in_storage("restart discards a partial download", "snapshots", "    received.resume(disk)\n", ""),
     in_core(
         "node continues after its disk has failed", "driver/actor", "        raise StorageFailed(message.reason)\n", ""
     ),

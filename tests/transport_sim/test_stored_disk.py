@@ -33,6 +33,12 @@ from transport_sim.world.stored_disk import StoredDisk
 CONFIGURATION = Configuration(("n1",))
 
 
+@pytest.fixture(autouse=True)
+def shipped_limits(monkeypatch):
+    """These tests patch `raft.storage`, which does not affect its copy with lower limits."""
+    monkeypatch.setattr(byte_disk, "SMALL_SHARE", 0)
+
+
 def entry(index, term=1, size=10):
     return Entry(index, term, COMMAND, b"%d" % index + b"." * size)
 
@@ -379,7 +385,6 @@ def found(monkeypatch):
         counts["unfinished snapshot"] += any(name.endswith(snapshots.PART) for name in disk.names())
         return recovered
 
-    monkeypatch.setattr(byte_disk, "recover", watched)
     monkeypatch.setattr(store, "recover", watched)
     return counts
 

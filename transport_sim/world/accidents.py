@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from raft.storage.disk import SYNC
-from raft.storage.store import Store
+from raft.storage.log import SPARE
 
 from .rng import RandomSource
 
@@ -33,11 +33,22 @@ def simulate_crash(files: FaultyDisk, operation: tuple[Any, ...], rng: RandomSou
     """Simulate a random crash on a disk copy just before `operation`; return whether unsynced data may be lost."""
     if rng.happens(0.5):
         files.crash(rng, rng.pick((0.0, rng.unit(), 1.0)))
+        if rng.happens(0.3):  # only here: after a failed sync, a full disk may lose data (contract D1)
+            _fill(files, rng)
         return True
     if operation[0] == SYNC:
         files.fail_to_sync(operation[1], rng)
     end_process(files, rng)
     return bool(operation[0] == SYNC)
+
+
+def _fill(files: FaultyDisk, rng: RandomSource) -> None:
+    """Leave a disk as if it had been full for a while, provided that the log has the space that it then keeps back."""
+    end, size, _ = files.storage.recover(files).end
+    if size - end >= size // 4:
+        files.capacity = rng.pick((0, files.used))
+        if SPARE in files.names():
+            files.delete(SPARE)
 
 
 def stop_while_starting(files: FaultyDisk, segment_bytes: int, rng: RandomSource, loses_power: bool) -> None:
@@ -54,7 +65,7 @@ def stop_while_starting(files: FaultyDisk, segment_bytes: int, rng: RandomSource
 
     files.before = count
     try:
-        Store(files, segment_bytes)
+        files.storage.Store(files, segment_bytes)
     except _StopsError:
         pass
     finally:

@@ -15,7 +15,7 @@ import errno
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
+from typing import Any, cast
 
 from actors.storage.policy import ALWAYS, SyncPolicy
 from raft.driver.actor import StorageBroke
@@ -23,7 +23,7 @@ from raft.ready import Write
 from raft.storage.disk import SYNC, SYNC_DIRECTORY, WRITE, perform
 from raft.storage.errors import StorageError
 from raft.storage.files import BALLAST
-from raft.storage.recovery import Recovered, recover
+from raft.storage.recovery import Recovered
 from raft.storage.segment import file_name, number_of
 from raft.storage.snapshots import PART
 from raft.storage.snapshots import file_name as snapshot_name
@@ -34,15 +34,19 @@ from .checker_state import InvariantError
 from .disk import DiskSpeed, SimDisk
 from .disk_worker import DiskWorker, Job
 from .faulty_disk import FaultyDisk
-from .outcomes import CrashState, covered, difference, goes_on, outcomes, started, without_unsynced
+from .outcomes import CrashState, covered, difference, outcomes, started, without_unsynced
 from .rng import RandomSource
 from .scheduler import Scheduler
+from .trials import keep_running
 
 SEGMENT_BYTES = (4_096, 8_192, 16_384)
 """Log segment sizes. They are small so that a run fills many segments."""
 
 SECTOR_BYTES = 16
 """The unit of atomic writes. It is smaller than on real disks so that small writes can be torn too."""
+
+SMALL_SHARE = 0.7
+"""Fraction of disks whose storage has lower limits, see `faulty_disk.SMALL_LIMITS`."""
 
 TRIAL_CRASH_SHARE = 0.002
 """Minimum fraction of operations before which a crash is simulated on a copy of the disk."""
@@ -81,7 +85,7 @@ class ByteDisk(SimDisk):
     def format(self) -> None:
         """Erase the disk and give it a new incarnation."""
         super().format()
-        self.files = FaultyDisk(SECTOR_BYTES)
+        self.files = FaultyDisk(SECTOR_BYTES, self._rng.fork(" limits").happens(SMALL_SHARE))
         self._left = Job([])  # the job that a process crash interrupted, until the storage reopens
         self._may_fail_again = False
         self._may_lose_unsynced = False  # whether acknowledged entries that were not synced may be lost
@@ -155,12 +159,12 @@ class ByteDisk(SimDisk):
         while self._may_fail_again and self._cache.strikes("disk-error", 0.3):
             self._stop_while_starting(self._cache, loses_power=False)
         outcome = self._find_outcome()
-        opened = self._store = Store(self.files, self._segment_bytes)
+        self._store = self.files.storage.Store(self.files, self._segment_bytes)
         self._take(outcome)
         self._left = Job([])
         self._may_fail_again = self._may_lose_unsynced = False
         self._unsynced = 0  # at startup, the storage rewrites the data that it has read
-        return opened
+        return self.opened
 
     def _stop_while_starting(self, rng: RandomSource, loses_power: bool) -> None:
         self._may_lose_unsynced = True
@@ -196,14 +200,14 @@ class ByteDisk(SimDisk):
         write.
         """
         self._switch_off()
-        newest = recover(self.files).segments[-1].number
+        newest = self._recover().segments[-1].number
         names = [name for name in self.files.names() if (number_of(name) or 0) <= newest and self.files.size(name)]
         place = share * len(names)
         name = names[int(place)]
         size = covered(self.files, newest) if name == file_name(newest) else self.files.size(name)
         self.files.flip(name, int((place - int(place)) * size), self._rng.between(1, 255))
         try:
-            found = recover(self.files)
+            found = self._recover()
         except StorageError:
             self.is_damaged = True
             return
@@ -269,16 +273,21 @@ class ByteDisk(SimDisk):
         if not rng.happens(max(TRIAL_CRASH_SHARE, 0.5 / self._shapes[shape])):
             return
         files = self.files.copy()
-        files.capacity = None
-        is_shaken = simulate_crash(files, operation, rng)
-        opened = started(self._owner, Store, files, self._segment_bytes)
+        is_shaken = started(self._owner, simulate_crash, files, operation, rng)
+        if rng.happens(0.2):
+            loses_power = files.capacity is not None or rng.happens(0.5)
+            started(self._owner, stop_while_starting, files, self._segment_bytes, rng, loses_power)
+            is_shaken = True
+        opened = started(self._owner, files.storage.Store, files, self._segment_bytes)
         self._outcome(opened.recovered, files, job, is_shaken)
-        problem = goes_on(opened, files, rng, self._segment_bytes)
-        if problem is not None:
-            raise InvariantError("D5", f"{self._owner} recovers from a crash, writes an entry, and {problem}")
+        files.capacity = None
+        keep_running(self._owner, opened, files, rng, self._segment_bytes)
+
+    def _recover(self) -> Recovered:
+        return cast(Recovered, self.files.storage.recover(self.files))
 
     def _find_outcome(self) -> CrashState:
-        return self._outcome(started(self._owner, recover, self.files), self.files, self._left, self._may_lose_unsynced)
+        return self._outcome(started(self._owner, self._recover), self.files, self._left, self._may_lose_unsynced)
 
     def _outcome(self, found: Recovered, files: FaultyDisk, job: Job, is_shaken: bool) -> CrashState:
         """Return the permitted post-crash state that matches `found`; raise `InvariantError` if there is none."""

@@ -1,8 +1,8 @@
 """A model of a member's disk. Writes are slow and asynchronous, and a crash loses data that is not yet durable.
 
 The model fails like a real disk. After a failed sync, nothing more is reported as durable. The restarted node may still
-read the failed writes from the page cache; unless they are rewritten, the next power loss removes them and everything
-after them. Writes wait while the disk is full, see `space.py`. Corruption is detected on reading, and prevents startup.
+read the failed writes from the page cache, and then rewrites them. Writes wait while the disk is full, see `space.py`.
+Corruption is detected on reading, and prevents startup.
 """
 
 from __future__ import annotations
@@ -115,7 +115,6 @@ class SimDisk(Storage):
         self._received = b""
         self._unsynced = 0  # number of trailing entries that a power loss may drop
         self._shown: list[Write] = []  # writes that are readable after a restart, but may not be on the disk
-        self._hole: int | None = None  # index of the first entry that is readable but not on the disk
 
     @property
     def forgets(self) -> bool:
@@ -174,14 +173,7 @@ class SimDisk(Storage):
     def _adopt_exposed_writes(self) -> None:
         shown, self._shown = self._shown, []
         for write in shown:
-            if write.entries and self._hole is None:
-                self._hole = write.entries[0].index
             self._make_durable(write)
-        self._write_again()
-
-    def _write_again(self) -> None:
-        """Rewrite data that was only in the page cache, as the real storage does at startup."""
-        self._hole = None
 
     def write(self, write: Write) -> bool:
         """Start a write; return whether it has already finished."""
@@ -237,8 +229,6 @@ class SimDisk(Storage):
             self._expose_failed_writes()
         else:
             self._persist_some_writes()
-        if self._hole is not None and loses_power:
-            self._truncate_at_hole(self._hole)
         if loses_power and self._unsynced and self._power.strikes("power-loss", self.power_loss):
             self._lose_power()
         self.fails = self.has_failed = self.has_just_failed = False
@@ -267,13 +257,6 @@ class SimDisk(Storage):
             if self._in_flight[0].install is not None:
                 break  # the snapshot content that this write needs may have been lost
             self._shown.append(self._in_flight.popleft())
-
-    def _truncate_at_hole(self, first: int) -> None:
-        """Lose the entries that were never written, and everything after them."""
-        self._hole = None
-        if first <= self.end[1] and first > self.base[0]:
-            del self.entries[first - 1 - self.base[0] :]
-            self._cut_short(first - 1)
 
     def _lose_power(self) -> None:
         self._shown = []  # data that was only in the cache

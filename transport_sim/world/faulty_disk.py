@@ -15,11 +15,25 @@ from __future__ import annotations
 import errno
 from collections.abc import Callable
 from functools import cache
+from types import ModuleType
+
+from raft.storage import store
 
 from .rng import RandomSource
+from .small_limits import with_limits
 
 SECTOR_BYTES = 512
 BLOCK_BYTES = 512  # the unit in which a file system tracks unused space
+
+SMALL_LIMITS = {
+    "snapshots": {"PIECE_BYTES": 256},
+    "scan": {"PIECE_BYTES": 256, "WINDOW_BYTES": 2_048},
+    "renewal": {"_PIECE_BYTES": 512},
+    "store": {"_MIN_BALLAST_BYTES": 512},
+}
+"""With these, snapshots and records take several pieces, downloads resume after a restart, and the ballast runs out."""
+
+_small_storage = cache(lambda: with_limits(store, SMALL_LIMITS))
 
 
 class _File:
@@ -61,19 +75,28 @@ class FaultyDisk:
 
     Args:
         sector_bytes: the unit of atomic writes.
+        has_small_limits: whether the files are those of a storage with `SMALL_LIMITS`.
 
     Attributes:
         capacity: limit on the total size of all files in bytes, or None. Files already over the limit cannot grow.
+        has_rotted: whether a byte was ever corrupted.
         before: called before each operation that modifies the disk; its exceptions propagate to the caller.
     """
 
-    def __init__(self, sector_bytes: int = SECTOR_BYTES) -> None:
+    def __init__(self, sector_bytes: int = SECTOR_BYTES, has_small_limits: bool = False) -> None:
+        self.has_small_limits = has_small_limits
+        self.has_rotted = False
         self.capacity: int | None = None
         self.before: Callable[[tuple[object, ...]], None] = lambda operation: None
         self._sector_bytes = sector_bytes
         self._files: dict[str, _File] = {}
         self._durable: dict[str, _File] = {}
         self._changes: list[dict[str, _File]] = []  # the directory after each change since its last sync
+
+    @property
+    def storage(self) -> ModuleType:
+        """The module `raft.storage.store` that can read these files."""
+        return _small_storage() if self.has_small_limits else store
 
     def names(self) -> list[str]:
         return sorted(self._files)
@@ -180,7 +203,8 @@ class FaultyDisk:
 
     def copy(self) -> FaultyDisk:
         """Return a copy, including unsynced data."""
-        other = FaultyDisk(self._sector_bytes)
+        other = FaultyDisk(self._sector_bytes, self.has_small_limits)
+        other.has_rotted = self.has_rotted
         copy_of = cache(_File.copy)  # the directories share their files
         other._files, other._durable, *other._changes = (
             {name: copy_of(file) for name, file in directory.items()}
@@ -190,6 +214,7 @@ class FaultyDisk:
 
     def flip(self, name: str, offset: int, mask: int) -> None:
         """Corrupt a byte by flipping some of its bits."""
+        self.has_rotted = True
         file = self._file(name)
         file.content[offset] ^= mask
         file.durable[offset] ^= mask

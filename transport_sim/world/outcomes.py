@@ -6,21 +6,17 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
-from raft.entries import NOOP, Entry
 from raft.ready import Write
 from raft.snapshot import Snapshot
 from raft.storage import segment
-from raft.storage.disk import perform
 from raft.storage.errors import StorageError
-from raft.storage.recovery import Recovered, recover
+from raft.storage.recovery import Recovered
 from raft.storage.scan import SegmentScan
-from raft.storage.snapshots import SnapshotFile, file_name
-from raft.storage.store import Store
+from raft.storage.snapshots import file_name
 
 from .checker_state import InvariantError
 from .disk_worker import Job
 from .faulty_disk import FaultyDisk
-from .rng import RandomSource
 
 if TYPE_CHECKING:
     from .disk import SimDisk
@@ -83,7 +79,7 @@ def started(owner: str, start: Callable[..., _Found], *arguments: object) -> _Fo
     """Reopen storage after a crash with `recover` or `Store`; raise `InvariantError` if its files are unreadable."""
     try:
         return start(*arguments)
-    except StorageError as error:
+    except (StorageError, OSError) as error:  # the worker would take a copy's `OSError` for its own disk's
         raise InvariantError("D1", f"{owner} cannot start after a crash: {error}") from error
 
 
@@ -119,32 +115,6 @@ def difference(found: Recovered, files: FaultyDisk, model: SimDisk) -> str | Non
             return f"no snapshot of entry {snapshot.index}"
     if newest is not None:
         snapshot, content = newest
-        if b"".join(SnapshotFile(files, file_name(snapshot.index, snapshot.term)).pieces()) != content:
+        if b"".join(files.storage.SnapshotFile(files, file_name(snapshot.index, snapshot.term)).pieces()) != content:
             return f"another content of the snapshot of entry {snapshot.index}"
-    return None
-
-
-def goes_on(opened: Store, files: FaultyDisk, rng: RandomSource, segment_bytes: int) -> str | None:
-    """Check that recovered storage is usable: write an entry, cut the power and recover again.
-
-    Returns a description of the problem, or None.
-
-    Nothing may be lost, and no old data may reappear. This modifies `files`.
-    """
-    before = opened.restored
-    term = before.term or 1
-    last = before.entries[-1].index if before.entries else before.base[0]
-    entry = Entry(last + 1, term, NOOP, bytes(rng.pick((0, segment_bytes))))  # the larger size forces a new segment
-    operations, position = opened.write([Write(1, term, before.vote, (entry,))])
-    perform(files, operations)
-    opened.synced(position)
-    files.crash(rng, rng.pick((0.0, 1.0)))
-    try:
-        after = recover(files).restored
-    except StorageError as error:
-        return f"cannot start again: {error}"
-    if (after.term, after.vote, after.cluster, after.base) != (term, before.vote, before.cluster, before.base):
-        return f"then has term {after.term}, vote {after.vote}, a log behind {after.base}"
-    if after.entries != (*before.entries, entry):
-        return f"then has {len(after.entries)} entries instead of {len(before.entries) + 1}"
     return None

@@ -15,14 +15,15 @@ from actors.storage.batches import Batches
 from raft.messages import SnapshotChunk
 from raft.ready import Restored, Write
 from raft.snapshot import ChunkRequest, Snapshot
-from raft.storage import ballot, store
+from raft.storage import ballot, closing, store
 from raft.storage.disk import DELETE, RENAME, WRITE, perform
 from raft.storage.errors import StorageError
+from raft.storage.files import BALLAST
 from raft.storage.fingerprint import EMPTY, extended
 from raft.storage.identity import Identity
+from raft.storage.log import SPARE
 from raft.storage.segment import number_of
-from raft.storage.snapshots import find_received, received_part
-from raft.storage.store import Store
+from raft.storage.snapshots import PART, SAVED_PART, is_snapshot, received_part
 
 from .alarms import SimAlarms
 from .byte_disk import ByteDisk
@@ -42,13 +43,13 @@ def create_directory(files: FaultyDisk, owner: str, model: SimDisk, segment_byte
     identity, entries = Identity(owner, model.incarnation, model.is_witness), model.entries
     if model.snapshots:
         snapshot, content = model.snapshots[-1]
-        store.create_from(files, identity, snapshot, [content], segment_bytes)
+        files.storage.create_from(files, identity, snapshot, [content], segment_bytes)
         entries = [entry for entry in entries if entry.index > snapshot.index]
     else:
         store.create(files, identity, segment_bytes)
     if entries or (model.term and not model.snapshots):
         past = Write(1, model.term, model.vote, tuple(entries), cluster=model.cluster)
-        perform(files, Store(files, segment_bytes).write([past])[0])
+        perform(files, files.storage.Store(files, segment_bytes).write([past])[0])
 
 
 class StoredDisk(ByteDisk):
@@ -85,7 +86,7 @@ class StoredDisk(ByteDisk):
         if kept is None:
             return
         content = self._contents.get(kept.fingerprint, b"")[: kept.size_bytes]
-        found = find_received(self.files, received_part(kept.snapshot, kept.fingerprint))
+        found = self.files.storage.snapshots.find_received(self.files, received_part(kept.snapshot, kept.fingerprint))
         if found is None or extended(EMPTY, content) != found.fingerprint:
             raise InvariantError(
                 "N2", f"{self._owner} resumes a snapshot download from bytes that differ from those it received"
@@ -221,8 +222,28 @@ class StoredDisk(ByteDisk):
         def over(number: int) -> None:
             done(number)
             self._space.keep()
+            if self._worker.is_free and number == len(operations):
+                self._check_at_rest()
 
         self.attempt(operations, over, saved)
+
+    def _check_at_rest(self) -> None:
+        """Check that an idle storage has the files that it counts on, and no others."""
+        sizes = {name: self.files.size(name) for name in self.files.names()}
+        received = self.opened.received
+        parts = (SAVED_PART, received and received.part)
+        if left := [name for name in sizes if name == closing.FILE or (name.endswith(PART) and name not in parts)]:
+            raise InvariantError("N1", f"{self._owner} does not delete {left}")
+        inherited = self.opened.recovered  # a crash may leave a third snapshot, and damaged ones stay
+        if sum(map(is_snapshot, sizes)) > max(2, len(inherited.snapshots)) + len(inherited.passed_over):
+            raise InvariantError("N1", f"{self._owner} does not delete old snapshots")
+        snapshot_bytes = len(self.snapshots[-1][1]) if self.snapshots else 0
+        if not self._space.is_full and not (SPARE in sizes and sizes.get(BALLAST, 0) >= snapshot_bytes):
+            raise InvariantError("D2", f"{self._owner} has no space reserved for a segment and a snapshot")
+        if received is not None and received.snapshot.index > self._fell_back_from[0] and self._trial_rng.happens(0.1):
+            kept = self._recover().restored.download
+            if received.size - (kept.size_bytes if kept else 0) > self.files.storage.snapshots.PIECE_BYTES:
+                raise InvariantError("N2", f"after a restart, {self._owner} would not resume its download")
 
     def attempt(
         self,

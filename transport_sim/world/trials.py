@@ -1,0 +1,113 @@
+"""What becomes of the copy of a disk after a trial crash: it is used, closed, and damaged (contract D1, D5).
+
+A cluster can spare few members, so few of its disks can be damaged. Their copies can, in any state of a run. Each
+function modifies the files, and raises `InvariantError` on a violation.
+"""
+
+from __future__ import annotations
+
+from raft.entries import NOOP, Entry
+from raft.ready import Write
+from raft.storage import ballot, identity, segment
+from raft.storage.disk import perform
+from raft.storage.errors import DamagedStorage, NewerFormat, StorageError
+from raft.storage.files import is_ours
+from raft.storage.recovery import Recovered
+from raft.storage.store import Store
+from raft.storage.walk import walk
+
+from .checker_state import InvariantError
+from .faulty_disk import FaultyDisk
+from .outcomes import started
+from .rng import RandomSource
+
+CLOSED_SHARE = 0.3  # of the trials, which go on to a clean shutdown and damage
+DAMAGES = 4  # for each of those
+_PREAMBLE_BYTES = 16  # damage to a file's version or header size shows in the checksum that follows
+
+
+def keep_running(owner: str, opened: Store, files: FaultyDisk, rng: RandomSource, segment_bytes: int) -> None:
+    """Write an entry to a recovered storage, stop, and recover again. Nothing may be lost, reappear or be left over."""
+    before = opened.restored
+    term = before.term or 1
+    last = before.entries[-1].index if before.entries else before.base[0]
+    entry = Entry(last + 1, term, NOOP, bytes(rng.pick((0, segment_bytes))))  # the larger size forces a new segment
+    is_closed = rng.happens(CLOSED_SHARE) and not files.has_rotted  # rot in reserved space looks like a torn tail
+    perform(files, opened.write([Write(1, term, before.vote, (entry,))], sync=not is_closed)[0])
+    if is_closed:
+        perform(files, reservations := opened.reserve())
+        opened.reserved(reservations)
+        perform(files, opened.close())
+    kept = rng.pick((0.0, 1.0))
+    files.crash(rng, kept)
+    found = started(owner, files.storage.recover, files)
+    after = found.restored
+    needed_after = min(after.base[0], int(found.snapshots[0][:20])) if found.snapshots else -1
+    for subject, real, wanted in (
+        ("the hard state", (after.term, after.vote, after.cluster), (term, before.vote, before.cluster)),
+        ("the log", (after.base, after.entries), (before.base, (*before.entries, entry))),
+        ("the download", after.download, before.download),
+        ("a clean shutdown", found.was_closed, is_closed and bool(kept)),
+        ("repairs to do", (found.repairs, found.is_cut_short), ([], False)),
+        ("a torn tail", None if files.has_rotted else found.torn_tail, None),
+        ("unknown files", [name for name in files.names() if not is_ours(name)], []),
+        # The oldest may stay for a tail that recovery has moved to the next one.
+        ("needless segments", all(each.highest <= needed_after for each in found.segments[:2]), False),
+        ("listed records", sum(1 for _ in walk(files)) if is_closed else found.records, found.records),
+    ):
+        if real != wanted:
+            problem = f"then has {subject} {real!r:.300} instead of {wanted!r:.300}"
+            raise InvariantError("D5", f"{owner} recovers from a crash, writes an entry, and {problem}")
+    for _ in range(DAMAGES if is_closed else 0):
+        _damage(owner, files.copy(), found, rng)
+
+
+def _damage(owner: str, files: FaultyDisk, intact: Recovered, rng: RandomSource) -> None:
+    """Damage one file of a closed directory. Recovery must lose nothing, or refuse and locate the damage."""
+    segments = [each.name for each in intact.segments]
+    names = [name for name in files.names() if files.size(name)]
+    name = rng.pick(rng.pick(([ballot.FILE, identity.FILE], segments, intact.snapshots or segments, names)))
+    content = files.read(name, 0, files.size(name))
+    used = len(content.rstrip(b"\0")) or 1
+    near = rng.between(0, min(rng.pick((_PREAMBLE_BYTES, segment.HEADER_BYTES, used)), used) - 1)
+    at = rng.pick((near, near, used - 1 - near))
+    # A log that has lost its end looks like a shorter log.
+    is_end = name in segments[-1:] + [each.name for each in intact.segments if each.highest >= intact.last]
+    kind = "corrupt" if is_end else rng.pick(("corrupt", "corrupt", "truncated", "missing"))
+    if kind == "corrupt":
+        files.flip(name, at, rng.between(1, 255))
+    elif kind == "truncated":
+        files.replace(name, content[:at])
+    else:
+        files.delete(name)
+    try:
+        found = files.storage.recover(files)
+    except StorageError as error:
+        # The neighbours of a missing segment or snapshot do not tell its exact name.
+        is_located = (name.rpartition(".")[2] if kind == "missing" else name) in str(error)
+        if isinstance(error, DamagedStorage) and kind != "missing":
+            is_located &= error.file == name and error.offset <= max(at, _PREAMBLE_BYTES)
+            is_located &= "is missing" not in error.reason
+        is_redundant = name in intact.snapshots[:-1] or (name, kind) == (ballot.FILE, "corrupt")
+        if is_located and (error.version > error.known if isinstance(error, NewerFormat) else not is_redundant):
+            return
+        problem = f"fails with: {error}"
+    else:
+        is_in_ballot = name == ballot.FILE and at % ballot.SECTOR_BYTES < len(intact.ballot.encode(0))
+        is_noticed = bool(found.repairs) if is_in_ballot else name != identity.FILE
+        if name in intact.snapshots[-1:] and kind != "missing":
+            is_noticed = name in [error.file for error in found.passed_over] and name not in found.snapshots
+        if is_noticed and _is_whole(found, intact):
+            return
+        problem = "loses data" if is_noticed else "does not notice"
+    raise InvariantError("D1", f"if {name} of {owner} is {kind} at offset {at}, recovery {problem}")
+
+
+def _is_whole(found: Recovered, intact: Recovered) -> bool:
+    """Whether nothing is lost. An older snapshot and a longer log may stand in for the newest snapshot."""
+    after, before = found.restored, intact.restored
+    return (
+        (after.term, after.vote, after.cluster) == (before.term, before.vote, before.cluster)
+        and after.entries[before.base[0] - after.base[0] :] == before.entries
+        and after.base[0] <= (after.snapshot.index if after.snapshot else 0)
+    )
