@@ -299,6 +299,15 @@ def test_node_recovers_from_the_full_log_if_the_only_snapshot_is_corrupt():
     assert (restored.base, restored.snapshot, len(restored.entries)) == ((0, 0), None, 10)
 
 
+def test_crash_of_a_damaged_disk_is_no_violation():
+    disk = Node().disk
+    disk.crash()
+    names = [name for name in disk.files.names() if disk.files.size(name)]
+    disk.rot((names.index("identity") + 0.5) / len(names))
+    assert disk.is_damaged
+    assert disk.crash(loses_power=False) == 0
+
+
 def test_reading_a_corrupt_older_snapshot_fails_the_disk():
     node = grown()
     older = node.disk.snapshots[0][0]
@@ -356,6 +365,7 @@ def test_checker_detects_a_missing_sync_without_an_actual_crash(monkeypatch):
 
 
 def test_operation_on_a_missing_file_raises_instead_of_failing_the_disk(monkeypatch):
+    monkeypatch.setattr(StoredDisk, "_trial_crash", lambda disk, operation: None)
     node = Node()
     monkeypatch.setattr(Log, "flush", lambda log, sync: [(SYNC, "nothing")])
     node.write(1, entry(1), term=1)

@@ -234,6 +234,8 @@ class ByteDisk(SimDisk):
 
     def crash(self, loses_power: bool = True) -> int:
         """Lose power, or only kill the process; return the number of writes known to be lost."""
+        if self.is_damaged:
+            return 0  # no node runs on it, and it cannot be compared with the model
         jobs = self._worker.power_off()
         self._left = jobs[0] if jobs else Job([])
         self._may_fail_again = self.has_failed
