@@ -161,6 +161,7 @@ class Simulation:
         if not user_test and "rolling-restart" in self._kinds:
             setting = draw_typed(root.fork("typed"), setting, profile)
         application = setting.application
+        application.stopwatch.is_on = bool(user_test)
         is_typed = not user_test and application.has_side_store
         if store_workload or is_typed:
             application.make_store = oracle.side_store
@@ -570,6 +571,7 @@ class Simulation:
         self.cluster.world.disk_speed.stall = 0.0
         world = self.cluster.world
         world.busy = world.slow_restores = world.failing_snapshots = world.long_snapshots = 0.0
+        self.cluster.looked_at = lambda host: None  # no more targeted faults
         self._injector.stop(self.checker.configurations(), self.operator.waits)
 
     def _heal(self, recovery: Recovery) -> None:

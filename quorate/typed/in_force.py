@@ -14,6 +14,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from actors.errors import SchemaDiffers
@@ -198,7 +199,7 @@ class SchemaInForce:
         """The highest machine version that may take effect: `migrate` must find the new fields in force."""
         return 0 if self.schema is None else self.schema.version
 
-    @property
+    @cached_property
     def _digest(self) -> bytes:
         own = self._own
         return hashlib.blake2b(own.machine.name.encode() + own.extraction.schema.unlabelled(), digest_size=16).digest()

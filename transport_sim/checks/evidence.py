@@ -121,6 +121,8 @@ class Evidence:
         return answered
 
     def _count_heartbeat_responses(self, host: Host, run: _Run) -> None:
+        if run.led is None and host.node.leading is None:
+            return
         now_us = self._now_us()
         for term in _terms_led(host, run):
             run.confirmed_us = max(run.confirmed_us, min(now_us, _reached(host, run, term.echoed)))
@@ -164,7 +166,7 @@ def _reached(host: Host, run: _Run, values: Mapping[str, int]) -> int:
     """
     values = {**values, host.id: FOREVER}
     before, now = run.configuration, host.node.configuration
-    return max(reached(values, each) for each in ([now] if now is before else [before, now]))
+    return reached(values, now) if now is before else max(reached(values, before), reached(values, now))
 
 
 def _raise_to(values: dict[Any, int], key: object, value: int) -> None:

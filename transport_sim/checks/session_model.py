@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_right
+from operator import attrgetter
 from typing import Any, NamedTuple
 
 from raft.entries import Entry
@@ -80,7 +81,7 @@ class SessionModel:
 
     def at(self, index: int) -> Expected:
         """Return the state of a member that has applied the log up to an index."""
-        return self._history[bisect_right(self._history, index, key=lambda state: state.entry) - 1]
+        return self._history[bisect_right(self._history, index, key=attrgetter("entry")) - 1]
 
     def skip_numbers(self, count: int, floor: int) -> None:
         """Advance the state machine's counters, if it has any, as happens after a restore."""

@@ -227,9 +227,9 @@ class TargetedFaults:
             return
         now_us = self._scheduler.now_us
         for moment, occasion in moments.items():
-            if not occasion or occasion == before.get(moment):
+            if not occasion or moment not in self._races or occasion == before.get(moment):
                 continue
-            for race in self._races.get(moment, ()):
+            for race in self._races[moment]:
                 if now_us >= race.due_us and self._rng.strikes("worst-moment", race.likely):
                     race.due_us = now_us + self._lasts_us(race.rest / 3, race.rest)
                     self._scheduler.after(0, self._strike, race, host)
@@ -250,13 +250,14 @@ class TargetedFaults:
             moments["no leader"] = node.role.leader is None and node.term
             moments["campaign"] = node.role.name == "candidate" and node.term
             moments["joint campaign"] = moments["campaign"] and node.configuration.joint
-            moments["unsynced vote"] = node.vote not in (None, node.id) and not node.outbox.hard_state_is_durable
+            has_voted = node.vote not in (None, node.id)
+            moments["unsynced vote"] = has_voted and not node.outbox.hard_state_is_durable
             moments["unsynced entries"] = log.last_index > log.durable_index
             moments["download"] = node.snapshots.download is not None
             moments["unsynced acknowledgement"] = host.disk.has_unsynced and log.durable_index
             moments["chunk"] = node.snapshots.download
             moments["votes"] = isinstance(node.role, Candidate) and len(node.role.votes)
-            moments["voted"] = node.vote not in (None, node.id) and node.outbox.hard_state_is_durable and node.term
+            moments["voted"] = has_voted and not moments["unsynced vote"] and node.term
             if "rivals" in self._races and node.role.leader is None and node.vote:
                 asked = self._network.past(host.id, VoteRequest)
                 moments["rivals"] = any(at.message.term == node.term and at.link[0] != node.vote for at in asked)
@@ -274,8 +275,9 @@ class TargetedFaults:
         moments["joint"] = node.configuration.joint
         moments["transfer"] = node.transfer is not None
         moments["quiescent"] = leading.deadline is not None and leading.deadline - node.now > timeout_ms
-        if node.config.lease_promise_ms and node.term > self._read_in and leading.lease_holds(node.now):
-            moments["lease ends"] = not leading.lease_holds(node.now + timeout_ms // 8)
+        if node.config.lease_promise_ms and node.term > self._read_in:
+            soon_ms = node.now + timeout_ms // 8
+            moments["lease ends"] = not leading.lease_holds(soon_ms) and leading.lease_holds(node.now)
         return moments
 
     def _strike(self, race: Race, host: Host) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
@@ -199,13 +198,14 @@ class Program:
     def _read_locally(self, promise: str) -> None:
         if self.actor.machine is None or self._host.machine.is_restoring:
             return  # a witness has no state, and during a restore a thread would wait for the lock
-        with suppress(MemberRemoved):
-            try:
-                count = self._local.read(None)
-            except ReadFailed:
-                if self.actor.staleness_ms() is not None and not self.state.why_not_ready():
-                    raise InvariantError("H4", f"{self._host.id} is ready, but refuses local reads") from None
-                return
+        try:
+            count = self._local.read(None)
+        except MemberRemoved:
+            pass
+        except ReadFailed:
+            if self.actor.staleness_ms() is not None and not self.state.why_not_ready():
+                raise InvariantError("H4", f"{self._host.id} is ready, but refuses local reads") from None
+        else:
             if count < self._seen:
                 raise InvariantError(promise, f"a local read on {self._host.id} has {count} of {self._seen} commands")
             self._seen = count

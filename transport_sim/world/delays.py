@@ -67,6 +67,8 @@ class Delays:
 
         Latencies well below the election timeout, `timeout_us`, count as fast.
         """
+        if self._done_in_us < 0 and not self._begun_us:
+            return False
         now_us = self._scheduler.now_us
         lasts_us, self._done_in_us = self._done_in_us, -1
         oldest_us = next(iter(self._begun_us.values()), None)

@@ -70,7 +70,7 @@ class SnapshotError(Exception):
     """An injected snapshot failure."""
 
 
-@dataclass
+@dataclass(slots=True)
 class World:
     """Objects and settings that all hosts of a simulation share.
 

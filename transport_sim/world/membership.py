@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 
 from raft.entries import Entry
 from raft.membership import Configuration
@@ -43,7 +44,7 @@ class Membership:
         bound = {id: int(incarnation) for id, _, incarnation in members if incarnation != "0"}
         return cls(voters, outgoing, learners, witnesses, bound, int(texts[0]), level)
 
-    @property
+    @cached_property
     def members(self) -> tuple[str, ...]:
         """All members, of any kind."""
         return tuple(sorted({*self.voters, *self.outgoing, *self.learners}))

@@ -45,20 +45,17 @@ class Scheduler:
         heap = self._heap
         sequels = self._follow_ups
         if sequels:  # scheduled between two runs
-            self._run_follow_ups()
+            while sequels:
+                sequels.popleft()()
             if done is not None and done():
                 return True
         while heap and heap[0][0] <= time_us:
             self.now_us, _, action, args = heapq.heappop(heap)
             self.events += 1
             action(*args)
-            if sequels:
-                self._run_follow_ups()
+            while sequels:
+                sequels.popleft()()
             if done is not None and done():
                 return True
         self.now_us = max(self.now_us, time_us)
         return False
-
-    def _run_follow_ups(self) -> None:
-        while self._follow_ups:
-            self._follow_ups.popleft()()

@@ -21,10 +21,13 @@ class Stopwatch:
 
     def __init__(self) -> None:
         self.seconds: dict[str, float] = defaultdict(float)
+        self.is_on = True
         self._inner = 0.0  # time measured within the current part
 
     def run(self, part: str, call: Callable[..., Any], *args: Any, **fields: Any) -> Any:
         """Call a function, and add its time to a part."""
+        if not self.is_on:
+            return call(*args, **fields)
         outer, self._inner = self._inner, 0.0
         begin = time.perf_counter()
         try:
