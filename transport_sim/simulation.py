@@ -136,6 +136,8 @@ class Simulation:
     ) -> None:
         self.seed = seed
         checked_run(seed, nodes, seconds, climate, storage)
+        if callable(clients):
+            raise InvalidConfig("clients", clients, "a list of generator functions")
         self._kinds = checked_kinds(faults)
         self._seconds = seconds
         self._only = only

@@ -4,6 +4,7 @@ import pytest
 
 from raft.driver.blocking_queries import WaitFor
 from raft.errors import NotLeader
+from raft.leader import Leader
 from raft.machines.kv import KeyValue
 from raft.machines.kv_history import changes
 from raft.messages import Append, Heartbeat
@@ -258,15 +259,19 @@ def test_proposal_does_not_delay_a_paused_quiescent_leaders_quorum_check():
 
 
 @pytest.mark.contract("L4", "E9")
-def test_blocking_query_wakes_a_quiescent_leader_at_the_nodes_own_time():
+def test_blocking_query_wakes_a_quiescent_leader_at_the_nodes_own_time(monkeypatch):
+    beat, ahead_ms = Leader.beat, []
+
+    def recording_beat(leader, now):
+        ahead_ms.append(now - leader.node.now)
+        return beat(leader, now)
+
     with quiet(machine=KeyValue) as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E)
-        node = cluster.node("n1")
-        idle_since_ms, sent = node.now, cluster.traffic.sent.total()
+        monkeypatch.setattr(Leader, "beat", recording_beat)
 
         cluster.host("n1").tell(WaitFor(changes(b"key", False, 1), lambda error, result: None))
-        cluster.run_until(lambda: cluster.traffic.sent.total() > sent, 10, "a heartbeat")
+        cluster.run(10)
 
-        assert node.now > idle_since_ms
-        assert node.role.deadline == node.now + node.config.heartbeat_interval_ms
+        assert ahead_ms == [0]

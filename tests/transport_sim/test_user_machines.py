@@ -425,6 +425,7 @@ def test_oversized_command_raises_in_the_client_process():
     [
         ({"machine": Account()}, "the class Account itself"),
         ({"machine": dict}, "machine"),
+        ({"clients": trade}, "it must be a list of generator functions"),
         ({"clients": [5]}, "clients is 5; it must be generator functions"),
         ({"clients": [lambda client: None]}, "generator functions with one argument"),
         ({"invariant": 3}, "invariant is 3; it must be a function"),

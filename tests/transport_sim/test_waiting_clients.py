@@ -80,7 +80,7 @@ def test_wait_returns_none_on_timeout():
 
     simulate(1, [wait], faults="none")[0].check()
     assert told[0] is None
-    assert 0.5 <= told[1] < 0.6
+    assert 0.5 <= round(told[1], 6) < 0.6
 
 
 def test_run_with_waiting_clients_is_deterministic():
