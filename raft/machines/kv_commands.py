@@ -171,28 +171,18 @@ def encode_pairs(pairs: "Iterable[tuple[bytes, bytes]]") -> "Iterator[bytes]":
         yield b"".join(parts)
 
 
-def decode_pairs(chunks: "Iterable[bytes]") -> "Iterator[tuple[bytes, bytes]]":
-    """Yield the keys and values in encoded contents, which may be split into chunks anywhere.
-
-    Raises:
-        MalformedCommand: the data ends within a pair, or a length is out of bounds.
-    """
-    for keys, values, _ in decode_runs(chunks, 0, 0):
-        yield from zip(keys, values)
-
-
 def decode_runs(
     chunks: "Iterable[bytes]", own_bytes: int, more_bytes: int
 ) -> "Iterator[tuple[list[bytes], list[bytes], list[bytes]]]":
-    """Like `decode_pairs`, but yield runs of keys, values and suffixes, at most one run per chunk.
+    """Decode contents into runs of keys, values and suffixes, at most one run per chunk.
 
     Args:
-        chunks: the encoded contents.
+        chunks: the encoded contents, which may be split anywhere.
         own_bytes: the number of bytes after each value that are returned as part of the value.
         more_bytes: the number of suffix bytes after those.
 
     Raises:
-        MalformedCommand: as for `decode_pairs`.
+        MalformedCommand: the data ends within a pair, or a length is out of bounds.
     """
     number = int.from_bytes
     pieces: list[bytes] = []  # an incomplete pair from earlier chunks

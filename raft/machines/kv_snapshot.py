@@ -27,8 +27,6 @@ if TYPE_CHECKING:
 
     from .kv_view import Stored
 
-    # A key, its value, the revision of its last change, and its lease or 0.
-    Item = tuple[bytes, bytes, int, int]
     # Keys, and their values suffixed with their revisions.
     Run = tuple[list[bytes], list[bytes]]
 
@@ -87,20 +85,13 @@ def _item_pieces(blocks: "Iterable[Iterable[Stored]]") -> "Iterator[bytes]":
         yield b"".join(parts)
 
 
-def decode(chunks: "Iterable[bytes]") -> "tuple[Leases, History, Iterator[Item]]":
-    """Decode contents that may be split into chunks anywhere. The leases are complete only after the last item is read.
+def decode_runs(chunks: "Iterable[bytes]") -> "tuple[int | None, Leases, History, Iterator[Run]]":
+    """Decode contents, split anywhere, into the quota (None in format 1), the leases, the history and runs of items.
+
+    A run is a list of keys, and a list of values with revision suffixes. The leases are complete after the last run.
 
     Raises:
-        MalformedCommand: the bytes are not a valid snapshot; may also be raised while the items are read.
-    """
-    _, leases, history, runs = decode_runs(chunks)
-    return leases, history, _items(leases, runs)
-
-
-def decode_runs(chunks: "Iterable[bytes]") -> "tuple[int | None, Leases, History, Iterator[Run]]":
-    """Like `decode`, but return the quota first (None in format 1), and the items in runs.
-
-    A run is a list of keys, and a list of values with revision suffixes.
+        MalformedCommand: the bytes are not a valid snapshot; may also be raised while the runs are read.
     """
     reader = Reader(chunks)
     try:
@@ -147,12 +138,6 @@ def _runs(reader: Reader, count: int, leases: Leases) -> "Iterator[Run]":
         yield keys, values
     if count:
         raise MalformedCommand("it ends too early" if count > 0 else "bytes follow its end")
-
-
-def _items(leases: Leases, runs: "Iterator[Run]") -> "Iterator[Item]":
-    for keys, values in runs:
-        for key, value in zip(keys, values):
-            yield key, value[:-8], int.from_bytes(value[-8:], "big"), leases.of.get(key, 0)
 
 
 def _numbers(*numbers: int) -> bytes:
