@@ -16,6 +16,7 @@ from typing import Any, NoReturn, cast
 from actors.storage.policy import ALWAYS, SyncPolicy
 from actors.supervision.leadership import Leadership
 from raft.config import Config
+from raft.errors import StateDiffers
 from raft.leader import Leader
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
@@ -265,6 +266,14 @@ class Cluster:
         world.broke = stopped
         world.has_clients = False
         self.setting.application.stop_comparing()
+
+    def allow_divergence(self, victim: Host) -> None:
+        """Let one member diverge and stop for that reason. Stop losing messages, which would delay the detection."""
+        self.setting.application.stop_comparing()
+        self.network.network_conditions.drop = 0.0
+        self.world.broke = lambda id, error: (
+            None if id == victim.id and isinstance(error, StateDiffers) else self.report_failure(id, error)
+        )
 
     def report_failure(self, id: str, error: Exception) -> NoReturn:
         """Report a node that stopped with an error; no simulated fault should crash a node this way."""

@@ -7,7 +7,7 @@ from typing import Any
 
 from actors.errors import ReplayDiffers, SchemaDiffers
 from actors.storage.policy import NEVER
-from raft.errors import MachineDiffers, StateDiffers
+from raft.errors import MachineDiffers
 from raft.machines.session_commands import plain
 from raft.members.checksum_comparison import CHECK_MS
 from transport_sim.faults.fault_profile import FaultProfile
@@ -102,11 +102,7 @@ class Deploys:
         """Make one replica compute other results; a member must soon stop, or cease to be ready. This ends the run."""
         cluster, full = self._cluster, [host for host in members if host.replay is not None]
         victim = self._rng.pick(full)
-        cluster.setting.application.stop_comparing()
-        cluster.network.network_conditions.drop = 0.0
-        cluster.world.broke = lambda id, error: (
-            None if id == victim.id and isinstance(error, StateDiffers) else cluster.report_failure(id, error)
-        )
+        cluster.allow_divergence(victim)
 
         def is_noticed() -> bool:
             return len(full) == 1 or victim.actor is None or any("diverged" in _why_not_ready(host) for host in full)

@@ -56,6 +56,7 @@ from transport_sim.world.stopwatch import COMPARISON, SIMULATOR
 from .aftermath import Aftermath
 from .cluster import Cluster, described, place_of
 from .deploys import Deploys, draw_typed
+from .divergence import diverge
 from .epilogue import Epilogue
 from .hash_seed_check import HashSeedCheck
 from .neighbour import draw_neighbour
@@ -150,8 +151,8 @@ class Simulation:
         focus = () if user_test else focus_of(seed)
         drawn = draw_climate(root.fork("climate"), focus)
         self._profile = profile = draw_profile(root.fork("mix"), climate or drawn, self._kinds, not user_test, focus)
-        oracle = Oracle(root.fork("store"))
-        application = user_test.application() if user_test else Application(oracle.versions())
+        oracle = Oracle(root.fork("store"), may_be_hostile=not user_test)
+        application = user_test.application() if user_test else Application(oracle.versions(), sets_up=oracle.sets_up)
         if store_workload and not application.has_side_store:
             raise InvalidConfig("store_workload", True, "False, unless `machine` is a machine other than the store")
         newest = machine[-1] if isinstance(machine, Sequence) else machine
@@ -204,6 +205,8 @@ class Simulation:
                 HostileClient(name, scheduler, root.fork(name), hosts, rng.pick(pauses_us), record, admin=True)
                 for name in ("c1", "c2")
             ]
+            for client in self.clients:
+                client.payload = workload.hostile_payload
             is_pipelined = root.fork("asker").happens(pipelining.SHARE)
             self.session_clients = [
                 pipelining.start(RealClient(name, cluster, harsh=True), root.fork(name), workload)
@@ -374,6 +377,8 @@ class Simulation:
             self.workload.ended(next(host.machine.store for host in recovery.settled if not host.is_witness))
         if self.deploys is not None:
             self.deploys.diverge(recovery.settled)
+        elif not self._user_test and self._kinds == KINDS:
+            diverge(self.cluster, recovery.settled)
 
     def close(self) -> None:
         """Stop every node."""
@@ -517,6 +522,8 @@ class Simulation:
         cluster = self.cluster
         name = f"u{len(self.clients)}"
         client = HostileClient(name, self.scheduler, cluster.rng.fork(name), [host], USURPER_PAUSE_US, cluster.record)
+        if self.workload is not None:
+            client.payload = self.workload.hostile_payload
         self.clients.append(client)
         return client.stop
 

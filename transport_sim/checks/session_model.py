@@ -31,7 +31,6 @@ from raft.machines.session_commands import (
     STORE_SESSION,
     TOKENS,
     Command,
-    MalformedCommand,
     decode,
 )
 from raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionLimits
@@ -124,7 +123,8 @@ class SessionModel:
                 self._revoked -= {entry.data[2:].decode()}
         try:
             command = decode(entry.data)
-        except MalformedCommand:
+            limits = SessionLimits.decode(command.payload) if command.kind == LIMITS else self._limits
+        except ValueError:
             return
         if command.kind in (STORE, STORE_SESSION) and (feature_level < STORE_LEVEL or self._machine.side is None):
             return
@@ -137,7 +137,7 @@ class SessionModel:
                 self._register(command.session, entry.stamp_ms)
         elif command.kind == LIMITS:
             if feature_level >= CLOSING_LEVEL:
-                self._limits = SessionLimits.decode(command.payload)
+                self._limits = limits
                 self._is_agreed = True
                 self._free_space()
         elif command.kind == MACHINE:

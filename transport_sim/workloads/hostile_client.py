@@ -7,12 +7,13 @@ from functools import partial
 
 from raft.driver.requests import LEASE, LINEARIZABLE
 from raft.errors import EntryTooLarge, NotLeader, ProposalRefused
-from raft.machines import result_codec
+from raft.machines import result_codec, session_table
 from raft.machines.revocations import LIST, REINSTATE, REVOKE, token_command
 from raft.machines.session_commands import (
     CLOSING_LEVEL,
     FIRST_CHOSEN,
     MAX_NUMBER,
+    StoreBytes,
     close,
     in_session,
     open_as,
@@ -22,10 +23,12 @@ from raft.machines.session_commands import (
 from raft.machines.session_table import AHEAD, APPLIED, CROWDED, EXPIRED, FULL, NOT_KEPT, REGISTERED, UNSUPPORTED, Reply
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
+from transport_sim.world.machine import Answer
 from transport_sim.world.repeated import Repeated
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
+from . import malformed
 from .ledger import Ledger
 from .links import Done
 from .readings import Readings
@@ -36,7 +39,15 @@ MAX_DELAY_US = 3_000_000  # maximum delay of such a duplicate
 GIVE_UP_AFTER = 5  # number of attempts after which a client may give up
 CLOSES = (0.02, 0.5)  # probability that a client closes its session instead of using it, even with commands in flight
 TOKEN_SHARE = 0.3  # share of the bursts of an admin that include a command about tokens
-TOKENS = ("alice", "bob", "ci@build-7", "a.b_c", "two words", "")  # the last two are invalid
+TOKENS = ("alice", "bob", "ci@build-7", "a.b_c", "two words", "-a", "a" * 65, "")  # the last four are invalid
+MALFORMED_SHARE = 0.15  # share of the plain commands of an admin that are malformed entries
+
+_NO_STORE_YET = Reply(session_table.INVALID, "there is no kind 10")  # below the level of the store beside a machine
+
+
+def _check_rejected(data: bytes, error: Exception | None, reply: object) -> None:
+    if error is None and not (isinstance(reply, Reply) and reply.outcome == session_table.INVALID):
+        raise InvariantError("C2", f"the malformed entry {data!r} is not rejected, but gets {reply!r}")
 
 
 class _Session:
@@ -86,11 +97,12 @@ class HostileClient(Repeated, Ledger):
         mean_pause_us: typical time between two bursts.
         record: called with every answer.
         sessions: whether to send the commands in sessions.
-        admin: whether to revoke and reinstate tokens too.
+        admin: whether to revoke and reinstate tokens too, and to propose malformed entries.
         readings: if given, send quorum reads and lease reads to random members instead of commands.
 
     Attributes:
         paused: whether all requests are held back, retries included.
+        payload: returns what the next command without a session asks of the store; None for nothing.
         retries: number of commands that were resent after an attempt with an unknown outcome.
     """
 
@@ -110,6 +122,8 @@ class HostileClient(Repeated, Ledger):
         Repeated.__init__(self, scheduler, rng, mean_pause_us)
         Ledger.__init__(self, name)
         self.retries = 0
+        self.payload: Callable[[], bytes | None] = lambda: None
+        self._malformed = rng.fork("malformed")
         self._has_sessions = sessions
         self._is_admin = admin
         self._readings = readings
@@ -141,9 +155,18 @@ class HostileClient(Repeated, Ledger):
             self._use_session()
         else:
             for _ in range(self._rng.pick((1, 1, 1, 8))):
-                command = self.new_command(padding=self._rng.between(0, self._padding))
-                if self._rng.acts("command"):
-                    self._ask(plain(command), partial(self._answered_plain, command))
+                self._propose_plain()
+
+    def _propose_plain(self) -> None:
+        payload = self.payload()
+        command = self.new_command(payload, self._rng.between(0, self._padding))
+        is_beside = payload is not None and self._target._world.application.has_side_store
+        data, done = plain(StoreBytes(command) if is_beside else command), partial(self._answered_plain, command)
+        if self._is_admin and self._malformed.happens(MALFORMED_SHARE):
+            data = self._malformed.pick(malformed.ENTRIES)
+            done = partial(_check_rejected, data)
+        if self._rng.acts("command"):
+            self._ask(data, done)
 
     def _read(self, readings: Readings) -> None:
         host = self._rng.pick(self._hosts)
@@ -175,12 +198,13 @@ class HostileClient(Repeated, Ledger):
         self._target = next((host for host in self._hosts if host.id == hint), None) or self._rng.pick(self._hosts)
 
     def _answered_plain(self, command: bytes, error: Exception | None, reply: object) -> None:
-        if error is None:
+        if isinstance(error, ProposalRefused) or reply == _NO_STORE_YET:
+            self.refused.append(command)
+        elif error is None:
             if not isinstance(reply, Reply) or reply.outcome != APPLIED:
                 raise InvariantError("S5", f"{command!r} got {reply!r}, the result of another entry")
-            self._acknowledge(command, reply.value)
-        elif isinstance(error, ProposalRefused):
-            self.refused.append(command)
+            value = result_codec.decode(reply.value)[0] if isinstance(reply.value, bytes) else reply.value
+            self._acknowledge(command, value.position if isinstance(value, Answer) else value)
 
     # Sessions
 

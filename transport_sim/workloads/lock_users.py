@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from actors.errors import ResultNotKept, StoreFull, Unavailable
+from actors.errors import ResultNotKept, StoreFull, TooManyLeases, Unavailable
 from quorate.client.lease_keepalive import WATCH_DELAY_S
 from quorate.recipes import AsyncSemaphore
 from raft.errors import OutcomeUnknown
@@ -87,7 +87,7 @@ class LockUsers:
             await client.loop.sleep(rng.unit() * self._ttl_s / 2)
             lock = AsyncSemaphore(client.calls, NAME, self._permits, ttl=self._ttl_s)
             timeout = rng.pick((None, None, 0, self._ttl_s))
-            with suppress(Unavailable, OutcomeUnknown, ResultNotKept, StoreFull):
+            with suppress(Unavailable, OutcomeUnknown, ResultNotKept, StoreFull, TooManyLeases):
                 if rng.acts("acquire") and await lock.acquire(timeout):
                     hold = _Hold(client, lock, lock.token)
                     self._check_new_holder(hold)

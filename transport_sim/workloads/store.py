@@ -28,15 +28,23 @@ SMALL_LIMITS = {
         "MAX_CHANGES": 12,
         "_LEFT_CHANGES": 8,
         "MAX_REPORTED": 3,
-        "MAX_PREVIOUS_BYTES": 12,
+        "MAX_BYTES": 920,
+        "_LEFT_BYTES": 600,
+        "MAX_REPORTED_BYTES": 160,
+        "MAX_PREVIOUS_BYTES": 32,
         "MAX_SUMMARIES": 4,
     },
-    "kv_ranges": {"_BLOCK": 2, "_RUN": 4, "_STEPS": 1, "_DEAD": 2, "_SHARE": 2},
+    "kv_ranges": {"_BLOCK": 2, "_RUN": 4, "_STEPS": 1, "_DEAD": 2, "_SHARE": 2, "MAX_ANSWER_BYTES": 120},
+    "kv_leases": {"MAX_LEASES": 5, "MAX_LISTED_BYTES": 90, "_SPARE": -2},
+    "kv_transactions": {"MAX_ANSWER_BYTES": 34},
 }
 """With these, a dozen keys reach what otherwise takes thousands: compaction, split blocks, snapshots in many pieces."""
+HOSTILE_SHARE = 0.5  # share of our own runs in which hostile clients use the store
+SETUP_SHARE = 0.25  # share of our own runs in which leaders set up the store
 SMALL_SHARE = 0.8  # share of runs with reduced store limits; the others use the production limits
 
 _SCAN = ("range", b"", None, 1000)
+_FIRST_COMMAND = ("transaction", (("absent", b"quorate.new-cluster", None),), (), ())
 CONDITIONS = {
     "value": kv_transactions.VALUE,
     "revision": kv_transactions.REVISION,
@@ -61,10 +69,6 @@ def _transaction(conditions: Iterable[Command], *branches: Iterable[Command]) ->
     return kv_transactions.encode([(CONDITIONS[kind], key, arg) for kind, key, arg in conditions], then, otherwise)
 
 
-def _encode(command: Command) -> bytes:
-    return _ENCODERS[command[0]](*command[1:])
-
-
 _ENCODERS: dict[str, Callable[..., bytes]] = {
     "put": kv_commands.put,
     "get": kv_commands.get,
@@ -78,7 +82,7 @@ _ENCODERS: dict[str, Callable[..., bytes]] = {
     "set-quota": kv_quota.set_quota,
     "usage": kv_commands.usage,
     "leases": kv_leases.listing,
-    "malformed": lambda command: _encode(command)[:-1],
+    "malformed": bytes,
     "range": kv_ranges.between,
     "changes": kv_history.changes,
 }
@@ -94,17 +98,24 @@ class Oracle:
         module: the `kv` module under test.
         states: the states by number; 0 is the empty store.
         events: for each state, the events that led to it.
-        scan_share: share of the commands after which a replica reads all its keys, which also forces it to sort its
-            keys.
+        is_hostile: whether hostile clients use the store.
+        sets_up: whether leaders set up the store.
+        scan_share: share of the commands after which a replica answers a query from `probe`.
+        probe: returns a query for a state; by default for all keys, which forces the replica to sort them.
+        derived: by state, what the first replica that took a snapshot there had derived from its contents.
         level_5_from_ms: the log time at which the store switches to feature level 5, unless the log does so earlier.
             Under faults, a cluster seldom hears from all members and raises its level in time.
         meanings: maps encoded bytes to the model's command or query.
     """
 
-    def __init__(self, rng: RandomSource) -> None:
+    def __init__(self, rng: RandomSource, may_be_hostile: bool = False) -> None:
         self.rng = rng
+        self.is_hostile = may_be_hostile and rng.fork(" hostile").happens(HOSTILE_SHARE)
+        self.sets_up = rng.fork(" setup").happens(SETUP_SHARE)
+        self.probe: Callable[[RandomSource, State], Command] = lambda rng, state: _SCAN
+        self.derived: dict[int, dict[str, int]] = {}
         self.module = _small_store() if rng.happens(SMALL_SHARE) else kv
-        self.states = [State(self.module.kv_history.MAX_CHANGES, self.module.kv_history._LEFT_CHANGES)]
+        self.states = [State(self.module)]
         self.events: list[tuple[Event, ...]] = [()]
         self.scan_share = rng.pick((0.0, 0.1, 0.5))
         self.level_5_from_ms = rng.fork(" level").pick((0, 0, 1500, 3000, math.inf))
@@ -125,8 +136,8 @@ class Oracle:
 
     def encode(self, command: Command) -> bytes:
         """Encode a command or a query with the product's encoders, and remember what it means."""
-        encoded = _encode(command)
-        self.meanings.setdefault(encoded, command)  # two malformed commands may have the same bytes
+        encoded = _ENCODERS[command[0]](*command[1:])
+        self.meanings.setdefault(encoded, command)
         return encoded
 
     def step(self, number: int, step: Command, now_ms: int) -> tuple[int, Answer | None]:
@@ -175,7 +186,7 @@ class CheckedStore:
         self._expected = oracle.states[0]
         self._oracle = oracle
         self._number = 0
-        self._knows_level = False
+        self._knows_level = self._is_new = False
         self._now_ms = 0
         self._store: KeyValue = oracle.module.KeyValue()
         self._slow_snapshot: Iterator[bytes] | None = None
@@ -205,15 +216,26 @@ class CheckedStore:
             self._number, _ = self._oracle.step(self._number, ("level 5",), 0)  # a restored replica has no log time
             self._expected = self._oracle.states[self._number]
 
+    def __quorate_setup__(self, level: int, is_first: bool) -> bytes | None:
+        """Return and check the setup command that is due. Only a new cluster gets the default quota."""
+        needs_quota = self._is_new and level >= 5 and not self._expected.quota
+        due = _FIRST_COMMAND if is_first else ("set-quota", kv_quota.DEFAULT_BYTES, True) if needs_quota else None
+        command = self._store.__quorate_setup__(level, is_first)
+        if command != (due and self._oracle.encode(due)):
+            raise InvariantError("C6", f"the store asks for the setup command {command!r} instead of {due}")
+        return command
+
     def apply(self, command: bytes) -> Result:
         """Apply a command and check its result."""
         meaning = self._oracle.meanings[command]
+        self._is_new |= meaning == _FIRST_COMMAND
         result = self._store.apply(command)
         known = len(self._oracle.states)
         expected = self._step(meaning)
         _compare(meaning, result, expected)
-        if self._number == known:  # check once per new state; replicas compare encoded results anyway
-            _compare(meaning, self.decode_result(self.encode_result(result)), expected)
+        # Once per new state is enough, because replicas compare their encoded results.
+        if self._number == known and self.decode_result(self.encode_result(result)) != result:
+            raise InvariantError("C6", f"{result} does not survive its encoding")
         self._check_usage()
         self._probe()
         return result
@@ -286,9 +308,25 @@ class CheckedStore:
         A simulated disk reads a snapshot at once, but a real one reads it while commands are applied. To cover that
         case, a second snapshot is taken here and read a few chunks at a time, after each command.
         """
+        self._check_bookkeeping()
         if self._slow_snapshot is None:
             self._slow_snapshot = self._checked_snapshot("that was read while commands were applied")
         return self._checked_snapshot("of the store")
+
+    def _check_bookkeeping(self) -> None:
+        """Check the summaries, and that what one replica counts incrementally equals what a restored one computes."""
+        history, expected = self._store.history, self._expected
+        names = "_bytes", "_previous_bytes", *(("_older_bytes", "_horizon") if expected.is_level_5 else ())
+        found = {name: getattr(history, name) for name in names}
+        known = self._oracle.derived.setdefault(self._number, found)
+        if found != known or history._previous_bytes > expected.limits.kv_history.MAX_PREVIOUS_BYTES:
+            raise InvariantError("N4", f"the history exceeds its limit, or counts {found} here and {known} elsewhere")
+        checkpoints = *(summary.first for summary in history.summaries), history.checkpoint
+        if expected.is_level_5 and checkpoints != expected.checkpoints:
+            raise InvariantError("C7", f"the history has checkpoints {checkpoints} instead of {expected.checkpoints}")
+        index = history.index
+        if not index.watchers and (index._by_key or index._by_prefix or index._lengths):
+            raise InvariantError("C7", "watches that have ended remain in the index")
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         """Restore the store. `SnapshotMachine` takes a snapshot right afterwards, which checks the restored state."""
@@ -305,7 +343,13 @@ class CheckedStore:
 
     def _probe(self) -> None:
         if self._oracle.rng.happens(self._oracle.scan_share):
-            self.read(self._oracle.encode(_SCAN))
+            meaning = self._oracle.probe(self._oracle.rng, self._expected)
+            query = self._oracle.encode(meaning)
+            self.read(query)
+            if meaning[0] == "changes":
+                self.watcher(query)()
+            elif meaning[0] == "malformed":
+                _compare(meaning, self._store.watcher(query)(), ("invalid", None))
         if self._slow_snapshot is not None:
             pieces = self._oracle.rng.pick((0, 1, 2, 4, 16))
             if len(list(islice(self._slow_snapshot, pieces))) < pieces:
@@ -315,8 +359,8 @@ class CheckedStore:
         return _checked_pieces(self._number, self._store.snapshot(), self._expected, which)
 
 
-def _compare(command: Command, result: Result, expected: Answer | None) -> None:
-    found = result.outcome, result.value
+def _compare(command: Command, result: Result | None, expected: Answer | None) -> None:
+    found = result and (result.outcome, result.value)
     if found != expected:
         raise InvariantError("C6", f"the store answers {command} with {found} instead of {expected}")
 

@@ -6,7 +6,7 @@ States are immutable: a command returns a new state. Commands and queries are tu
     ("transaction", conditions, then, otherwise)
     ("grant", ttl_ms)  ("keep-alive", lease)  ("revoke", lease)
     ("delete-range", start, end, limit)  ("set-quota", quota, is_default)
-    ("malformed", command)
+    ("malformed", data)
     ("usage",)  ("leases", first, last, first_key)
     ("range", start, end, limit)  ("changes", key, is_prefix, revision[, flags])
 
@@ -21,6 +21,7 @@ from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, reduce
+from itertools import accumulate
 from typing import Any, NamedTuple
 
 NO_QUOTA = 2**63 - 1
@@ -54,17 +55,16 @@ class State:
     """The contents of a store.
 
     Attributes:
-        max_kept: the maximum number of changes kept for watches.
-        left_kept: the number of changes left after a compaction.
+        limits: the modules of the store under test, from which the model takes only constants.
         is_level_5: whether an entry of feature level 5 or above has been applied.
         quota: in bytes; 0 until one is set, and `NO_QUOTA` once it is removed.
         revision: 0 until then, or until the first transaction or lease command.
         changes: every change since then, compacted or not.
         first_kept: the oldest revision that is not compacted.
+        checkpoints: from level 5 on, the first revision of each summary of changes, and the one after the last summary.
     """
 
-    max_kept: int
-    left_kept: int
+    limits: Any
     items: Mapping[bytes, Item] = field(default_factory=dict)
     leases: Mapping[int, Lease] = field(default_factory=dict)
     last_lease: int = 0
@@ -73,6 +73,7 @@ class State:
     first_kept: int = 2
     is_level_5: bool = False
     quota: int = 0
+    checkpoints: tuple[int, ...] = ()
 
     def apply(self, command: Command, now_ms: int) -> tuple[State, Answer]:
         """Return the state after a command at this log time, and its result."""
@@ -89,13 +90,15 @@ class State:
     def at_level_5(self) -> State:
         """Return the state in which the first entry of feature level 5 is applied."""
         state = replace(self._counting(), is_level_5=True)
-        return replace(state, revision=2, first_kept=3) if self.items and not self.revision else state
+        state = replace(state, revision=2, first_kept=3) if self.items and not self.revision else state
+        return replace(state, checkpoints=(state.first_kept,))
 
     def _apply(self, command: Command, now_ms: int) -> tuple[State, Answer]:
         match command:
             case ("delete-range", start, end, limit):
-                _, items, next_key = self.read(("range", start, end, limit))[1]
-                return reduce(State._delete, [item.key for item in items], self), ("done", (len(items), next_key))
+                keys = [item.key for item in self._between(start, end)]
+                answer = len(keys[:limit]), keys[limit] if keys[limit:] else None
+                return reduce(State._delete, keys[:limit], self), ("done", answer)
             case ("set-quota", quota, is_default):
                 return self if is_default and self.quota else replace(self, quota=quota or NO_QUOTA), ("done", None)
             case ("put", key, value):
@@ -118,6 +121,8 @@ class State:
                 holds = all(self._holds(*condition) for condition in conditions)
                 return self._transact(holds, then if holds else otherwise, now_ms)
             case ("grant", ttl_ms):
+                if sum(not lease.is_implicit for lease in self.leases.values()) == self.limits.kv_leases.MAX_LEASES:
+                    return self, ("crowded", self.limits.kv_leases.MAX_LEASES)
                 return self._grant(ttl_ms, now_ms, False), ("done", (self.last_lease + 1, ttl_ms))
             case ("keep-alive", lease) if lease in self.leases:
                 renewed = self.leases[lease]._replace(until_ms=now_ms + self.leases[lease].ttl_ms)
@@ -140,7 +145,8 @@ class State:
         """Return the state of a cluster that was restored from a backup of this one."""
         revision = max(self._counting().revision + count, floor)
         last_lease = max(self.last_lease + count, floor)
-        return replace(self._counting(), revision=revision, first_kept=revision + 1, last_lease=last_lease)
+        state = replace(self._counting(), revision=revision, first_kept=revision + 1, last_lease=last_lease)
+        return state.at_level_5() if self.is_level_5 else state
 
     @cached_property
     def due_ms(self) -> int | None:
@@ -153,25 +159,40 @@ class State:
         return sum(160 + len(item.key) + len(item.value) for item in self.items.values()) + 512 * len(self.leases)
 
     def read(self, query: Command, now_ms: int = 0) -> Answer:
-        """Answer any query but one for changes. A listing of leases must fit into one response."""
+        """Answer any query but one for changes."""
         if query[0] == "usage":
             quota = None if self.quota in (0, NO_QUOTA) else self.quota
             return "done", (self.used_bytes, len(self.items), len(self.leases), quota)
         if query[0] == "leases":
-            _, first, last, first_key = query
-            attached = sorted((item.lease, key) for key, item in self.items.items())
-            attached = attached[bisect_left(attached, (first, first_key)) :]
-            listed = [
-                (id, ttl_ms, min(ttl_ms, until_ms - now_ms), [key for lease, key in attached if lease == id])
-                for id, (ttl_ms, until_ms, _) in sorted(self.leases.items())
-                if first <= id <= last
-            ]
-            return "done", (listed, None)
+            return "done", self._listing(now_ms, *query[1:])
         if query[0] == "get":
             return "done", self._value(query[1])
+        if query[0] != "range":
+            return "invalid", None
         _, start, end, limit = query
-        found = [item for key, item in sorted(self.items.items()) if start <= key and (end is None or key < end)]
+        found = self._between(start, end)
+        sizes = list(accumulate(len(item.key + item.value) for item in found))
+        limit = min(limit, bisect_left(sizes, self.limits.kv_ranges.MAX_ANSWER_BYTES) + 1)
         return "done", (self.revision, found[:limit], found[limit].key if found[limit:] else None)
+
+    def _between(self, start: bytes, end: bytes | None) -> list[Item]:
+        return [item for key, item in sorted(self.items.items()) if start <= key and (end is None or key < end)]
+
+    def _listing(self, now_ms: int, first: int, last: int, first_key: bytes) -> tuple[list[Any], Any]:
+        listed: list[Any] = []
+        free_bytes = self.limits.kv_leases.MAX_LISTED_BYTES
+        for id in sorted(id for id in self.leases if first <= id <= last):
+            if free_bytes <= 0:
+                return listed, (id, b"")
+            ttl_ms, until_ms, _ = self.leases[id]
+            keys = [item.key for item in self._between(first_key if id == first else b"", None) if item.lease == id]
+            sizes = list(accumulate((32 + len(key) for key in keys), initial=32))
+            count = bisect_left(sizes, free_bytes, 1)
+            listed.append((id, ttl_ms, min(ttl_ms, until_ms - now_ms), keys[:count]))
+            if keys[count:]:
+                return listed, (id, keys[count])
+            free_bytes -= sizes[-1]
+        return listed, None
 
     @cached_property
     def snapshot(self) -> dict[str, bytes]:
@@ -214,11 +235,12 @@ class State:
         for kind, _, _, lease in operations:
             if kind == "put" and lease and lease not in self.leases:
                 return self, ("no lease", lease)
-        state = self
+        state, read_bytes = self, 0
         results: list[object] = []
         for kind, key, value, lease in operations:
             if kind == "get":
                 results.append(state.items.get(key))
+                read_bytes += len(key + (state._value(key) or b""))
             elif kind == "delete":
                 results.append(key in state.items)
                 state = state._delete(key)
@@ -228,6 +250,8 @@ class State:
             else:
                 state = state._put(key, value, lease)
                 results.append(state.revision)
+        if read_bytes > self.limits.kv_transactions.MAX_ANSWER_BYTES:
+            return self, ("invalid", None)
         return state, ("done", (holds, state.revision, results))
 
     def _grant(self, ttl_ms: int, now_ms: int, is_implicit: bool) -> State:
@@ -253,11 +277,19 @@ class State:
     def _changed(self, key: bytes, value: bytes | None, items: Mapping[bytes, Item]) -> State:
         if not self.revision:
             return replace(self, items=items)
-        revision = self.revision + 1
-        is_full = revision + 1 - self.first_kept > self.max_kept
-        first_kept = revision + 1 - self.left_kept if is_full else self.first_kept
+        revision, first, marks, limits = self.revision + 1, self.first_kept, self.checkpoints, self.limits.kv_history
         changes = (*self.changes, (revision, key, value))
-        return replace(self, items=items, revision=revision, changes=changes, first_kept=first_kept)
+
+        def exceed(since: int, count: int, size_bytes: int) -> bool:
+            kept = changes[since - revision - 1 :]
+            return len(kept) > count or sum(64 + len(key) + len(value or b"") for _, key, value in kept) > size_bytes
+
+        if marks and exceed(marks[-1], limits.MAX_CHANGES // 2 - 1, limits.MAX_BYTES // 2 - 1):
+            marks = (*marks[-limits.MAX_SUMMARIES :], revision + 1)
+        if exceed(first, limits.MAX_CHANGES, limits.MAX_BYTES):
+            while exceed(first, limits._LEFT_CHANGES, limits._LEFT_BYTES):
+                first += 1
+        return replace(self, items=items, revision=revision, changes=changes, first_kept=first, checkpoints=marks)
 
 
 def _needs_level_5(command: Command) -> bool:

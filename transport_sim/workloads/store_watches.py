@@ -88,8 +88,13 @@ class CheckedWatcher:
             expected = [change for change in self._changes(pending) if change[0] < stop]
             if found != expected:
                 raise self._violation(f"gets {found} instead of {expected}")
+            sizes = [64 + sum(len(part or b"") for part in change[1:4]) for change in found]
+            limits = state.limits.kv_history
+            if len(found) > limits.MAX_REPORTED or sum(sizes[:-1]) >= limits.MAX_REPORTED_BYTES:
+                raise self._violation(f"gets {found}, which is too much for one response")
         elif (result.outcome, result.value) == (COMPACTED, state.first_kept) and start < state.first_kept:
-            pass
+            if not (pending or is_prefix) and state.checkpoints and start >= state.checkpoints[0]:
+                raise self._violation("is compacted, although the summaries show that its key has not changed")
         elif not (self._flags & PREVIOUS and pending and self._lacks_previous(pending[0], since, result)):
             raise self._violation(f"gets {result} instead of the changes it is watching for")
 

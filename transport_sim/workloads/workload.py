@@ -47,6 +47,7 @@ class Workload:
         keys: the key names.
         history: all operations.
         clients: the processes.
+        hostile_payload: see `HostileClient.payload`.
         pause_s: typical pause of a process between two operations, in seconds.
         undecided: number of keys whose history took too long to check.
     """
@@ -61,8 +62,9 @@ class Workload:
         self._timeout_s = rng.pick((None, None, 0.5, 2.0))
         self._sessionless = rng.pick((0.0, 0.2))  # share of the commands without a session
         self._oracle = oracle
-        self._store_clients = StoreClients(rng, oracle, max(self.pause_s, 0.1))
+        self._store_clients = StoreClients(rng, oracle, clock, max(self.pause_s, 0.1))
         self.clients = [*[self._work] * PROCESSES, *self._store_clients.clients]
+        self.hostile_payload = self._store_clients.hostile_payload
         self.undecided = 0
         self._allowance_s = allowance_s
         self._slowest = 1 - drift_ppm / 1_000_000

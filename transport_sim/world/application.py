@@ -207,6 +207,9 @@ def _check_queries_are_current(host: Host) -> None:
     queries = None if host.actor is None else host.actor.behaviour._blocking_queries
     if queries is None or queries.unchecked or not host.has_machine:
         return
+    known = {*queries._waiting, *queries._numbers.values(), *queries._always}
+    if len(known) > min(len(queries._waiting), host.node.config.max_pending_reads):
+        raise InvariantError("C7", f"{host.id} keeps blocking queries that have ended, or more than its limit")
     for _, watcher in queries._waiting.values():
         watcher.check_waiting(host.id)
 

@@ -1,0 +1,46 @@
+"""Requests with one invalid field each. Every member must reject them, and change nothing."""
+
+_KEY = b"\0\1a"
+_VALUE = b"\0\0\0\1v"
+_ZERO, _ONE, _TWO, _HUGE = (number.to_bytes(8) for number in (0, 1, 2, 2**63))
+
+ENTRIES = (
+    b"\1?",  # a registration with a payload
+    b"\2" + _ONE,  # in a session: truncated
+    b"\2" + _ZERO + _ONE + _ONE,  # session 0
+    b"\2" + _ONE + _ONE + _TWO,  # confirms its own reply
+    b"\4" + _ONE * 7,  # too many limits
+    b"\4" + _ZERO * 6,  # limits of 0
+    b"\5\1",  # closes a truncated id
+    b"\6" + _ONE,  # opens a session with an id that is reserved for indexes
+    b"\7\0",  # a truncated machine version
+    b"\x09" + _ONE,  # a truncated digest
+    b"\x0b" + _ONE,  # for the store: truncated
+    b"\x0c?bob",  # an unknown operation on a token
+    b"\xff",
+)
+"""For `raft.machines.session_commands`."""
+
+COMMANDS = (
+    b"\1\0\0" + _VALUE,  # a put without a key
+    b"\4" + _KEY + b"\2" + _VALUE,  # a cas with an unknown flag
+    b"\5\1\x09" + _KEY + b"\0\0",  # an unknown condition
+    b"\5\0\1\x09" + _KEY + b"\0",  # an unknown operation in a transaction
+    b"\6" + _ONE,  # a TTL that is too short
+    b"\7" + _HUGE,  # a lease id that is too high
+    b"\x0equorate.quota\0" + _ZERO,
+    b"\x0equorate.quota\2" + _ONE,
+    b"\xff" + _KEY,
+    b"",
+)
+"""For the store."""
+
+QUERIES = (
+    b"\2\4\1" + b"k" * 1025,  # a get
+    b"\x09" + _KEY + b"\2\0\1",  # a range with an unknown flag
+    b"\x09" + _KEY + b"\0\0\0",  # a limit of 0
+    b"\x0a" + _KEY + b"\4" + _TWO,  # a watch with unknown flags
+    b"\x0a\0\0\0" + _TWO,  # a watch without a key
+    b"\xff" + _KEY + b"\0" + _TWO,
+)
+"""For the store."""
