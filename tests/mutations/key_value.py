@@ -13,6 +13,15 @@ def _in_store(name: str, file: str, before: str, after: str, test: str = "") -> 
 
 
 KEY_VALUE = (
+    _in_store("trailing bytes are accepted", "kv_commands", "if at != len(data):", "if False:"),
+    _in_store("malformed limits are accepted", "session_table", "len(data) != LIMITS_BYTES", "False"),
+    _in_store("restore miscounts previous values", "kv_history", "= _total_bytes(previous)", "= 0"),
+    _in_store("history keeps no summaries", "kv_history", "count == MAX_SUMMARIES", "count != MAX_SUMMARIES"),
+    _in_store("watch response has no size limit", "kv_watchers", ">= kv_history.MAX_REPORTED_BYTES", "< 0"),
+    _in_store("ended watch stays in the index", "kv_watch_index", "del table[key]", "pass"),
+    in_core("key-value: ended watch leaks", "driver/blocking_queries", "self._numbers.pop(wait, None)", "pass"),
+    _in_store("new cluster gets no quota", "kv", "self._is_new_cluster = True", "pass"),
+    _in_store("diverged replica keeps running", "state_digest", "raise errors.StateDiffers(self.index)", "pass"),
     _in_store("cas does not compare", "kv", "if operation == CAS and held != decoded.expected:", "if False:"),
     _in_store(
         "transaction with an expired lease is applied in part",
