@@ -269,6 +269,9 @@ def test_blocking_query_wakes_a_quiescent_leader_at_the_nodes_own_time(monkeypat
     with quiet(machine=KeyValue) as cluster:
         cluster.elect("n1")
         cluster.run(2 * BEATS_OFF * E)
+        cluster.run(E)
+        cluster.expect_success(cluster.read("n1", "stale"))  # empties the mailbox
+        cluster.run(E)  # the time of the idle node falls behind
         monkeypatch.setattr(Leader, "beat", recording_beat)
 
         cluster.host("n1").tell(WaitFor(changes(b"key", False, 1), lambda error, result: None))
