@@ -15,6 +15,7 @@ import errno
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
+from itertools import groupby
 from typing import Any, cast
 
 from actors.storage.policy import ALWAYS, SyncPolicy
@@ -270,7 +271,7 @@ class ByteDisk(SimDisk):
         """
         rng = self._trial_rng
         job = self._worker.jobs[0]
-        shape = (min(len(job.writes), 3), *[operation[0] for operation in job.operations])
+        shape = (min(len(job.writes), 3), *[kind for kind, _ in groupby(each[0] for each in job.operations)])
         self._shapes[shape] += 1
         if not rng.happens(max(TRIAL_CRASH_SHARE, 0.5 / self._shapes[shape])):
             return
