@@ -49,6 +49,8 @@ class Watcher:
             error = self._catch_up(history)
             if error is not None:
                 return error
+        elif self._flags & PREVIOUS and not self._found[0][4]:
+            return Result(INVALID, None, NO_PREVIOUS)
         if self._found or not history.can_resume(self.key, self.is_prefix, self._asked):
             return self._respond()
         if self._wake is not None:
@@ -72,10 +74,7 @@ class Watcher:
             return
         if not self._found:
             self._wake_up()
-        if self._flags & PREVIOUS and not record[4]:
-            self._leave_index()
-            self._at = record[0]  # the next call finds this change in the history, and reports the error
-        elif not self._collect(record):
+        if not self._collect(record):
             self._leave_index()
 
     def on_checkpoint(self, history: "History") -> None:

@@ -291,3 +291,18 @@ def test_replicas_have_equal_snapshots_wherever_they_were_restored():
         replicas.append(restored(store))
 
     assert len({b"".join(replica.snapshot()) for replica in replicas}) == 1
+
+
+@pytest.mark.contract("C7")
+def test_waiting_watch_reports_a_missing_previous_value_even_if_the_change_is_trimmed():
+    store = KeyValue()
+    store.apply(kv_leases.grant(100))  # starts the count of revisions
+    watcher = store.watcher(kv_history.changes(b"k", False, 2, DETAILED | PREVIOUS))
+    watcher.start_waking(lambda: None)
+    assert watcher() is None
+
+    for key in b"k", *[b"other"] * 5:
+        store.apply(put(key, bytes(1 << 20)))
+
+    assert store.history.first > 2
+    assert watcher().problem == kv_history.NO_PREVIOUS
