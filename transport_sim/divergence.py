@@ -7,7 +7,7 @@ from transport_sim.world.host import Host
 
 from .cluster import Cluster
 
-SHARE = 0.3  # of the runs that compare by entry count alone; all that compare on a timer get the fault
+SHARE = 0.5  # of the runs that compare by entry count alone; all that compare on a timer get the fault
 DETECTION_S = 20  # at two entries a second, too short for the usual entry count to stand in for the timer
 
 

@@ -239,3 +239,14 @@ def test_oversized_transaction_result_is_rejected_before_values_are_copied():
 
     assert "its gets would return" in result.problem
     assert work.largest_bytes < 500_000
+
+
+def test_deletions_alone_free_the_deleted_keys(monkeypatch):
+    monkeypatch.setattr(kv_ranges, "_RUN", 16)
+    store = KeyValue()
+
+    for number in range(2000):
+        store.apply(kv_commands.put(b"%d" % number, b""))
+        store.apply(kv_commands.delete(b"%d" % number))
+
+    assert sum(map(len, store._order._runs + store._order._blocks)) < 500
