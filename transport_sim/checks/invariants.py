@@ -174,9 +174,11 @@ class Checker:
             self._check_pending(host, state)
 
     def stopped(self, host: Host) -> None:
-        """Check a node that stopped mid-batch, when it may already have committed entries and told its followers."""
-        if host.node.log.commit_index >= len(self.committed):
-            self._follow_turn(host, self._states[host.id])
+        """Check a node that stopped mid-batch, when it may already have sent new entries or a new commit index."""
+        log, state = host.node.log, self._states[host.id]
+        has_appended = host.node.leading is not None and log.last_index > len(state.entries)
+        if has_appended or log.commit_index >= len(self.committed):
+            self._follow_turn(host, state)
 
     def _follow_turn(self, host: Host, state: CheckerState) -> None:
         """Check how a node's term, role, log and commit index changed in this batch."""
