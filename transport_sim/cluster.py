@@ -6,6 +6,7 @@ A cluster is passive: a random run (`simulation.py`) or a test's script drives i
 from __future__ import annotations
 
 import hashlib
+import marshal
 import traceback
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -42,6 +43,8 @@ from transport_sim.world.places import HostAddresses
 from transport_sim.world.programs import InstalledReleases
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
+
+_MARSHAL_VERSION = 2  # later ones depend on which objects are shared
 
 
 @dataclass
@@ -237,13 +240,13 @@ class Cluster:
         self._digest.update(repr((self.scheduler.now_us, what)).encode())
 
     def _record_sent(self, sender: str, messages: list[tuple[str, Message]]) -> None:
-        # Tuples of fields, because the messages' own `repr` is slow.
-        sent, last, fields = [], None, ""
+        sent: list[object] = [self.scheduler.now_us, sender]
+        last = None
         for receiver, message in messages:
+            sent.append(receiver)
             if message is not last:  # followers often get the same one
-                last, fields = message, repr(_getter(message.FIELDS)(message))
-            sent.append(f"({receiver!r}, {fields})")
-        self._digest.update(f"{self.scheduler.now_us} {sender} [{', '.join(sent)}]".encode())
+                sent.append(_getter(type(message))(last := message))
+        self._digest.update(marshal.dumps(sent, _MARSHAL_VERSION))
 
     def final_digest(self) -> str:
         """Add every log's final entries to the run's digest, and return the digest."""
@@ -319,11 +322,9 @@ class Cluster:
         elif host.id not in self._degraded:
             self._degraded.add(host.id)
             self.witness_degraded += 1
-        line = (
-            f"{self.scheduler.now_us} {host.id} {node.term} {node.vote} {node.role.name} {node.role.leader} "
-            f"{log.last_index} {log.commit_index} {log.applied_index} {log.durable_index}\n"
-        )
-        self._digest.update(line.encode())
+        indexes = log.last_index, log.commit_index, log.applied_index, log.durable_index
+        state = self.scheduler.now_us, host.id, node.term, node.vote, node.role.name, node.role.leader, indexes
+        self._digest.update(marshal.dumps(state, _MARSHAL_VERSION))
         self.looked_at(host)
 
 
@@ -338,8 +339,15 @@ class _Unchecked:
 
 
 @cache
-def _getter(fields: tuple[str, ...]) -> Callable[[Message], object]:
-    return attrgetter("__class__.__name__", "incarnation", "cluster", *fields)
+def _getter(kind: type[Message]) -> Callable[[Any], object]:
+    """Return a function that reduces a message to plain values, which are much quicker to hash than its `repr`."""
+    plain = attrgetter(
+        "__class__.__name__", "incarnation", "cluster", *sorted({*kind.FIELDS} - {"entries", "snapshot"})
+    )
+    of_entry = attrgetter("index", "term", "kind", "data", "stamp_ms")
+    if "entries" in kind.FIELDS:
+        return lambda message: (plain(message), *map(of_entry, message.entries))
+    return (lambda message: (plain(message), repr(message.snapshot))) if "snapshot" in kind.FIELDS else plain
 
 
 def described(error: Exception) -> str:

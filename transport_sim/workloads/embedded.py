@@ -97,6 +97,7 @@ class Program:
             previous = None
         # The least that a local read may return. Entries that were never synced are exempt (contract D6).
         self._seen: int = 0 if previous is None or config.may_lose_acknowledged else previous._seen
+        self._read_at = -1  # the index of the last local read that succeeded
         self.lead: Lead | None = None
         self.pending = 0
         self.after_turn: list[Callable[[], object]] = []
@@ -139,7 +140,8 @@ class Program:
         for callback in self.after_turn:
             callback()
         self.forwarding.after_turn()
-        self._read_locally("H4")
+        if self._read_at != self._host.node.log.readable_index:
+            self._read_locally("H4")
         if self.lead is not None and not self.lead.lost:
             self._check_lead(self.lead, "H7")
 
@@ -208,7 +210,7 @@ class Program:
         else:
             if count < self._seen:
                 raise InvariantError(promise, f"a local read on {self._host.id} has {count} of {self._seen} commands")
-            self._seen = count
+            self._seen, self._read_at = count, self._host.node.log.readable_index
 
     async def _job(self, lead: Lead) -> None:
         if self.lead is not None:
