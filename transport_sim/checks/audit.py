@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from raft.changes import Change
 from raft.driver.requests import STALE
+from raft.driver.snapshot_schedule import SnapshotScheduler
 from raft.events.observer import CampaignWon, Event, FollowerHealth, TransferBegun, TransferEnded
 from raft.messages import AppendAccepted, Heartbeat, Message, SnapshotReceived
 from transport_sim.world.checker_state import InvariantError
@@ -19,6 +20,7 @@ from .membership_requests import MembershipRequests
 from .reasons import is_true
 from .reports import SAMPLE_EVENTS, Reports
 from .rules import Rules
+from .storage_rules import REPORTS, StorageRules
 from .transfers import Transfers
 
 if TYPE_CHECKING:
@@ -45,6 +47,7 @@ class Audit:
         self._evidence = Evidence(now_us, hosts, checker)
         self._rules: dict[str, Rules] = {}
         self._reports: dict[str, Reports] = {}
+        self._storage: dict[str, StorageRules | None] = {}
         self._requests = MembershipRequests(checker.memberships)
         self._transfers = Transfers(timeout_ms)
         self._health = Health(hosts, timeout_ms, longest_pause_ms)
@@ -62,7 +65,8 @@ class Audit:
             FollowerHealth: self._health.reported,
         }
 
-    def started(self, host: Host) -> None:
+    def started(self, host: Host, snapshots: SnapshotScheduler | None) -> None:
+        self._storage[host.id] = None if snapshots is None else StorageRules(host, snapshots)
         self._rules[host.id] = Rules(host.node)
         self._reports[host.id] = Reports(host)
         self._ages.started(host)
@@ -76,6 +80,8 @@ class Audit:
     def handle(self, host: Host, message: object, receive: Callable[[object], None]) -> None:
         """Pass a mailbox message to a node's `receive`, and check what the node does with it."""
         self._rules[host.id].handle(message, receive)
+        if type(message) in REPORTS and (storage := self._storage[host.id]):
+            storage.reported(message)
 
     def delivered(self, host: Host, message: Message) -> None:
         self._evidence.delivered(host, message)
@@ -92,6 +98,8 @@ class Audit:
     def turn_ended(self, host: Host) -> None:
         """Check a node after a batch. Must run after `Checker.turn_ended`."""
         self._rules[host.id].batch_ended()
+        if storage := self._storage[host.id]:
+            storage.batch_ended()
         self._evidence.turn_ended(host)
         self._ages.turn_ended(host)
         self._requests.turn_ended()

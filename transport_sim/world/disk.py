@@ -99,6 +99,7 @@ class SimDisk(Storage):
         self.has_failed = False
         self.has_just_failed = False
         self.tearing = 0.0
+        self.snapshots_begun = 0
         self.format()
 
     def format(self) -> None:
@@ -341,6 +342,7 @@ class SimDisk(Storage):
 
     def save_snapshot(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> None:
         """Store a snapshot; this takes about as long as ten writes."""
+        self.snapshots_begun += 1
         done_us = self._scheduler.now_us + self._rng.long_tailed(self.speed.least_us, 10 * self.speed.usual_us)
         try:
             content = b"".join(chunks)

@@ -279,7 +279,7 @@ class Host:
         ports = (self.node, self._clock, timer, self, self.disk, machine, self)
         behaviour = RaftActor(*ports) if world.boards else server_actor(*ports, self._restorer, self._is_late)
         world.checker.started(self)
-        world.audit.started(self)
+        world.audit.started(self, behaviour.snapshots if hasattr(machine, "snapshot") else None)
         world.coverage.started(self)
         if world.trace is not None:
             world.trace.started(self, self.disk.incarnation)

@@ -1,0 +1,123 @@
+"""The rules by which a node schedules its snapshots and times its disk (contract N1, N6, N8 to N10, D4)."""
+
+from __future__ import annotations
+
+from raft.driver.actor import SnapshotSaved
+from raft.driver.restoring import MachineRestored
+from raft.driver.snapshot_schedule import SnapshotAborted, SnapshotScheduler
+from transport_sim.world.host import Host
+
+from .step import Step
+
+REPORTS = frozenset((SnapshotSaved, SnapshotAborted, MachineRestored))
+
+
+class StorageRules:
+    """The rules for one node that takes snapshots on a server, from its start until it stops; see `rules.py`."""
+
+    def __init__(self, host: Host, scheduler: SnapshotScheduler) -> None:
+        self._host, self._node, self._scheduler = host, host.node, scheduler
+        self._require = Step(host.node).require
+        self._covered = self._applied = host.snapshot_index
+        self._log_bytes = self._saved_bytes = 0  # of the entries applied after and before the last snapshot began
+        self._begun = host.disk.snapshots_begun
+        self._is_saving = self._is_long = False
+        self._failure: Exception | None = None
+        self._aborted: Exception | None = None  # in this batch
+        self._failures = self._done = 0
+        self._retry_ms = (0, 0)  # earliest and latest: after a jump, the node's time is ahead of its clock
+        self._waiting_since_ms: int | None = None
+
+    def reported(self, message: object) -> None:
+        """Check a node that has handled one of `REPORTS`."""
+        self._is_long = self._scheduler.is_long
+        if isinstance(message, SnapshotAborted):
+            self._aborted = message.error
+        elif isinstance(message, SnapshotSaved) and message.snapshot is not None:
+            self._is_saving, self._failure, self._failures, self._retry_ms = False, None, 0, (0, 0)
+            self._covered = max(self._covered, message.snapshot.index)
+            is_compacted = self._node.log.base_index >= self._covered - self._node.config.snapshot_tail_entries
+            self._require(is_compacted and self._host.snapshot_index == self._covered, "N1", "ignores its snapshot")
+
+    def _failed(self, error: Exception | None) -> None:
+        self._is_saving, self._failure, self._aborted = False, error, None
+        self._log_bytes += self._saved_bytes
+        self._failures += 1
+        backoff_ms = min(2**self._failures, 64) * self._node.config.election_timeout_ms
+        self._retry_ms = (self._host.now_ms + backoff_ms, self._node.now + backoff_ms)
+
+    def batch_ended(self) -> None:
+        node, scheduler, log = self._node, self._scheduler, self._node.log
+        if self._aborted is not None:
+            self._failed(self._aborted)
+        if log.writes.issued != self._done:
+            self._check_disk_times()
+        if log.base_index > self._applied:  # a snapshot was installed
+            self._covered = self._applied = log.base_index
+            self._log_bytes = 0
+        has_failed = scheduler.failure is not self._failure
+        has_begun = has_failed or self._host.disk.snapshots_begun != self._begun
+        if log.applied_index == self._applied and not has_begun:
+            return
+        while self._applied < log.applied_index:
+            self._applied += 1
+            self._log_bytes += log.entry(self._applied).size_bytes
+        config = node.config
+        multiple = max(
+            (self._applied - self._covered) // config.snapshot_entries, self._log_bytes // config.snapshot_bytes
+        )
+        if has_begun:
+            self._check_not_early(multiple)
+            self._begun, self._is_saving, self._is_long = self._host.disk.snapshots_begun, True, scheduler.is_long
+            self._saved_bytes, self._log_bytes = self._log_bytes, 0
+            if has_failed:
+                self._failed(scheduler.failure)
+        elif multiple and not self._is_saving:
+            self._check_not_late(multiple)
+        self._require(log.applied_bytes == self._log_bytes, "N1", "miscounts the log since its last snapshot")
+
+    def _check_not_early(self, multiple: int) -> None:
+        """Check a snapshot that has just begun, at this multiple of the threshold."""
+        node, config = self._node, self._node.config
+        is_free = not self._is_saving and node.now >= self._retry_ms[0] and node.snapshots.installing is None
+        self._require(is_free, "N8", "begins a snapshot during another one, or during its backoff")
+        is_requested = self._covered < node.snapshots.goal
+        self._require(multiple or is_requested, "N1", "takes a snapshot before the threshold")
+        if is_requested or multiple >= 8 or self._scheduler.is_last:
+            return
+        self._require(not self._is_sending(), "N6", "replaces a snapshot that a follower is downloading")
+        voters = [voter for voter in node.configuration.voters if node.configuration.may_lead(voter)]
+        if self._is_long and node.id in voters and len(voters) > 1:
+            slot = self._applied // max(1, 7 * config.snapshot_entries // len(voters))
+            is_own = voters[slot % len(voters)] == node.id and (node.leading is None or node.transfer is None)
+            self._require(is_own, "N9", "takes a long snapshot in another member's slot, or during a transfer")
+        elif not self._is_long and multiple < 5 and not node.disk_space.is_full:
+            has_grown = 100 * self._log_bytes >= config.snapshot_growth_percent * self._scheduler.size_bytes
+            self._require(has_grown, "N10", "takes a snapshot while its log is small beside its state")
+
+    def _check_not_late(self, multiple: int) -> None:
+        node = self._node
+        is_deferred = node.config.snapshot_growth_percent and not node.disk_space.is_full
+        if (
+            self._is_long
+            or self._host.now_ms < self._retry_ms[1]
+            or (multiple < 8 and (is_deferred or self._is_sending()))
+        ):
+            return
+        is_possible = self._scheduler.is_allowed(False) and node.log.configurations.at(self._applied).members
+        self._require(not is_possible or node.snapshots.installing, "N1", "does not take the snapshot that is due")
+
+    def _is_sending(self) -> bool:
+        node = self._node
+        followers = () if node.leading is None else node.leading.progress.values()
+        return any(
+            each.snapshot and node.now - each.advanced_ms < node.config.election_timeout_ms for each in followers
+        )
+
+    def _check_disk_times(self) -> None:
+        writes, now, since = self._node.log.writes, self._node.now, self._waiting_since_ms
+        if since is not None and writes.done == self._done + 1:
+            self._require(writes.slowest_ms >= now - since, "D4", "overlooks a slow write")
+        if since is None or writes.done > self._done:
+            self._done, self._waiting_since_ms = writes.done, now if writes.done < writes.issued else None
+        self._require(writes.waiting_since_ms == self._waiting_since_ms, "D4", "mistimes its oldest pending write")
