@@ -90,7 +90,7 @@ MOVED = {
     ("transport_sim", "transport_sim.world"): (
         "accidents agreement alarms application byte_disk chance=rng clock delays disk disk_worker faulty_disk host "
         "ledger=decision_log loop machine network outcomes past=initial_state places programs restorer roll=membership "
-        "runtime scheduler shadow=checker_state space stored_disk stored_space"
+        "runtime scheduler shadow=checker_state space stored_disk stored_space traffic"
     ),
     (
         "transport_sim.commands",

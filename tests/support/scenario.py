@@ -29,7 +29,6 @@ from raft.machines.session_table import APPLIED, Reply, SessionLimits
 from raft.membership import Configuration
 from raft.messages import Message
 from raft.node import Node
-from tests.support.traffic import Rule, Traffic
 from transport_sim.cluster import Cluster, Setting
 from transport_sim.faults.refusals import RECONNECT_US
 from transport_sim.recovery import Recovery
@@ -42,6 +41,7 @@ from transport_sim.world.machine import Answer, addressed
 from transport_sim.world.network import NetworkConditions
 from transport_sim.world.places import initial_address
 from transport_sim.world.rng import RandomSource
+from transport_sim.world.traffic import Rule, Traffic
 
 TIMEOUTS = 20
 """Default timeout of a script's conditions, in election timeouts."""

@@ -6,7 +6,8 @@ from collections import Counter
 from collections.abc import Callable
 
 from raft.messages import Message
-from transport_sim.world.network import Network
+
+from .network import Network
 
 
 class Rule:
