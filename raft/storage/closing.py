@@ -36,6 +36,16 @@ def was_closed(disk, incarnation: int, hard_state_number: int, position: "tuple[
     return FILE in disk.names() and disk.read(FILE, 0, len(expected) + 1) == expected
 
 
+def last_segment(disk, incarnation: int) -> int:
+    """Return the number of the segment in which the log ended at a clean shutdown; 0 without an intact marker."""
+    size = struct.calcsize(_BODY)
+    body = disk.read(FILE, len(MAGIC) + 8, size) if FILE in disk.names() else b""
+    if len(body) < size:
+        return 0
+    _, number, segment, offset = struct.unpack(_BODY, body)
+    return segment if was_closed(disk, incarnation, number, (segment, offset)) else 0
+
+
 def _encode(incarnation: int, hard_state_number: int, position: "tuple[int, int]") -> bytes:
     body = struct.pack(_BODY, incarnation, hard_state_number, position[0], position[1])
     return MAGIC + struct.pack("<I", VERSION) + seal(body, VERSION)

@@ -13,7 +13,7 @@ from raft.ready import Restored
 from . import snapshots
 from .ballot import FILE as BALLOT
 from .ballot import read_hard_state
-from .closing import was_closed
+from .closing import last_segment, was_closed
 from .disk import DELETE, SYNC_DIRECTORY
 from .errors import DamagedStorage
 from .identity import read_identity
@@ -177,6 +177,8 @@ def _replay(disk, found: Recovered) -> Replayed:
     """Read all segments, and record where the last one ends."""
     numbers = sorted([number for number in [number_of(name) for name in disk.names()] if number is not None])
     incarnation = found.identity.incarnation
+    if numbers and numbers[-1] < last_segment(disk, incarnation):
+        raise damaged(numbers[-1] + 1, 0, "the file is missing")
     headers = [_header(disk, number, incarnation) for number in numbers]
     if len(numbers) > 1 and headers[-1] is None and is_empty_segment(disk, numbers[-1], incarnation):
         found.repairs += [(DELETE, file_name(numbers.pop())), (SYNC_DIRECTORY,)]

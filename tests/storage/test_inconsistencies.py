@@ -125,3 +125,12 @@ def test_only_the_newest_download_under_its_own_name_resumes():
         perform(disk, each.begin() + each.add(bytes(snapshots.PIECE_BYTES + 1)))
     assert Store(disk, 1024).restored.download.snapshot == newer.snapshot
     assert list(filter(snapshots.is_part, disk.names())) == [newer.part]
+
+
+def test_newest_segment_is_missed_after_a_clean_shutdown():
+    disk = directory()
+    perform(disk, Store(disk, 1024).close())
+    newest = max(name for name in disk.names() if name.endswith(".wal"))
+    disk.delete(newest)
+
+    assert refusal(recover, disk) == f"{newest}: the file is missing"
