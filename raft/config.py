@@ -71,7 +71,7 @@ class Config:
             snapshot slot, up to 8 times those thresholds. 0 to 1000, 0 to never defer. Default 50, but 0 if you set one
             of those two.
         snapshot_tail_entries: how many entries before the snapshot stay in the log, so that a follower that is slightly
-            behind needs no snapshot. Default 1000.
+            behind needs no snapshot. They hold at most a quarter of `snapshot_bytes`. Default 1000.
         snapshot_chunk_bytes: maximum bytes of a snapshot in one message. Default 256 KiB.
         feature_level: the highest feature level that this node supports (contract M10). 1 to `program_level`, the
             default. While one member has a lower value, the cluster's level does not rise, and all members can roll

@@ -458,7 +458,7 @@ OPTIONS = (
         integer(0, MAX_INTEGER),
         "1000",
         "N",
-        "Number of entries before a snapshot that stay in the log.",
+        "Number of entries before a snapshot that stay in the log, up to a quarter of snapshot-bytes.",
     ),
     Option(
         "max-sessions",

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from ..node import Node
 
 SHORT_STALL_DIVISOR = 4  # a stall shorter than election timeout / SHORT_STALL_DIVISOR goes unnoticed
+TAIL_DIVISOR = 4  # the tail of the log holds at most `snapshot_bytes` / TAIL_DIVISOR
 MAX_THRESHOLD_MULTIPLE = 5  # threshold multiple that ends deferral; slots add up to 50%, which stays below `PATIENCE`
 
 
@@ -108,6 +109,17 @@ class SnapshotScheduler:
         self.failure = None
         self._retries = BackOff(self._node.config.election_timeout_ms)
         self._node.snapshots.saved(message.snapshot)
+        self._shorten_tail()
+
+    def _shorten_tail(self) -> None:
+        """Bound the entries that stay in the log before the snapshot in bytes, too (contract N1)."""
+        log = self._node.log
+        left_bytes = self._node.config.snapshot_bytes // TAIL_DIVISOR
+        for index in range(min(self._covered, log.applied_index), log.base_index, -1):
+            left_bytes -= log.entry(index).size_bytes
+            if left_bytes < 0:
+                log.compact(index)
+                return
 
     # Failures
 

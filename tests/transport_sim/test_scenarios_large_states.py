@@ -112,3 +112,15 @@ def test_full_disk_does_not_postpone_a_due_snapshot():
         assert not any(cluster.node(id).snapshots.is_due for id in IDS)
         for id in IDS:
             cluster.make_space(id)
+
+
+@pytest.mark.contract("N1")
+def test_tail_of_the_log_holds_a_quarter_of_the_snapshot_bytes():
+    with Scenario(3, snapshot_bytes=20_000, snapshot_tail_entries=1000) as cluster:
+        cluster.elect("n1")
+
+        write(cluster, 70, size=1000)
+
+        for node in map(cluster.node, IDS):
+            tail = range(node.log.base_index + 1, node.snapshots.newest.index + 1)
+            assert 4000 < sum(node.log.entry(index).size_bytes for index in tail) <= 5000
