@@ -118,6 +118,7 @@ from actors.storage.new_cluster import MachineFailed as MachineFailed
 from actors.storage.ownership import DirectoryInTheWay as DirectoryInTheWay
 from actors.storage.policy import InvalidPolicy as InvalidPolicy
 from actors.storage.real_disk import DirectoryInUse as DirectoryInUse
+from actors.storage.real_disk import VolumeUnusable as VolumeUnusable
 from actors.storage.skipped import CannotSkip as CannotSkip
 from quorate.member.errors import MemberClosed as MemberClosed
 from quorate.member.errors import MemberFailed as MemberFailed

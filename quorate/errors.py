@@ -25,7 +25,7 @@ _EXPORTS = {
     "actors.storage.new_cluster": "MachineFailed",
     "actors.storage.ownership": "DirectoryInTheWay",
     "actors.storage.policy": "InvalidPolicy",
-    "actors.storage.real_disk": "DirectoryInUse",
+    "actors.storage.real_disk": "DirectoryInUse VolumeUnusable",
     "actors.storage.skipped": "CannotSkip",
     "quorate.member.errors": "MemberClosed MemberFailed MemberNotReady MemberNotStarted",
     "quorate.recipes.errors": "AlreadyHeld NotANumber NotHeld PlaceLost",

@@ -7,8 +7,9 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from tests.micropython.interpreters import any_micropython, micropython
+from tests.support.mounts import namespace
 
-__all__ = ["any_micropython", "micropython"]
+__all__ = ["any_micropython", "micropython", "namespace"]
 
 pytest_plugins = ["tests.tiers"]
 pytest.register_assert_rewrite("tests.support.local_fixtures", "tests.support.socket_fixtures")

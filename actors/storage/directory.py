@@ -14,6 +14,7 @@ import errno
 import secrets
 import time
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -37,12 +38,12 @@ from raft.storage.log import SEGMENT_BYTES
 from raft.storage.store import Store
 
 from . import first_limits, skipped, transfers
-from .alarms import LoopAlarms
+from .alarms import Alarm, LoopAlarms
 from .batches import Batches
 from .disk_latency import DiskLatency
 from .ownership import delete_stored
 from .policy import ALWAYS, NEVER, SyncPolicy
-from .real_disk import RealDisk, problem_of
+from .real_disk import RealDisk, needing_space, problem_of
 from .recovery_log import log_recovery, warn_if_exposed
 from .space import RETRY_S, Reserve, carry_out, is_small
 from .transfers import StoredContent, content_in_directory
@@ -50,6 +51,8 @@ from .worker import Worker
 
 if TYPE_CHECKING:
     from raft.storage.disk import Operations
+
+CHECK_US = 1_000_000  # how often to check that the files are still in the directory
 
 
 class DirectoryStorage:
@@ -90,6 +93,7 @@ class DirectoryStorage:
         self._is_witness = is_witness
         self._first = b"" if first is None else first.encode()
         self._segment_bytes = segment_bytes
+        self._needed_bytes = 2 * segment_bytes + (1 << 20)  # a segment, its spare, and the small files
         self._limits = limits
         self._disk: RealDisk | None = None
         self._worker = Worker()
@@ -104,6 +108,7 @@ class DirectoryStorage:
         self._is_full = False  # whether there was too little space to fill the reserve in `load`
         self._opening = 0  # generation counter; results from an earlier `open` are not reported
         self._batches: Batches | None = None
+        self._next_check: Alarm | None = None
         self._saving: Any = None  # the greenlet that saves a snapshot of the state machine
 
     @property
@@ -114,7 +119,8 @@ class DirectoryStorage:
     def lock(self) -> RealDisk:
         """Create and lock the directory, unless that has been done; raise `DirectoryInUse` if another node has it."""
         if self._disk is None:
-            self._disk = RealDisk(self.directory)
+            with needing_space(self.directory, self._needed_bytes):
+                self._disk = RealDisk(self.directory)
         return self._disk
 
     def load(self) -> Restored:
@@ -125,12 +131,17 @@ class DirectoryStorage:
         Raises:
             DirectoryInUse: another node uses the directory.
             StorageError: the directory belongs to another member, is damaged, or was written by a newer release.
+            VolumeUnusable: the directory cannot be written.
             OSError: the disk fails.
         """
         self._worker.join()
         self._is_closed.clear()
         self._has_failed = True  # until loading succeeds: never write to a directory that cannot be read
         disk = self.lock()
+        with needing_space(self.directory, self._needed_bytes):
+            return self._load(disk)
+
+    def _load(self, disk: RealDisk) -> Restored:
         if store.exists(disk):
             # Check before repairing or deleting anything: the directory may belong to another member.
             read_identity(disk).check(self._node, self._is_witness)
@@ -162,12 +173,19 @@ class DirectoryStorage:
         self._batches = Batches(self._store, self.policy, self._do, alarms, self._tell, self._keep_reserve)
         self._reserve = Reserve(self._store, self._fill_reserve, self._tell, alarms)
         self._reserve.begin(self._is_full)
+        self._check_later()
+
+    def _check_later(self, _: object = None) -> None:
+        check = partial(self._run, self._real_disk.check_is_in_place, self._check_later)
+        self._next_check = LoopAlarms().after(CHECK_US, check)
 
     def close(self) -> None:
         """Stop posting completion messages. In-flight writes may or may not become durable. Safe when not open."""
         self._mailbox = None
         self._is_closed.set()
         self._opening += 1
+        if self._next_check is not None:
+            self._next_check.stop()
         if self._batches is not None:
             self._batches.close()
         if self._saving is not None:

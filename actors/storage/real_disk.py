@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import math
 import os
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TypeVar
 
 from raft.errors import NoEffect
-from raft.storage.errors import DamagedStorage
+from raft.storage.errors import DamagedStorage, StorageError
+from raft.storage.files import BALLAST
 from raft.storage.identity import FILE as IDENTITY
 
 from . import macos
@@ -35,6 +37,32 @@ class DirectoryInUse(NoEffect):
     def __init__(self, directory: Path) -> None:
         super().__init__(f"{directory} is in use by another node: stop that node first, or choose another directory")
         self.directory = directory
+
+
+class VolumeUnusable(StorageError, OSError):
+    """A member cannot start, because its volume is full, read-only or closed to this user."""
+
+    errno = strerror = filename = None  # as plain attributes, they survive pickling and stay out of the message
+
+
+class _VolumeForbidden(VolumeUnusable, PermissionError):
+    """The same, for programs that catch `PermissionError`."""
+
+
+@contextmanager
+def needing_space(directory: Path, needed_bytes: int) -> Iterator[None]:
+    """Raise `VolumeUnusable` in place of an error that says that the directory cannot be written."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EACCES, errno.EPERM):
+            raise
+        kind = _VolumeForbidden if isinstance(error, PermissionError) else VolumeUnusable
+        raise kind.received(
+            f"cannot write to {error.filename or directory}: {error.strerror}; a member needs a writable directory, "
+            f"with {math.ceil(needed_bytes / 2**20)} MiB for its log and room for its snapshots",
+            {"errno": error.errno, "strerror": error.strerror, "filename": error.filename},
+        ) from error
 
 
 class ReadableDirectory:
@@ -154,7 +182,7 @@ class RealDisk(WritableDirectory):
     """
 
     def __init__(self, directory: Path) -> None:
-        super().__init__(directory)
+        super().__init__(directory.absolute())  # the program may change its working directory
         if not (directory / IDENTITY).exists():
             make_directory(directory)
         self._lock = os.open(directory / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -169,6 +197,16 @@ class RealDisk(WritableDirectory):
         """Close all files and unlock the directory. Idempotent."""
         super().close()
         self.unlock()
+
+    def check_is_in_place(self) -> None:
+        """Raise `StorageError` unless a restart would find the open files. Writes to deleted ones still succeed."""
+        for name, file in {**self._files, LOCK: self._lock}.items():
+            path = self.directory / name
+            with suppress(FileNotFoundError, NotADirectoryError):
+                if name == BALLAST or os.path.samestat(path.stat(), os.fstat(file)):  # the ballast holds no data
+                    continue
+            gone = path if self.directory.exists() else f"the data directory {self.directory}"
+            raise StorageError(f"{gone} was deleted, moved or replaced while the member was running")
 
     def unlock(self) -> None:
         """Close the lock file. The lock is released once forked processes have closed their copies too."""
@@ -280,6 +318,6 @@ def sync_directory(directory: Path) -> None:
 
 def problem_of(error: BaseException) -> str:
     """Describe a disk error for the log."""
-    if isinstance(error, DamagedStorage):
+    if isinstance(error, StorageError):
         return str(error)
     return f"the disk failed: {error.strerror}" if isinstance(error, OSError) and error.strerror else repr(error)

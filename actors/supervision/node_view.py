@@ -67,6 +67,12 @@ class NodeView:
         return self._node.identity.removal.is_removed
 
     @property
+    def is_out_of_space(self) -> bool:
+        """Whether the disk is full, and so little is left of the reserve that a command may be refused."""
+        space = self._node.disk_space
+        return space.is_full and space.free_bytes < self._node.config.max_entry_bytes
+
+    @property
     def leader(self) -> str | None:
         """The leader of the current term, if this node knows it."""
         return self._node.role.leader

@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from actors.storage.ownership import CRASH
+from raft.storage.identity import FILE as IDENTITY
 
 WRITE_S = 2.0  # write timeout: the disk itself may have failed
 
@@ -20,6 +21,7 @@ def write(directory: Path, dump: bytes) -> Path | None:
     def work() -> None:
         new = path.with_name(f"{CRASH}.new")
         try:
+            (directory / IDENTITY).stat()  # in an emptied directory, the file would be in the way of a new member
             new.unlink(missing_ok=True)
             with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
                 file.write(dump)

@@ -13,7 +13,7 @@ from actors.log import logger
 from actors.logging.process_log import ProcessLog
 from actors.storage.ownership import DirectoryInTheWay
 from actors.storage.policy import ALWAYS
-from actors.storage.real_disk import DirectoryInUse
+from actors.storage.real_disk import DirectoryInUse, VolumeUnusable
 from raft.errors import PortableError, RaftError
 from raft.storage.errors import StorageError
 from transport_zmq.errors import CannotListen, InsecureBind, TransportError
@@ -154,7 +154,7 @@ def cannot_start(error: BaseException, directory: Path) -> CannotStart | None:
             return CannotStart(str(error), CANNOT_LISTEN)
         case SettingsError() | TransportError():
             return CannotStart(str(error), WRONG_SETTINGS)
-        case DirectoryInUse() | DirectoryInTheWay():
+        case DirectoryInUse() | DirectoryInTheWay() | VolumeUnusable():
             return CannotStart(str(error), UNUSABLE_DIRECTORY)
         case StorageError() | RaftError():
             return CannotStart(f"{directory}: {error}", UNUSABLE_DIRECTORY)

@@ -77,6 +77,8 @@ class State:
             return "it waits to be added to a cluster"
         if status.removed:
             return self._settings.spelled(REMOVED)
+        if self._actor.is_out_of_space:
+            return "the disk is full"
         if status.restoring is not None:
             taken_bytes, size_bytes = status.restoring
             return f"its state machine is being restored: {100 * taken_bytes // size_bytes} % of {size_bytes:,} bytes"

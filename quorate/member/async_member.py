@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import cached_property, partial
@@ -125,6 +126,9 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
         with self._lifecycle.starting():
             self._gate.inner = None
             self._loop.bind()
+            began_s = time.monotonic()
+            if not self._lifecycle.settings.listen.is_literal:
+                await _in_background(partial(self._lifecycle.wait_for_name, self._start_timeout))
             try:
                 await _in_background(self._launch, finishes=True)
                 runtime = self._lifecycle.running()
@@ -132,7 +136,7 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
                 self._changes.start()
                 self._jobs.start()
                 if self._waits_for_ready:
-                    await self.wait_until_ready(self._start_timeout)
+                    await _in_background(partial(self._lifecycle.wait_ready, self._start_timeout, began_s))
             except BaseException:
                 await self.close()
                 raise
@@ -144,6 +148,7 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
 
     async def close(self) -> None:
         """Cancel the leader-only jobs, hand over leadership, and release the data and the ports. See `Member.close`."""
+        self._lifecycle.cancel_start()
         if not self._lifecycle.is_open:
             return
         async with AsyncExitStack() as steps:  # in reverse order, and even if the wait for the jobs is cancelled

@@ -23,6 +23,7 @@ from quorate.daemon.member import READY_POLL_S, MemberRuntime
 from quorate.daemon.settings import Settings
 from raft.errors import QuorateError
 from transport_zmq.errors import CannotListen
+from transport_zmq.sockets.address import resolve
 
 from .errors import MemberClosed, MemberFailed, MemberNotReady, MemberNotStarted
 from .joining import Joining, ProgressFile
@@ -30,6 +31,7 @@ from .listening import explain_listen_error, warn_if_only_loopback
 from .settings import in_python_terms
 
 IDLE_POLL_S = 1.0  # how often a ready member checks that it still is; each check costs as much as a heartbeat
+RESOLVE_POLL_S = 0.25
 FLUSH_S = 5.0  # how long `stop` waits for the disk, on top of `stop_timeout_ms`
 
 _IN_USE = (
@@ -41,7 +43,7 @@ _IN_USE = (
 class Lifecycle:
     """Starts, monitors and stops one member. After `stop` it can start again.
 
-    `start` and `wait_ready` run on the background thread. Any thread may use the rest.
+    `wait_for_name`, `start` and `wait_ready` run on the background thread. Any thread may use the rest.
 
     Attributes:
         runtime: the member's parts since the last `start`; None before the first.
@@ -55,6 +57,7 @@ class Lifecycle:
         self._registry = registry
         self._process: object = None  # the process that started the member
         self._is_open = False  # from `start` to `stop`, even if the node fails in between
+        self._is_cancelled = False  # since `starting`
         self._starting = new_lock()
         self._over: Event | None = None
         self._joining: Joining
@@ -102,10 +105,30 @@ class Lifecycle:
         if is_in_use or not self._starting.acquire(blocking=False):
             name = self.settings.name
             raise AlreadyRunning.received(f"member {name} has already been started; close it first", {"node": name})
+        self._is_cancelled = False
         try:
             yield
         finally:
             self._starting.release()
+
+    def wait_for_name(self, timeout_s: float | None) -> None:
+        """Wait until the member's host name resolves, as a new pod's does after a moment; else raise `CannotListen`."""
+        own, began_s = self.settings.listen, time.monotonic()
+        if resolve(own.host):
+            return
+        logger.warning("member {} waits for its name {} to resolve; check it for a typo", self.settings.name, own.host)
+        while timeout_s is None or time.monotonic() + RESOLVE_POLL_S < began_s + timeout_s:
+            gevent.sleep(RESOLVE_POLL_S)
+            is_resolved = resolve(own.host)
+            if self._is_cancelled:
+                raise MemberClosed(self.settings.name)
+            if is_resolved:
+                return
+        raise CannotListen.on_name(str(own), own.host)
+
+    def cancel_start(self) -> None:
+        """Make `wait_for_name` raise `MemberClosed`."""
+        self._is_cancelled = True
 
     def start(self) -> None:
         """Open the directory and the ports, and start the node."""
@@ -118,9 +141,9 @@ class Lifecycle:
         self._process, self._is_open, self._over, self.runtime = this_process(), True, over, runtime
         self._monitor = gevent.spawn(self._run, runtime, over)
 
-    def wait_ready(self, timeout_s: float | None) -> None:
+    def wait_ready(self, timeout_s: float | None, began_s: float | None = None) -> None:
         """Wait until the member is ready; raise `MemberNotReady` on timeout, and otherwise as `running` does."""
-        deadline = None if timeout_s is None else Deadline(timeout_s)
+        deadline = None if timeout_s is None else Deadline(timeout_s, began_s)
         while reason := self._check(self.running()):
             if deadline is not None and not deadline.left_s:
                 raise MemberNotReady(self.settings.name, deadline.timeout_s, reason)

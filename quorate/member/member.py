@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import cached_property, partial
@@ -143,13 +144,17 @@ class Member(BaseMember[M_co], KeyValueCalls):
         Raises:
             MemberNotReady: the member was not ready within `start_timeout`. The message says why.
             DirectoryInUse: another process runs a member on the data directory.
-            CannotListen: a port is in use, or its address does not belong to this machine.
+            CannotListen: a port is in use, its address is not this machine's, or its name did not resolve in time.
             InsecureBind: other machines could reach a port, and nothing is encrypted.
+            VolumeUnusable: the data directory cannot be written. The message says how much space it needs.
             StorageError: the data directory is damaged, or belongs to another member.
             AlreadyRunning: the member has been started and not closed.
         """
         with self._lifecycle.starting():
             self._gate.inner = None
+            began_s = time.monotonic()
+            if not self._lifecycle.settings.listen.is_literal:
+                background.call(partial(self._lifecycle.wait_for_name, self._start_timeout))
             try:
                 _call_to_the_end(self._launch)
                 runtime = self._lifecycle.running()
@@ -157,7 +162,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
                 self._changes.start()
                 self._jobs.start()
                 if self._waits_for_ready:
-                    self.wait_until_ready(self._start_timeout)
+                    background.call(partial(self._lifecycle.wait_ready, self._start_timeout, began_s))
             except BaseException:
                 self.close()
                 raise
@@ -173,6 +178,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
         Writes in flight raise `OutcomeUnknown`. Any thread may call this, more than once. In a forked child it does
         nothing. A closed member can be started again.
         """
+        self._lifecycle.cancel_start()
         if not self._lifecycle.is_open:
             return
         with ExitStack() as steps:  # in reverse order, and even if the wait for the jobs is interrupted

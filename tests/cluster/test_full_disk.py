@@ -22,20 +22,6 @@ from raft.storage.log import SPARE
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.contract("D2"), pytest.mark.real_time]
-REQUIRED = "QUORATE_REQUIRE_NAMESPACES"
-IN_A_NAMESPACE = ("unshare", "--map-root-user", "--mount")
-
-
-@pytest.fixture
-def namespace():
-    """How a command gets file systems of its own."""
-    try:
-        subprocess.run([*IN_A_NAMESPACE, "true"], check=True, capture_output=True)
-    except (OSError, subprocess.CalledProcessError) as error:
-        if os.environ.get(REQUIRED):
-            raise
-        pytest.skip(f"no mount namespace can be made here: {error}")
-    return IN_A_NAMESPACE
 
 
 def test_cluster_continues_while_the_leaders_disk_is_full(namespace, tmp_path):

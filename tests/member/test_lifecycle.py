@@ -166,7 +166,9 @@ def test_second_worker_is_pointed_to_the_manual(start):
         Member(name="n1", peers=settings.peers, data_dir=settings.data_dir).start()
 
 
-def test_address_of_another_machine_suggests_listen(tmp_path, monkeypatch):
+def test_address_of_another_machine_suggests_listen(tmp_path, monkeypatch, names):
+    names["nat.example"] = ["192.0.2.1"]
+
     def bind(transport):
         raise CannotListen("nat.example:7101", os.strerror(errno.EADDRNOTAVAIL))
 
@@ -175,8 +177,8 @@ def test_address_of_another_machine_suggests_listen(tmp_path, monkeypatch):
         Member(name="n1", peers="n1=nat.example:7101", data_dir=tmp_path).start()
 
 
-def test_own_name_that_resolves_to_loopback_is_reported(tmp_path, monkeypatch, logged):
-    monkeypatch.setattr("quorate.member.listening.resolve", lambda host: ["127.0.1.1"])
+def test_own_name_that_resolves_to_loopback_is_reported(tmp_path, names, logged):
+    names["db1.example"] = ["127.0.1.1"]
     with pytest.raises(InsecureBind, match="insecure_bind=True"):
         Member(name="n1", peers="n1=db1.example:7101,n2=db2.example:7101", data_dir=tmp_path).start()
 
@@ -255,3 +257,48 @@ def test_interrupted_start_releases_the_member(tmp_path, monkeypatch):
     assert "is closed" in member.why_not_ready
     with running([member]):
         pass
+
+
+@pytest.fixture
+def names(monkeypatch):
+    """The host names that resolve."""
+    known = {}
+    monkeypatch.setattr("transport_zmq.sockets.address.look_up", lambda host: known.get(host, []))
+    return known
+
+
+def _in_a_new_pod(folder, **settings):
+    peers = {"n1": f"pod.test:{free_ports(1)[0]}"}
+    return create(folder, 1, peers=peers, insecure_bind=True, wait_ready=True, **settings)[0]
+
+
+@pytest.mark.parametrize("kind", [Member, AsyncMember])
+def test_start_waits_for_the_members_own_name(tmp_path, names, logged, kind):
+    member = _in_a_new_pod(tmp_path, kind=kind)
+
+    async def serve():
+        if kind is Member:
+            with member:
+                return member.ready
+        async with member:
+            return member.ready
+
+    with ThreadPoolExecutor() as pool:
+        served = pool.submit(asyncio.run, serve())
+        until(lambda: "waits for its name pod.test" in str(logged))
+        names["pod.test"] = ["127.0.0.1"]
+        assert served.result(T)
+
+
+def test_name_that_never_resolves_fails_the_start(tmp_path, names):
+    with pytest.raises(CannotListen, match=r"pod\.test does not resolve"):
+        _in_a_new_pod(tmp_path, start_timeout=0.3).start()
+
+
+def test_close_ends_the_wait_for_the_name(tmp_path, names, logged):
+    member = _in_a_new_pod(tmp_path)
+    with ThreadPoolExecutor() as pool:
+        started = pool.submit(member.start)
+        until(lambda: "waits for its name" in str(logged))
+        member.close()
+        assert isinstance(started.exception(T), MemberClosed)

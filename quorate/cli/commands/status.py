@@ -200,7 +200,7 @@ def _problems(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]
     problems = [each.problem] if each.problem else []
     if node.get("why_not_ready"):
         problems.append(node["why_not_ready"])
-    if node.get("disk_full"):
+    if node.get("disk_full") and "the disk is full" not in problems:
         problems.append("the disk is full")
     if node.get("snapshot_failure"):
         problems.append(f"the log keeps growing because snapshots fail: {node['snapshot_failure']}")
