@@ -245,7 +245,8 @@ class Cluster:
         for receiver, message in messages:
             sent.append(receiver)
             if message is not last:  # followers often get the same one
-                sent.append(_getter(type(message))(last := message))
+                last = message
+                sent.append(_getter(message.FIELDS)(message))
         self._digest.update(marshal.dumps(sent, _MARSHAL_VERSION))
 
     def final_digest(self) -> str:
@@ -339,15 +340,13 @@ class _Unchecked:
 
 
 @cache
-def _getter(kind: type[Message]) -> Callable[[Any], object]:
+def _getter(fields: tuple[str, ...]) -> Callable[[Any], object]:
     """Return a function that reduces a message to plain values, which are much quicker to hash than its `repr`."""
-    plain = attrgetter(
-        "__class__.__name__", "incarnation", "cluster", *sorted({*kind.FIELDS} - {"entries", "snapshot"})
-    )
+    plain = attrgetter("__class__.__name__", "incarnation", "cluster", *sorted({*fields} - {"entries", "snapshot"}))
     of_entry = attrgetter("index", "term", "kind", "data", "stamp_ms")
-    if "entries" in kind.FIELDS:
+    if "entries" in fields:
         return lambda message: (plain(message), *map(of_entry, message.entries))
-    return (lambda message: (plain(message), repr(message.snapshot))) if "snapshot" in kind.FIELDS else plain
+    return (lambda message: (plain(message), repr(message.snapshot))) if "snapshot" in fields else plain
 
 
 def described(error: Exception) -> str:

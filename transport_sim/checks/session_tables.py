@@ -29,7 +29,9 @@ class SessionTables:
         self._checked[host.id] = host.starts, index
         where, expected = f"at entry {index}, {host.id}", self._model.at(index)
         table = host.sessions._table
-        found = {id: (each.used_ms, each.lowest, each.replies.keys()) for id, each in table._sessions.items()}
+        found: dict[int, object] = {
+            id: (each.used_ms, each.lowest, each.replies.keys()) for id, each in table._sessions.items()
+        }
         if found != expected.sessions:
             id = min(id for id in {*found, *expected.sessions} if found.get(id) != expected.sessions.get(id))
             raise InvariantError(

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from raft.driver.actor import SnapshotSaved
 from raft.driver.restoring import MachineRestored
 from raft.driver.snapshot_schedule import SnapshotAborted, SnapshotScheduler
@@ -16,6 +18,7 @@ class StorageRules:
     """The rules for one node that takes snapshots on a server, from its start until it stops; see `rules.py`."""
 
     def __init__(self, host: Host, scheduler: SnapshotScheduler) -> None:
+        self._is_allowed: Callable[[bool], bool] = scheduler.is_allowed
         self._host, self._node, self._scheduler = host, host.node, scheduler
         self._require = Step(host.node).require
         self._covered = self._applied = host.snapshot_index
@@ -104,7 +107,7 @@ class StorageRules:
             or (multiple < 8 and (is_deferred or self._is_sending()))
         ):
             return
-        is_possible = self._scheduler.is_allowed(False) and node.log.configurations.at(self._applied).members
+        is_possible = self._is_allowed(False) and node.log.configurations.at(self._applied).members
         self._require(not is_possible or node.snapshots.installing, "N1", "does not take the snapshot that is due")
 
     def _is_sending(self) -> bool:

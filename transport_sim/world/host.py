@@ -429,7 +429,7 @@ class Host:
     def tell(self, message: object) -> None:
         """Put a message in the node's mailbox, if it is running."""
         if self.actor is not None and not self.actor.actor_stopped.is_set():
-            self.actor.actor_inbox.put(message)
+            self.actor.actor_inbox.put(message)  # type: ignore[arg-type]  # it takes bare messages too
 
     def report_peer_down(self, member: str) -> None:
         """Notify the node that a peer's process seems to have died. The report may be false (contract E13)."""
