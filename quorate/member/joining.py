@@ -7,7 +7,7 @@ the data directory records the step, so that a restart resumes an unfinished joi
 
 from __future__ import annotations
 
-from contextlib import closing
+from contextlib import closing, suppress
 from itertools import cycle
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -54,6 +54,10 @@ class Joining:
         self._answers: dict[str, str] = {}  # each member's last answer
         self._refusal = ""  # as last logged
         self.problem = "" if self._step is None else "it is joining the cluster"
+        if self._step == _ADD:
+            # Before the node runs: once it has stored entries meant for its predecessor, it no longer looks new.
+            with suppress(OSError):  # `run` tries again, and reports the error
+                file.write_now(f"{_ADD} {self._actor.incarnation:x}")
 
     def _unfinished_step(self) -> str | None:
         step, _, incarnation = self._file.read().partition(" ")
@@ -159,13 +163,17 @@ class ProgressFile:
         except (OSError, ValueError):
             return ""
 
+    def write_now(self, content: str) -> None:
+        """Replace the content durably, or raise `OSError`. This blocks the event loop."""
+        with closing(WritableDirectory(self._directory)) as disk:
+            perform(disk, replacement(JOINING, content.encode()))
+
     async def write(self, content: str) -> None:
-        """Replace the content durably, or raise `OSError`."""
+        """Like `write_now`, but in a thread."""
 
         def write() -> OSError | None:
             try:
-                with closing(WritableDirectory(self._directory)) as disk:
-                    perform(disk, replacement(JOINING, content.encode()))
+                self.write_now(content)
             except OSError as error:
                 return error  # the thread pool would print it
             return None

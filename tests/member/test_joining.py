@@ -7,9 +7,10 @@ import pytest
 from actors.runtime import background
 from actors.runtime.gevent_actor import GeventFuture
 from quorate import Member, MemberNotReady
-from quorate.member.joining import Joining
+from quorate.member.joining import Joining, ProgressFile
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.driver.requests import ChangeMembership, Read
+from raft.messages import Append
 from tests.member.members import QUICK, Flags, T, create, leader_of, running, runtime_of
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
@@ -144,3 +145,27 @@ def test_node_outside_the_cluster_may_only_ask_to_be_added(start, tmp_path, monk
 
     assert configuration_of(first).members == ("n1",)
     assert all(error is not None for error, _ in answers)
+
+
+def test_replacement_that_stops_with_the_log_of_its_predecessor_still_joins(start, tmp_path, monkeypatch):
+    first, second, third = start(3, Flags)
+    until(lambda: len(configuration_of(first).incarnations) == 3)
+    third.close()
+    shutil.rmtree(tmp_path / "n3")
+    replacement = newcomer(tmp_path, "n3", peers_of(first), wait_ready=False)
+    nodes = [runtime_of(member).actor._node for member in (first, second)]
+
+    def deliver_delayed_append():
+        for node in filter(lambda node: node.leading, nodes):
+            append = Append(node.id, node.term, 0, 0, 0, tuple(map(node.log.entry, range(1, node.log.last_index + 1))))
+            append.incarnation, append.cluster = node.identity.incarnation, node.identity.cluster
+            actor.actor_ref.tell(append)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(ProgressFile, "write", lambda *_: GeventFuture().get())
+        with replacement:
+            actor = runtime_of(replacement).actor
+            until(lambda: background.call(deliver_delayed_append) or actor._node.log.durable_index)
+
+    with replacement:
+        replacement.wait_until_ready(T)

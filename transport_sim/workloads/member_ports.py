@@ -167,6 +167,9 @@ class SimProgressFile:
     def read(self) -> str:
         return self._content
 
+    def write_now(self, content: str) -> None:
+        self._content = content
+
     async def write(self, content: str) -> None:
         await self._loop.sleep(0.01)
         self._content = content
