@@ -726,3 +726,14 @@ def test_queries_are_read_only_and_reject_commands():
     assert told.outcome == INVALID
     assert store.revision == 0
     assert kv_commands.CHANGES == 10
+
+
+@pytest.mark.contract("C7")
+def test_store_restored_without_revisions_knows_that_a_watch_would_miss_changes():
+    original, restored = KeyValue(), KeyValue()
+    original.apply(put(b"key", b"value"))
+    restored.__quorate_level__(4)
+
+    restored.restore(original.snapshot())
+
+    assert restored.has_uncounted_changes

@@ -15,6 +15,12 @@ ABC = Configuration(("a", "b", "c"))
 # Start
 
 
+@pytest.mark.parametrize("now", [-1, 0.5, None])
+def test_invalid_start_time_is_refused(now):
+    with pytest.raises(InvalidConfig, match="milliseconds, 0 or more"):
+        Node("a", ABC, now=now)
+
+
 def test_non_member_id_raises_a_specific_error():
     with pytest.raises(InvalidConfig) as refusal:
         Node("z", ABC)

@@ -3,9 +3,10 @@
 import pytest
 
 from raft.changes import REMOVED, Change
+from raft.entries import COMMAND
 from raft.machines.state_digest import StateDigest
-from raft.members.state_comparison import DigestReport, StateComparison
-from tests.raft.member import leading
+from raft.members.state_comparison import PROMPT_LEVEL, DigestReport, StateComparison
+from tests.raft.member import Member, leading
 
 
 @pytest.mark.contract("M16", "M5")
@@ -48,3 +49,16 @@ def test_node_without_state_comparison_drops_a_digest_report():
     leader.hear(DigestReport("b", leader.node.term + 1, 1, 7))
 
     assert (leader.role, leader.node.dropped) == ("leader", {"malformed": 1})
+
+
+@pytest.mark.contract("M16")
+@pytest.mark.parametrize("level", [PROMPT_LEVEL - 1, PROMPT_LEVEL])
+def test_old_comparison_is_skipped_only_where_a_timer_brings_the_next_one(level):
+    node = Member(term=1, log=(1,), program=level, parts={"feature_level": level}).node
+    node.log.append(1, COMMAND, b"", stamp_ms=5000)
+    state = StateDigest(lambda: [b"state"])
+    state.every_ms = 1000
+    StateComparison(node, state)
+
+    assert state.is_outdated(1, 0) == (level == PROMPT_LEVEL)
+    assert not state.is_outdated(1, 4000)

@@ -6,13 +6,14 @@ import pytest
 
 from raft import errors
 from raft.entries import Entry
+from raft.machines.session_table import Reply
 from raft.messages import MESSAGES
 from raft.snapshot import Download, Snapshot
 
 
-@pytest.mark.parametrize("kind", [Entry, Snapshot, Download, *MESSAGES])
+@pytest.mark.parametrize("kind", [Entry, Snapshot, Download, Reply, *MESSAGES])
 def test_values_are_equal_only_if_all_fields_are(kind):
-    fields = dict.fromkeys(signature(kind).parameters, 1)
+    fields = dict.fromkeys(signature(kind).parameters, "1" if kind is Reply else 1)
     value = kind(**fields)
 
     assert {value} == {kind(**fields)}

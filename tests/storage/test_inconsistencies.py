@@ -11,6 +11,7 @@ from raft.snapshot import Snapshot
 from raft.storage import ballot, codec, identity, segment, snapshots
 from raft.storage.disk import perform
 from raft.storage.errors import DamagedStorage, NewerFormat, NoDataDirectory, WrongOwner
+from raft.storage.log import SPARE
 from raft.storage.recovery import Replayed, recover
 from raft.storage.store import Store, create
 from raft.storage.walk import walk
@@ -134,3 +135,12 @@ def test_newest_segment_is_missed_after_a_clean_shutdown():
     disk.delete(newest)
 
     assert refusal(recover, disk) == f"{newest}: the file is missing"
+
+
+def test_spare_that_is_too_small_does_not_become_the_newest_segment():
+    disk = directory()
+    disk.create(SPARE, 16)
+
+    Store(disk, 1024)
+
+    assert disk.size(THIRD) == 1024
