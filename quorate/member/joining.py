@@ -112,7 +112,7 @@ class Joining:
         self.problem = "it has been added to the cluster, and is catching up"
         while True:
             committed = actor.committed[1]
-            if name in committed.voters and committed.has(name, actor.incarnation):
+            if name in committed.voters and committed.incarnations.get(name) == actor.incarnation:
                 return
             if actor.leader is None:
                 await self._loop.sleep(REFUSED_RETRY_S if actor.is_removed else RETRY_S)
