@@ -36,7 +36,8 @@ def test_both_clusters_work_despite_stray_messages(monkeypatch):
 @pytest.mark.long
 def test_derived_cluster_shares_a_history_prefix_and_then_diverges(monkeypatch, origin, storage):
     def continues_a_session(run):
-        return run.cluster.situations.reached["session-outlived-cluster"] and shared_commands(run) > 10
+        has_grown = len(run.neighbour.cluster.checker.memberships.newest.voters) == 3  # a run may end before that
+        return has_grown and run.cluster.situations.reached["session-outlived-cluster"] and shared_commands(run) > 10
 
     run = run_beside(monkeypatch, origin, continues_a_session, storage=storage)
 
@@ -44,7 +45,6 @@ def test_derived_cluster_shares_a_history_prefix_and_then_diverges(monkeypatch, 
     first, second = run.cluster.checker, run.neighbour.cluster.checker
     assert min(len(first.commands), len(second.commands)) > shared_commands(run)
     assert second.memberships.newest.cluster not in (0, first.memberships.newest.cluster)
-    assert len(second.memberships.newest.voters) == 3
 
 
 def test_each_kind_of_second_cluster_is_drawn_with_the_expected_frequency(monkeypatch):
