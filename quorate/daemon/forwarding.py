@@ -142,6 +142,7 @@ class MemberConnection(NodeConnection):
         self.member = member
         self._route = 0
         self._parts = bytearray()
+        self._parts_of = (0, 0)  # the size and the commit index of their frame
         # Members share their limits, and all that accept calls can close sessions, so there is no need for a hello.
         self._assumed = About(member, None, 0, 0, forwarding.port.frame_bytes, None, {}, {}, CLOSING_LEVEL)
 
@@ -178,8 +179,9 @@ class MemberConnection(NodeConnection):
         frame = part.data
         if len(frame) < part.total:
             if not part.offset:
+                self._parts, self._parts_of = bytearray(), (part.total, part.commit_index)
+            if part.offset != len(self._parts) or (part.total, part.commit_index) != self._parts_of:
                 self._parts.clear()
-            if part.offset != len(self._parts):
                 return
             self._parts += frame
             if len(self._parts) < part.total:

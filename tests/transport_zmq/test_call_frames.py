@@ -43,3 +43,15 @@ def test_malformed_body_is_refused(kind, offset, total, data, reason):
     with pytest.raises(Refusal) as caught:
         part_in(kind, memoryview(bytes(16) + offset.to_bytes(4) + total.to_bytes(4) + data))
     assert caught.value.reason == reason
+
+
+def test_answers_of_the_same_size_are_cut_at_different_offsets():
+    offsets = set()
+    for fill in range(10):
+        answer = bytes([fill]) * 100_001
+        parts = [decoded(each.hex()) for each in frames_of(Header(RESULTS, 0xC1, 1, "n1", "n2"), 41, 7, answer, 50_000)]
+        assert b"".join(part.data for part in parts) == answer
+        assert max(len(part.data) for part in parts) <= 50_000
+        offsets |= {part.offset for part in parts[1:]}
+
+    assert len(offsets) == 20

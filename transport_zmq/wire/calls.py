@@ -14,6 +14,8 @@ level. The body is big-endian:
 from __future__ import annotations
 
 import struct
+from binascii import crc32
+from itertools import pairwise
 from typing import NamedTuple
 
 from transport_zmq.refusal import MALFORMED, TOO_LARGE, TRUNCATED, Refusal
@@ -38,11 +40,16 @@ class Part(NamedTuple):
 
 
 def frames_of(header: Header, stream: int, commit_index: int, wrapped: bytes, part_bytes: int) -> list[bytes]:
-    """Return the frames that carry a frame of the client protocol, in order."""
+    """Return the frames that carry a frame of the client protocol, in order.
+
+    Parts do not say which frame they belong to. So the cuts depend on the content, within the room that the last part
+    leaves: after a loss, the end of another frame of the same size then has the wrong offset to complete this one.
+    """
     head, total = header.encode(), len(wrapped)
+    shift = crc32(wrapped) % (-total % part_bytes + 1) if total > part_bytes else 0
     return [
-        b"".join((head, _HEAD.pack(stream, commit_index, offset, total), wrapped[offset : offset + part_bytes]))
-        for offset in range(0, total, part_bytes)
+        b"".join((head, _HEAD.pack(stream, commit_index, offset, total), wrapped[offset:end]))
+        for offset, end in pairwise((0, *range(part_bytes - shift, total, part_bytes), total))
     ]
 
 
