@@ -26,16 +26,16 @@ test test-system test-long test-extended record nightly: export PYTHONDONTWRITEB
 
 # ARGS goes to pytest: make test ARGS=--random-order
 test: $(VENV)/.test ## Run the fast tests, in a few minutes; they need nothing but Python
-	$(BIN)/python -m pytest --tier fast -n auto --dist worksteal $(ARGS)
+	$(BIN)/python -m pytest --durations 20 --tier fast -n auto --dist worksteal $(ARGS)
 
 test-system: $(VENV)/.test ## Test daemons, sockets, boards, docs and packaging
-	$(BIN)/python -m pytest --tier system -n auto --dist worksteal $(ARGS)
+	$(BIN)/python -m pytest --durations 20 --tier system -n auto --dist worksteal $(ARGS)
 
 test-long: $(VENV)/.test ## Run seed sweeps, planted bugs, faults on real daemons, upgrades, Kubernetes and Terraform
-	$(BIN)/python -m pytest --tier long -n 4 --dist loadgroup --no-loadscope-reorder $(ARGS)
+	$(BIN)/python -m pytest --durations 20 --tier long -n 4 --dist loadgroup --no-loadscope-reorder $(ARGS)
 
 test-extended: $(VENV)/.test ## Run what CI has no time for: more seeds, benchmarks and the longest scenarios
-	$(BIN)/python -m pytest --tier extended -n 4 --dist loadgroup --no-loadscope-reorder $(ARGS)
+	$(BIN)/python -m pytest --durations 20 --tier extended -n 4 --dist loadgroup --no-loadscope-reorder $(ARGS)
 
 versions: $(VENV)/.test ## Try the oldest and the newest versions of Python and of all libraries
 	tests/versions/run
@@ -52,6 +52,10 @@ nightly: test-extended bench-memory ## Run test-extended, bench-memory and fresh
 	$(MAKE) test ARGS=--random-order
 	QUORATE_SEEDS=1000 $(BIN)/python -m pytest tests/transport_sim/test_many_seeds.py tests/typed/test_random_runs.py
 	$(BIN)/python -m tests.deploys.cases 1000 $(NIGHTLY_SEEDS)
+	$(BIN)/python -m tests.lives.cases 1000 $(NIGHTLY_SEEDS)
+	$(BIN)/python -m tests.workers.cases 1000 $(NIGHTLY_SEEDS)
+	$(BIN)/python -m tests.workers.schedules 1000 $(NIGHTLY_SEEDS)
+	$(BIN)/python -m tests.workers.queues 1000 $(NIGHTLY_SEEDS)
 	QUORATE_FUZZ_SECONDS=60 $(BIN)/python -m pytest tests/typed/test_examples_fuzzed.py
 	QUORATE_EXAMPLES=20 $(BIN)/python -m pytest tests/raft/test_state_machine.py tests/transport_sim/test_any_schedule.py
 	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 5

@@ -8,7 +8,10 @@ use_directory_urls: false # so that the site also opens from disk
 hooks: [docs/site/hooks.py]
 extra_css: [style.css]
 exclude_docs: /site/
-not_in_nav: /adr/0*.md
+not_in_nav: |
+  /adr/0*.md
+  /embedded.md
+  /overview.md
 
 validation:
   omitted_files: warn
@@ -18,6 +21,8 @@ validation:
 
 theme:
   name: material
+  logo: icon.svg
+  favicon: icon.svg
   font: false # no requests to third parties
   features:
     - content.code.copy
@@ -29,11 +34,13 @@ theme:
   palette:
     - media: "(prefers-color-scheme: light)"
       scheme: default
-      primary: teal
+      primary: custom
+      accent: custom
       toggle: {icon: material/weather-night, name: Switch to dark mode}
     - media: "(prefers-color-scheme: dark)"
       scheme: slate
-      primary: teal
+      primary: custom
+      accent: custom
       toggle: {icon: material/weather-sunny, name: Switch to light mode}
 
 markdown_extensions:
@@ -66,35 +73,40 @@ plugins:
             show_symbol_type_heading: true
 
 nav:
-  - Home:
-      - index.md
-      - Overview: overview.md
+  - Home: index.md
+  - Tutorial: tutorial.md
   - Guides:
-      - get-started.md
-      - member.md
-      - clients.md
-      - recipes.md
-      - gateway.md
-      - embedded.md
       - typed-commands.md
       - upgrade-machine.md
+      - member.md
+      - jobs.md
+      - get-started.md
+      - clients.md
+      - recipes.md
       - simulate.md
+      - gateway.md
+      - command-line.md
       - boards.md
       - examples.md
   - Operations:
-      - daemon.md
+      - Deploy:
+          - daemon.md
+          - containers.md
+          - kubernetes.md
+          - kubernetes-apps.md
+          - aws.md
+          - boards-operation.md
       - security.md
-      - containers.md
-      - kubernetes.md
-      - kubernetes-apps.md
-      - aws.md
-      - boards-operation.md
       - operate.md
       - runbook.md
       - tracing.md
       - backup.md
       - upgrading.md
   - Reference:
+      - guarantees.md
+      - settings.md
+      - metrics.md
+      - commands.md
       - Python API:
           - api/index.md
           - api/member.md
@@ -106,18 +118,16 @@ nav:
           - api/events.md
           - api/exceptions.md
           - api/other.md
-      - command-line.md
-      - settings.md
-      - metrics.md
-      - contract.md
-      - Comparison: comparison.md
       - benchmark.md
+      - Comparison: comparison.md
       - Security policy: security-policy.md
       - changelog.md
-  - Internals:
+  - Design:
       - architecture.md
       - adr/README.md
-      - trace.md
       - maelstrom.md
       - Running the benchmarks: bench.md
       - contributing.md
+  - Specifications:
+      - contract.md
+      - trace.md

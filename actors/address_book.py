@@ -1,4 +1,4 @@
-"""Tracks the addresses at which a member can reach its peers (contract M11, docs/adr/0061). It does no IO.
+"""Tracks the addresses at which a member can reach its peers (contract M11, docs/adr/0005). It does no IO.
 
 Any or all of the members may have moved, so every address is only a *hint*. There are three sources:
 
@@ -24,6 +24,7 @@ NOWHERE = ""
 KEPT_REPORTS = 3  # per member id: a replaced member may still send frames
 MAX_PEERS = 2 * MAX_MEMBERS  # nodes outside the configuration also get replies
 _REPLIES_TO_SENDER = {*REFUSALS, PreVoteReply}
+FOR_NAMESAKES = {*_REPLIES_TO_SENDER, VoteReply}  # all other messages go to a member's usual addresses
 
 Proven = dict[str, tuple[int, str]]
 """Proven addresses, as relayed between members: (incarnation, address) by member id."""
@@ -37,6 +38,9 @@ class Entry(NamedTuple):
 
     address: str
     counts: bool = False
+
+
+_NO_ENTRY = Entry(NOWHERE)
 
 
 class Report(NamedTuple):
@@ -68,14 +72,16 @@ class AddressBook:
         remembered: the `entries` that an earlier run persisted, by member id.
         founding: the addresses with which the cluster was bootstrapped; used for members missing from `remembered`.
         advertise: the address that this member reports, if the settings contain one.
+        listens: the listening address, reported as a last resort.
 
     Attributes:
         entries: the configured addresses to persist for the next run, by member id.
-        listens: the listening address, reported as a last resort.
+        stored: the `entries` that the data directory had at the start.
         incarnation: this member's incarnation; 0 if unknown.
         leader: the leader known to this member.
         proofs: for each member id, a map from each connected address to the incarnation that responded there.
         passed_on: for each peer, the verified addresses that it most recently shared with this member.
+        doubted: the peers that must be probed again, because another address has been reported in their name.
     """
 
     def __init__(
@@ -85,17 +91,20 @@ class AddressBook:
         remembered: Mapping[str, Entry] | None = None,
         founding: Mapping[str, str] | None = None,
         advertise: str = NOWHERE,
+        listens: str = NOWHERE,
     ) -> None:
         self.member = member
         self.advertise = advertise
-        self.listens = NOWHERE
+        self.listens = listens
         self.incarnation = 0
         self.leader: str | None = None
         self.proofs: dict[str, dict[str, int]] = {}
         self.passed_on: dict[str, Proven] = {}
+        self.doubted: set[str] = set()
         self._given = dict(entries or {})
         self._bootstrapping = dict(founding or {})
         self.entries = {id: Entry(address) for id, address in self._bootstrapping.items()} | dict(remembered or {})
+        self.stored = dict(remembered or self.entries)
         self._configuration = Configuration.unknown()
         self._last_index = 0  # the last log index at startup
         self._started_elsewhere = False  # whether this member's own entry counted at startup
@@ -146,8 +155,14 @@ class AddressBook:
                 self.entries[id] = Entry(entry.address)
         return self.entries != before
 
-    def hear(self, sender: str, address: str, incarnation: int, cluster: int, leads: bool = False) -> bool:
-        """Record a node's reported address and whether it is a leader; return whether hints may have changed."""
+    def hear(
+        self, sender: str, address: str, incarnation: int, cluster: int, leads: bool = False, is_answer: bool = False
+    ) -> bool:
+        """Record a node's reported address and whether it is a leader; return whether hints may have changed.
+
+        While a member answers at its reported address, another address with its incarnation belongs to a copy of its
+        directory, and is ignored (contract M21). Only the answer to a probe, `is_answer`, can then change the address.
+        """
         if not address or (sender not in self._reports and len(self._reports) >= MAX_PEERS):
             return False
         reports = self._reports.setdefault(sender, {})
@@ -155,6 +170,10 @@ class AddressBook:
         if is_repeated and (not leads or self._led_as.get(sender) == incarnation):
             return False  # true of nearly every frame
         before = self._report(sender)
+        is_moved = before is not None and before.incarnation == incarnation and before.address != address
+        if is_moved and not (leads or is_answer) and self._is_proven(sender, reports[incarnation].address):
+            self.doubted.add(sender)
+            return False
         reports.pop(incarnation, None)
         reports[incarnation] = Report(address, incarnation, cluster)
         if len(reports) > KEPT_REPORTS:
@@ -217,7 +236,7 @@ class AddressBook:
         bound = self._configuration.incarnations.get(self.member, 0)
         is_earlier = bound != self.incarnation and 0 not in (bound, self.incarnation)
         listed = NOWHERE if is_earlier or self._started_elsewhere else self._listed(self.member)
-        return self.advertise or listed or self.entries.get(self.member, Entry(NOWHERE)).address or self.listens
+        return self.advertise or listed or self.entries.get(self.member, _NO_ENTRY).address or self.listens
 
     @property
     def has_moved(self) -> bool:
@@ -267,7 +286,7 @@ class AddressBook:
 
         Never both: a cloned cluster must not probe the original.
         """
-        entry = self.entries.get(member, Entry(NOWHERE))
+        entry = self.entries.get(member, _NO_ENTRY)
         if entry.counts:
             return entry.address
         if member not in self._configuration.members:

@@ -12,7 +12,7 @@ from contextvars import ContextVar
 from functools import cache, partialmethod
 from typing import TYPE_CHECKING, Any
 
-from .text import one_line
+from .text import one_line, without_secrets
 
 if TYPE_CHECKING:
     from loguru import Logger, Record
@@ -21,6 +21,9 @@ NAME = "quorate"
 
 MUTED = ContextVar("muted", default=False)
 """Set in simulated clients, whose warnings are about faults that were injected on purpose."""
+
+is_direct = False
+"""Whether our own threads bypass `log_queue`. Set for tests that read the log."""
 
 _LEVELS = {"TRACE": 5, "DEBUG": 10, "INFO": 20, "WARNING": 30, "ERROR": 40}
 _loguru_users = 0
@@ -43,8 +46,15 @@ class StandardLogger:
 
         target = logging.getLogger(NAME)
         if target.isEnabledFor(_LEVELS[level]) and not MUTED.get():
-            text = one_line(message.format(*arguments) if arguments else message)
-            target.log(_LEVELS[level], text, stacklevel=2)
+            text = without_secrets(one_line(message.format(*arguments) if arguments else message))
+            file, line, function, _ = target.findCaller(stacklevel=2)
+            record = target.makeRecord(NAME, _LEVELS[level], file, line, text, (), None, function)
+            if is_direct:
+                target.handle(record)
+            else:
+                from .log_queue import hand_over
+
+                hand_over(target, record)
 
     debug = partialmethod(log, "DEBUG")
     info = partialmethod(log, "INFO")
@@ -72,7 +82,7 @@ def loguru_logger() -> Logger:
 
 
 def _in_one_line(record: Record) -> None:
-    record["message"] = one_line(record["message"])
+    record["message"] = without_secrets(one_line(record["message"]))
 
 
 class _CurrentLogger:

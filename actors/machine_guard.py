@@ -41,6 +41,7 @@ class MachineGuard(MachineWrapper):
     def __init__(self, node: str, machine: StateMachine, sessions: SessionMachine) -> None:
         super().__init__(sessions)
         self.receipt = ""
+        self.apply_puts = sessions.apply_puts  # runs none of the user's code
         self._node = node
         self._machine = machine
         self._sessions = sessions

@@ -6,7 +6,9 @@ Escape text only where it leaves the process: stored and compared text must stay
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 LINE_END = "\n"
 TAB = "\t"
@@ -31,3 +33,21 @@ def text_of(error: BaseException | None, form: Callable[[object], str] = str) ->
         return form(error).encode(errors="backslashreplace").decode()
     except Exception as failure:
         return f"{type(error).__name__}, whose message raises {type(failure).__name__}"
+
+
+def without_secrets(text: str) -> str:
+    """Mask generated secrets and tokens, even truncated ones (contract A7)."""
+    return re.sub(r"(?i)(quorate[_-](?:secret|token)[_-])[a-z0-9]{16,}", r"\1***", text)
+
+
+@contextmanager
+def hiding_secrets() -> Iterator[None]:
+    """Mask secrets and tokens in the message of any error that is raised, and in those of its causes."""
+    try:
+        yield
+    except Exception as raised:
+        error: BaseException | None = raised
+        while error is not None:
+            error.args = tuple(without_secrets(each) if type(each) is str else each for each in error.args)
+            error = error.__context__
+        raise

@@ -23,7 +23,7 @@ from gevent.pool import Pool
 from rich.console import Console
 from rich.table import Table
 
-from quorate.cli.number_range import NumberRange
+from quorate.cli.options import NumberRange
 from quorate.client.client import Client
 from quorate.daemon.local_daemons import DaemonProcess, signals_as_exceptions, three
 from raft.config import Config

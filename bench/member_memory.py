@@ -15,7 +15,7 @@ from pathlib import Path
 import click
 import gevent
 
-from quorate.cli.path_type import PathType
+from quorate.cli.options import PathType
 from quorate.client.client import Client
 from quorate.daemon.local_daemons import DaemonProcess, signals_as_exceptions, three
 from raft.errors import RaftError

@@ -2,8 +2,7 @@
 
 import gevent
 
-from actors import LocalCluster
-from quorate import Counter
+from quorate import Counter, LocalCluster
 
 
 def add(cluster, times):

@@ -13,7 +13,7 @@ import asyncio
 import sys
 from collections import deque
 
-from transport_zmq import AsyncClient
+from quorate import AsyncClient
 
 
 class FifoQueue:

@@ -1,6 +1,6 @@
 """A replicated key-value store in one script: three nodes, one of which is killed."""
 
-from actors import LocalCluster
+from quorate import LocalCluster
 
 
 def main():

@@ -7,9 +7,7 @@ import sys
 
 import gevent
 
-from actors import LocalCluster
-from quorate import Election, Lock
-from transport_zmq import Client
+from quorate import Client, Election, LocalCluster, Lock
 
 
 def connect():

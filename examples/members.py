@@ -2,7 +2,7 @@
 
 import gevent
 
-from actors import LocalCluster
+from quorate import LocalCluster
 
 
 def main():

@@ -1,6 +1,6 @@
 """Your own state machine: a job queue for several workers. Each job is handed out once."""
 
-from actors import LocalCluster
+from quorate import LocalCluster
 
 
 class JobQueue:

@@ -5,7 +5,7 @@ Without arguments, the shop passes. With the argument `buggy`, the simulator fin
 
 import sys
 
-from transport_sim import Simulation, SimulationFailed
+from quorate import Simulation, SimulationFailed
 
 
 class Shop:

@@ -224,11 +224,8 @@ def validate(settings, warn, strict: bool = False):
     from .flash import MAX_ENTRY_BYTES, fitting
 
     tunable = sorted(Config()._settings())
-    for name in sorted(settings):
-        if name not in _NAMES and (meant := _meant(name, tunable, ())):
-            raise ValueError(f'{_shown((name,))} is misplaced; write "config": {{"{meant}": ...}}')
     recent = [(name, settings.pop(name, None)) for name in _RECENT]
-    _check_object(settings, (), _NAMES, 3, warn)
+    _check_object(settings, (), _NAMES, 3, warn, tunable)
     id, link, peers = settings["id"], settings["link"], settings["peers"]
     is_radio = link.startswith("espnow:")
     if is_radio:
@@ -299,10 +296,11 @@ def _check_entries(entries, group: str, names, warn) -> None:
             raise ValueError(f"each id under {group} must have 1 to 64 characters")
 
 
-def _check_object(values, path, names, required: int, warn) -> None:
+def _check_object(values, path, names, required: int, warn, tunable=()) -> None:
     """Check the names and the types in one object, of whose `names` the first `required` ones must be present.
 
-    A name that resembles a setting is an error. Any other may be the maker's own, and is an error only without `warn`.
+    An unknown name may be the maker's own, so it only gets a warning, unless there is no `warn` or it seems to stand
+    for a setting that the board must not start without.
     """
     if type(values) is not dict:
         raise ValueError(f'{_shown(path)} must be in braces, like {{"{names[0]}": ...}}')
@@ -313,15 +311,20 @@ def _check_object(values, path, names, required: int, warn) -> None:
             del values[name]
             continue
         meant = _meant(name, names, values)
-        if meant:
+        # Ignoring "join" or "witness" would bootstrap with the wrong members, which no later edit corrects.
+        is_role = meant in ("join", "witness") and values[name] is True
+        is_missing = meant in names[:required] and meant not in values
+        if meant and (warn is None or is_role or is_missing):
             raise ValueError(f'{_shown(path + (name,))} is not a setting; did you mean "{meant}"?')
         message = _shown(path + ("*" if path == ("wifi",) else name,)) + " is not a setting"
         if warn is None:
             raise ValueError(f"{message}; choose from {', '.join(names)}")
-        if path:
+        if meant := meant or (not path and _meant(name, _RECENT, ())):
+            remedy = f'did you mean "{meant}"? If it is your own, move it under "app"'
+        elif path:
             remedy = f'the settings there are {", ".join(names)}, and your own belong under "app"'
-        elif meant := _meant(name, _RECENT, ()):
-            remedy = f'did you mean "{meant}"?'
+        elif meant := _meant(name, tunable, ()):
+            remedy = f'write "config": {{"{meant}": ...}}, or move it under "app" if it is yours'
         elif name in ("led", "button", "ssid", "password"):
             remedy = f'move it under "{"pins" if name in ("led", "button") else "wifi"}", or under "app" if it is yours'
         else:

@@ -10,7 +10,7 @@ Where to start:
 - `Member` and `AsyncMember` make this program one member of a cluster.
 - `LocalCluster` runs a cluster in this process. `Client` and `AsyncClient` connect to one started by `quorate serve`.
 - `Machine`, `command` and `query` define a replicated state machine, and `Simulation` tests it under faults.
-- `Lock`, `Semaphore`, `Election`, `Counter` and `Barrier` coordinate programs.
+- `Lock`, `Semaphore`, `Election`, `Counter` and `Barrier` coordinate programs, and `Queue` gives them jobs.
 - `quorate.errors` has the exception tree, `quorate.events` what observers receive, `quorate.testing` the test tools.
 
 Names are imported on first use, so `import quorate` is fast.
@@ -37,18 +37,23 @@ _EXPORTS = {
     "quorate.client.admin": "AsyncClusterAdmin ClusterAdmin",
     "quorate.client.async_client": "AsyncClient",
     "quorate.client.client": "Client",
-    "quorate.client.client_core": "EndpointAnswer EndpointStatus",
-    "quorate.client.kv_types": "Item Lease LeaseInfo Page StoreUsage",
-    "quorate.client.mirrors": "Mirror",
+    "quorate.client.core": "EndpointStatus",
+    "quorate.client.links": "EndpointAnswer",
+    "quorate.client.store.leases": "Lease",
+    "quorate.client.store.types": "Item LeaseInfo Page StoreUsage",
+    "quorate.client.store.mirrors": "Mirror",
     "quorate.client.pipeline": "Pipeline",
-    "quorate.client.scans": "Scan",
-    "quorate.client.transactions": "Batch Outcome Transaction",
-    "quorate.client.watches": "Event Watch",
+    "quorate.client.store.scans": "Scan",
+    "quorate.client.store.transactions": "Batch Outcome Transaction",
+    "quorate.client.store.watches": "Event Watch",
     "quorate.cluster.local_cluster": "LocalCluster",
     "quorate.member.async_leadership": "AsyncLead",
     "quorate.member.async_member": "AsyncMember",
     "quorate.member.leadership": "Lead",
     "quorate.member.member": "Member",
+    "quorate.member.schedule": "AsyncTick Tick",
+    "quorate.queues.queue": "AsyncQueue DeadLetter Queue",
+    "quorate.queues.worker": "Job",
     "quorate.recipes.barrier": "AsyncBarrier Barrier",
     "quorate.recipes.counter": "AsyncCounter Counter",
     "quorate.recipes.election": "AsyncElection Election Leader",

@@ -21,7 +21,10 @@ MOVED = {
     ("actors", "quorate"): "recipes",
     ("actors", "quorate.cli"): "commands",
     ("actors", "quorate.cli.demo"): "demo=in_process",
-    ("actors", "quorate.client"): "kv_access=kv_calls kv_calls leases=kv_types ranges=kv_types transactions watches",
+    ("actors", "quorate.client"): (
+        "kv_access=store.calls kv_calls=store.calls leases=store.leases ranges=store.types "
+        "transactions=store.transactions watches=store.watches"
+    ),
     (
         "actors",
         "quorate.cluster",
@@ -31,28 +34,35 @@ MOVED = {
         "kv_transactions results=result_codec session_commands session_table sessions"
     ),
     ("actors.client", "quorate.client"): (
-        "async_kv=kv_calls async_kv_calls=kv_calls awaited=kv_calls kv_access=kv_calls kv_calls leases=kv_types "
-        "ranges=kv_types transactions watches"
+        "async_kv=store.calls async_kv_calls=store.calls awaited=store.calls kv_access=store.calls "
+        "kv_calls=store.calls leases=store.leases ranges=store.types transactions=store.transactions "
+        "watches=store.watches"
     ),
     ("actors.cluster", "actors.supervision"): "leadership node restorer supervisor",
     ("actors.cluster", "quorate.cli.demo"): "demo=in_process",
     ("actors.cluster", "quorate.cluster"): "background_cluster=local_cluster local_cluster local_nodes local_transport",
-    ("actors.commands", "quorate.cli"): "number_range output path_type",
+    ("actors.commands", "quorate.cli"): "number_range=options output path_type=options",
     (
         "actors.commands",
         "quorate.cli.commands",
     ): "backup common=offline founding=offline opened=offline recover restore snapshot wal",
-    ("actors.recipes", "quorate.client"): "keeper=lease_keepalive lease_keepalive",
+    ("actors.recipes", "quorate.client"): "keeper=store.lease_keepalive lease_keepalive=store.lease_keepalive",
     ("actors.recipes", "quorate.recipes"): (
-        "barrier clients counter election errors front_waiter holders line=wait_queue lock prefix_cache turn=holders "
-        "view=prefix_cache wait_queue=holders"
+        "barrier clients counter election errors front_waiter=wait_queue holders line=wait_queue lock prefix_cache "
+        "turn=holders view=prefix_cache wait_queue=holders"
     ),
     ("actors.runtime", "actors.runtime"): "home=affinity",
     ("actors.storage", "actors.storage"): (
-        "content=transfers entries=address_file findings=recovery_log founding=bootstrap numbers=new_cluster "
-        "pace=disk_latency places=factories reading=real_disk upkeep=background_sync"
+        "content=transfers entries=address_file findings=directory founding=bootstrap numbers=new_cluster "
+        "pace=directory places=factories reading=real_disk upkeep=batches"
     ),
     ("quorate", "quorate.cli"): "command_line=main standard_error",
+    ("quorate.client", "quorate.client"): (
+        "client_core=core cluster_connections=connections.cluster kv_calls=store.calls "
+        "kv_types=store.types transactions=store.transactions watches=store.watches"  # pickles of results name these
+    ),
+    ("quorate.cluster", "quorate.cluster"): "local_core=local_links",
+    ("quorate.member", "quorate.daemon.membership"): "joining",
     ("raft", "raft"): (
         "election_messages=messages log_messages=messages losses=leader message=messages news=commit_notice "
         "room=disk_space round_messages=messages succession=leadership_transfer transfer=leadership_transfer "
@@ -77,7 +87,7 @@ MOVED = {
     ("transport_sim", "quorate.cli"): "commands=sim",
     ("transport_sim", "transport_sim"): "forks=workers heirs=neighbour trial=user_test",
     ("transport_sim", "transport_sim.checks"): (
-        "ages audit chains committed conditions cost durability health invariants levels liveness "
+        "ages audit chains=committed committed conditions=liveness cost durability health invariants levels liveness "
         "mandates=membership_requests parts quorums session_model situations spotter=coverage standing=removals "
         "transfers"
     ),
@@ -88,31 +98,32 @@ MOVED = {
     ("transport_sim", "transport_sim.soaking"): "journal runner soak",
     ("transport_sim", "transport_sim.workloads"): "caller=real_client links processes requests",
     ("transport_sim", "transport_sim.world"): (
-        "accidents agreement alarms application byte_disk chance=rng clock delays disk disk_worker faulty_disk host "
-        "ledger=decision_log loop machine network outcomes past=initial_state places programs restorer roll=membership "
-        "runtime scheduler shadow=checker_state space stored_disk stored_space traffic"
+        "accidents=byte_disk agreement alarms=stored_disk application byte_disk chance=rng clock=runtime delays disk "
+        "disk_worker faulty_disk host ledger=rng loop machine network outcomes=trials past=initial_state places "
+        "programs restorer roll=membership runtime scheduler shadow=checker_state space=disk stored_disk "
+        "stored_space=stored_disk traffic"
     ),
-    (
-        "transport_sim.commands",
-        "quorate.cli.sim",
-    ): "check convert explain explore numbers refusal replay run shrink soak storage summary",
-    (
-        "transport_sim.explore",
-        "transport_sim.explore",
-    ): "crew=shares lanes=symmetry_hash pasts=initial_states together=cross_member_checks worker_pool=shares",
-    ("transport_sim.hash_seeds", "transport_sim.hash_seeds"): "succession=process",
+    ("transport_sim.commands", "quorate.cli.sim"): (
+        "check convert explain explore numbers=options refusal=options replay run shrink soak storage=options "
+        "summary=run"
+    ),
+    ("transport_sim.explore", "transport_sim.explore"): (
+        "crew=walk lanes=space pasts=space together=world worker_pool=walk"
+    ),
+    ("transport_sim.hash_seeds", "transport_sim.hash_seeds"): "succession=comparison",
     ("transport_sim.histories", "transport_sim.histories"): "prospects=pruning",
     ("transport_sim.traces", "transport_sim.replay"): "replaying shrinking",
     ("transport_sim.workloads", "transport_sim.workloads"): (
-        "asker=pipelining caller=real_client product_client=pipelining proposer=hostile_client reader=readings "
+        "asker=pipelining caller=real_client product_client=pipelining proposer=hostile_client reader=hostile_client "
         "session_client=hostile_client"
     ),
     ("transport_sim.world", "transport_sim.world"): "roll=membership",
     ("transport_zmq", "quorate"): "daemon",
     ("transport_zmq", "quorate.cli"): "bench commands demo",
     ("transport_zmq", "quorate.client"): (
-        "admin_calls=admin async_admin_calls=admin async_client async_kv=kv_calls async_kv_calls=kv_calls asyncio_loop "
-        "client client_calls=client_core link=node_connection links=cluster_connections pipeline"
+        "admin_calls=admin async_admin_calls=admin async_client async_kv=store.calls async_kv_calls=store.calls "
+        "asyncio_loop=dispatch.asyncio_loop client client_calls=core link=connections.node links=connections.cluster "
+        "pipeline"
     ),
     ("transport_zmq", "quorate.daemon"): "local_daemons maelstrom",
     ("transport_zmq", "transport_zmq.peers"): "peer",
@@ -128,13 +139,15 @@ MOVED = {
     ("transport_zmq", "transport_zmq.wire"): "client_answers client_codec codec frame framing limits versions",
     ("transport_zmq.bench", "quorate.cli.bench"): "histogram load run",
     ("transport_zmq.client", "quorate.client"): (
-        "admin_calls=admin async_admin_calls=admin async_client async_kv=kv_calls async_kv_calls=kv_calls asyncio_loop "
-        "background_client=async_client backup client client_core cluster_connections moving_waiter=dispatch "
-        "node_connection pipeline sides=dispatch thread_sides=thread_dispatch"
+        "admin_calls=admin async_admin_calls=admin async_client async_kv=store.calls async_kv_calls=store.calls "
+        "asyncio_loop=dispatch.asyncio_loop background_client=async_client backup=connections.backup client "
+        "client_core=core cluster_connections=connections.cluster moving_waiter=dispatch "
+        "node_connection=connections.node pipeline sides=dispatch thread_sides=dispatch.threads"
     ),
+    ("transport_zmq.commands", "quorate.cli"): "tables=console",
     ("transport_zmq.commands", "quorate.cli.commands"): (
-        "asking backup bench boards cas config debug delete get keys member put serve settings_options status tables "
-        "transfer watch"
+        "asking backup bench boards cas config debug delete get keys member put serve settings_options status transfer "
+        "watch"
     ),
     ("transport_zmq.daemon", "quorate.daemon"): (
         "advice client_addresses crash_file disk_watch errors event_history host_names http http_connections "
@@ -142,19 +155,25 @@ MOVED = {
         "settings settings_file signals state streams=server_sent_events systemd ticker=event_history "
         "whereabouts=member_addresses"
     ),
-    ("transport_zmq.demo", "quorate.cli.demo"): "board_process boards micropython play report",
-    (
-        "transport_zmq.maelstrom",
-        "quorate.daemon.maelstrom",
-    ): "desk=request_handler envelope lin_kv lines member request_handler service settings transport",
+    ("transport_zmq.demo", "quorate.cli.demo"): "board_process boards micropython=board_process play report",
+    ("transport_zmq.maelstrom", "quorate.daemon.maelstrom"): (
+        "desk=request_handler envelope lin_kv=request_handler lines=service member request_handler service "
+        "settings=service transport=member"
+    ),
 }
 """The modules that moved from one package to another: `name`, or `old=new` if the name changed too."""
 
 RENAMED = {
-    "actors.cluster.local_cluster:SETTLE_S": "quorate.cluster.local_core:FLUSH_S",
+    "actors.cluster.local_cluster:SETTLE_S": "quorate.cluster.local_links:FLUSH_S",
+    "quorate.client.client_core:AnyMachine": "quorate.client.connections.remote:AnyMachine",
+    "quorate.client.client_core:ClientCore": "quorate.client.core:Core",
+    "quorate.client.client_core:EndpointAnswer": "quorate.client.links:EndpointAnswer",
+    "quorate.client.client_core:LinkedCore": "quorate.client.core:Core",
+    "quorate.client.client_core:TARGET_S": "quorate.client.connections.remote:TARGET_S",
+    "quorate.cluster.local_core:LocalCore": "quorate.cluster.local_links:LocalLinks",
     "raft.actor:RoomLeft": "raft.driver.actor:SpaceLeft",
-    "transport_zmq.client.cluster_connections:MOST_PROBE_S": "quorate.client.cluster_connections:MAX_PROBE_S",
-    "transport_zmq.client.cluster_connections:SETTLE_S": "quorate.client.cluster_connections:CONNECT_GRACE_S",
+    "transport_zmq.client.cluster_connections:MOST_PROBE_S": "quorate.client.connections.cluster:MAX_PROBE_S",
+    "transport_zmq.client.cluster_connections:SETTLE_S": "quorate.client.connections.cluster:CONNECT_GRACE_S",
 }
 """The names that a moved module had, and its successor lacks."""
 
@@ -232,6 +251,8 @@ class _Finder:
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> "ModuleSpec | None":
         if name.rpartition(".")[0] not in self._PACKAGES or name not in moved_modules():
+            return None
+        if name.startswith("storage.") and path:  # a program's own package, since ours has no folder
             return None
         return ModuleSpec(name, self, is_package=name in self._PACKAGES)  # type: ignore[arg-type]  # duck-typed loader
 

@@ -28,6 +28,7 @@ _EXPORTS = {
     "actors.storage.real_disk": "DirectoryInUse VolumeUnusable",
     "actors.storage.skipped": "CannotSkip",
     "quorate.member.errors": "MemberClosed MemberFailed MemberNotReady MemberNotStarted",
+    "quorate.queues.errors": "JobLost QueueEmpty QueueFull",
     "quorate.recipes.errors": "AlreadyHeld NotANumber NotHeld PlaceLost",
     "quorate.typed.errors": (
         "CommandFailed InvalidMachine NeedsVersion Refused UnknownCommand WrongArgument WrongState"

@@ -2,8 +2,9 @@
 
 A release supports every level up to its own, and each heartbeat response reports that level to the leader. The level
 *in force* is part of the configuration, so it is stored in the log and in snapshots, and log truncation restores the
-previous level. A leader raises the level once all members support a higher one. The new level takes effect when it is
-committed, and is never lowered: from then on the log may hold entries that older releases do not understand.
+previous level. A leader raises the level once all members that have joined support a higher one, so a new cluster rises
+at once to the level that its bootstrapping members share. The new level takes effect when it is committed, and is never
+lowered: from then on the log may hold entries that older releases do not understand.
 
 A node therefore never stores a log at a level that it does not support. It refuses to start if it finds such a level in
 its storage, and if it receives one, it stops before writing any of that data to disk.
@@ -52,8 +53,7 @@ class Features:
         self._node = node
         self.is_held = False
         self.check(node.configuration)
-        self._known_index = node.log.appliable_index
-        self.level = node.log.configurations.at(self._known_index).feature_level
+        self.level = node.log.configurations.at(node.log.appliable_index).feature_level
 
     @property
     def offered(self) -> int:
@@ -73,35 +73,34 @@ class Features:
     def follow_commit(self) -> None:
         """Adopt the feature level of newly committed configurations."""
         log = self._node.log
-        if log.appliable_index > self._known_index:
-            self._known_index = log.appliable_index
-            level = log.configurations.at(log.appliable_index).feature_level
-            if level > self.level:
-                self.level = level
-                self._node.tracer.feature_level_raised(level)
+        level = log.configurations.at(log.appliable_index).feature_level
+        if level > self.level:
+            self.level = level
+            self._node.tracer.feature_level_raised(level)
 
 
 class Upgrade:
-    """Raises the cluster's feature level once all members support a higher one; runs on the leader."""
+    """Raises the cluster's feature level once all members that have joined support a higher one; runs on the leader."""
 
     def __init__(self, leader: "Leader") -> None:
         self._leader = leader
 
     def advance(self, now: int) -> None:
-        """Raise the feature level to the highest that all members support.
+        """Raise the feature level to the highest that those members support.
 
         Must not be called during a membership change (contract M2).
         """
         leader = self._leader
-        node = leader.node
-        configuration = node.configuration
-        level = node.config.feature_level
-        if level <= configuration.feature_level:
+        configuration = leader.node.configuration
+        if leader.node.config.feature_level <= configuration.feature_level:
             return
-        for member in configuration.members:
-            level = min(level, self._supported_by(member, now))
+        level = self.shared_level(now)
         if level > configuration.feature_level:
             leader.append(CONFIGURATION, configuration.replaced(feature_level=level).encode(), now)
+
+    def shared_level(self, now: int) -> int:
+        """Return the highest feature level that all members that have joined support, 0 if one's is unknown."""
+        return min([self._supported_by(member, now) for member in self._leader.node.configuration.members])
 
     def waits_for(self, now: int) -> "tuple[str, ...]":
         """Return the members that block an upgrade to the leader's supported level, sorted."""
@@ -119,4 +118,6 @@ class Upgrade:
         leader = self._leader
         if member == leader.node.id:
             return leader.node.features.offered
+        if not leader.node.configuration.has_joined(member):
+            return leader.node.config.feature_level
         return leader.progress[member].feature_level if leader.hears(member, now) else 0

@@ -218,7 +218,7 @@ class Leader(Role):
         if not pause_ms:
             return 0
         last_index = node.log.last_index
-        idle = node.log.applied_index == last_index and node.transfer is None and not node.reads.wait
+        idle = node.log.applied_index == last_index and node.transfer is None and not node.reads.pending
         for follower in self._followers:
             progress = self.progress[follower]
             all_known = progress.match_index == last_index and progress.sent_commit == last_index
@@ -351,7 +351,8 @@ class Leader(Role):
             progress = self.progress[follower]
             last = self.sendable_to(follower)
             while not progress.was_sent_all(last, log) and progress.may_send(node.config):
-                self.wake(now)  # even when only resending a lost commit notice, see `append`
+                if self._pause_ms:
+                    self.wake(now)  # even when only resending a lost commit notice, see `append`
                 first = progress.next_index
                 if progress.state == SNAPSHOT or first <= log.base_index:
                     self._send_chunk(follower, progress, now)
@@ -365,7 +366,8 @@ class Leader(Role):
                 progress.sent(first - 1 + len(append.entries), size_bytes, log.commit_index, now, self.round)
                 node.outbox.send(follower, append)
         self.commit_notice.settle(now)
-        self.transfers.advance()
+        if node.transfer is not None:
+            self.transfers.advance()
 
     def sendable_to(self, follower: str) -> int:
         """Return the index of the last entry that a follower may be sent now."""
@@ -499,6 +501,9 @@ def lost_acknowledged(leader: "Leader", follower: str, next_index: int, now: int
     from that entry on, all members reject its messages, under any leader, and report why (M6). The member must be
     removed, and added again with new storage.
 
+    The rejection may also have come from a copy of the member's directory. So the unused incarnation is the real one
+    XOR the acknowledged index, from which the original can tell that it has lost nothing (M21).
+
     Args:
         leader: the leader that received the acknowledgements.
         next_index: the first entry that the follower may be missing.
@@ -507,11 +512,12 @@ def lost_acknowledged(leader: "Leader", follower: str, next_index: int, now: int
     progress = leader.progress[follower]
     replace = not node.config.may_lose_acknowledged
     node.tracer.acknowledged_lost(follower, progress.match_index, next_index - 1, replace)
-    progress.lost(next_index, leader.round + 1, now)
+    acknowledged = progress.match_index
+    progress.lost(acknowledged + 1 if replace else next_index, leader.round + 1, now)  # no refill for a faulty disk
     if replace:
         progress.disqualified()
         bound = dict(node.configuration.incarnations)
-        bound[follower] = node.identity.draw()
+        bound[follower] = bound.get(follower, 0) ^ acknowledged or node.identity.draw()
         leader.append(CONFIGURATION, node.configuration.replaced(incarnations=bound).encode(), now)
     leader.beat(now)
 

@@ -147,6 +147,13 @@ class Configuration:
         bound = self.incarnations.get(member, 0)
         return member in self.members and (bound == incarnation or not (bound or self.is_bootstrapped))
 
+    def has_joined(self, member: str) -> bool:
+        """Whether a member has ever been part of the cluster; before bootstrap, all count as such.
+
+        Upgrades do not wait for a member that has not joined: it has no data, and no release to roll back to (M10).
+        """
+        return member in self.incarnations or not self.is_bootstrapped
+
     def votes(self, member: str) -> bool:
         """Whether the member votes in any voter set."""
         return member in self.voters or member in self.outgoing

@@ -64,7 +64,10 @@ class Node:
         extensions: maps a message class to the optional feature that handles it instead of the role.
         dropped: the number of dropped messages, by reason.
         tracer: creates events for observers; creates none until `tracer.listen` is called.
+        yield_reason: why a server refuses commands and reads, if its cluster arose by accident (contract M19).
     """
+
+    yield_reason = ""
 
     def __init__(
         self,
@@ -138,11 +141,12 @@ class Node:
     def tick(self, now: int) -> None:
         """Advance time: if the deadline has passed, campaign, send heartbeats or step down."""
         now = self.pass_time(now)
-        if self.reads.wait:
+        if self.reads.pending:
             self.reads.give_up(now)
         if self.transfer is not None and self.transfer.settle(self, now):
             self.transfer = None
-        self.eligibility.tick(now)
+        if self.eligibility.bootstrapper is not None:
+            self.eligibility.bootstrapper.tick(now)
         if self.role.deadline is not None and now >= self.role.deadline:
             self.role.on_deadline(now)
 
@@ -281,7 +285,9 @@ class Node:
         deadline = self.role.deadline
         transfer = None if self.transfer is None else self.transfer.deadline
         commit_notice = None if self.leading is None else self.leading.commit_notice.due_ms
-        for due in (self.reads.deadline, transfer, commit_notice, self.eligibility.deadline):
+        reads = self.reads.deadline if self.reads.pending else None
+        bootstrap = None if self.eligibility.bootstrapper is None else self.eligibility.bootstrapper.deadline
+        for due in (reads, transfer, commit_notice, bootstrap):
             if due is not None and (deadline is None or due < deadline):
                 deadline = due
         return deadline
@@ -289,7 +295,7 @@ class Node:
     @property
     def has_work(self) -> bool:
         """Whether `ready` has more output now that the previous effects have been executed."""
-        return self.log.has_committed or not self.outbox.is_empty or self.reads.can_serve
+        return self.log.has_committed or bool(self.outbox.messages) or (self.reads.pending > 0 and self.reads.can_serve)
 
     @property
     def has_more(self) -> bool:
@@ -308,11 +314,12 @@ class Node:
     def ready(self) -> "Ready | None":
         """Drain and return all pending effects, or None if there are none. Call after each batch of input."""
         self.role.replicate(self.now)
-        if self.reads.wait:
+        if self.reads.pending:
             self.reads.serve(self.now)
         if not self.identity.cluster:
             self.identity.follow_commit()
-        self.features.follow_commit()
+        if self.features.level < self.log.configurations.newest.feature_level:
+            self.features.follow_commit()
         write = self._stage()
         if write is not None:
             self.tracer.write_begun(write)

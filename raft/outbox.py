@@ -17,11 +17,11 @@ class Outbox:
 
     def __init__(self, node: "Node") -> None:
         self._node = node
-        self._messages: "list[tuple[str, Message]]" = []
+        self.messages: "list[tuple[str, Message]]" = []
         # Messages waiting for a write, keyed by (write number, receiver, handler). Only the newest of each kind is
         # kept, so that replies do not pile up while the disk is stalled.
         self._held: "dict[tuple[int, str, str], Message]" = {}
-        self._hard_state_changed = False  # whether the term or vote has changed since the last write
+        self.hard_state_is_unstaged = False  # whether the term or vote has changed since the last write
         self._hard_state_write = 0  # the write that carries the current term and vote
         self._term_changed = False  # whether the term has changed since the last write
         self._term_write = 0  # the first write that carries the current term
@@ -31,7 +31,7 @@ class Outbox:
     def send(self, receiver: str, message: "Message") -> None:
         """Send a message immediately; only for messages that do not depend on a pending write."""
         self._node.identity.sign(message)
-        self._messages.append((receiver, message))
+        self.messages.append((receiver, message))
         if self._node.tracer.traces:
             self._node.tracer.sent(receiver, message)
 
@@ -43,7 +43,7 @@ class Outbox:
     def send_when_durable(self, receiver: str, message: "Message") -> None:
         """Send a message once the current term, vote and log are durable (contract E1)."""
         issued = self._node.log.writes.issued
-        changed = self._hard_state_changed or self._node.log.has_unstaged
+        changed = self.hard_state_is_unstaged or self._node.log.has_unstaged
         self._send_after(issued + 1 if changed else issued, receiver, message)
 
     def _send_after(self, write: int, receiver: str, message: "Message") -> None:
@@ -72,42 +72,33 @@ class Outbox:
             if held[2] == PreVoteReply.handler:
                 del self._held[held]
 
-    @property
-    def is_empty(self) -> bool:
-        return not self._messages
-
     def take(self) -> "list[tuple[str, Message]]":
         """Drain the messages to send, each with its receiver."""
-        messages = self._messages
-        self._messages = []
+        messages = self.messages
+        self.messages = []
         return messages
 
     # Term and vote
 
     def term_entered(self) -> None:
         """Record that the node has entered another term, and drop the messages of the old one."""
-        self._hard_state_changed = True
+        self.hard_state_is_unstaged = True
         self._term_changed = True
         self._held = {}
 
     def vote_cast(self) -> None:
-        self._hard_state_changed = True
-
-    @property
-    def hard_state_is_unstaged(self) -> bool:
-        """Whether the current term and vote have not been included in a write yet."""
-        return self._hard_state_changed
+        self.hard_state_is_unstaged = True
 
     @property
     def hard_state_is_durable(self) -> bool:
         """Whether the current term and vote are on disk."""
-        return not self._hard_state_changed and self._hard_state_write <= self._node.log.writes.done
+        return not self.hard_state_is_unstaged and self._hard_state_write <= self._node.log.writes.done
 
     def stage_hard_state(self, write: int) -> bool:
         """Return whether the write with this number must include the term and vote, and record that it does."""
-        if not self._hard_state_changed:
+        if not self.hard_state_is_unstaged:
             return False
-        self._hard_state_changed = False
+        self.hard_state_is_unstaged = False
         self._hard_state_write = write
         if self._term_changed:
             self._term_changed = False

@@ -47,6 +47,7 @@ class Reads:
     """The pending reads of one node, whatever its role.
 
     Attributes:
+        pending: the number of reads that have no answer yet.
         current_ms: when the state machine was last known to have all committed entries, None for never.
         served: how many reads were served after a quorum confirmed the leader.
         served_by_lease: how many reads were served under a lease.
@@ -67,6 +68,7 @@ class Reads:
         # The commit index as of a heartbeat, kept until the state machine has applied it.
         self._expected: "tuple[int, int, int] | None" = None  # (index, time in milliseconds, leader's term)
         self._heard_round = (0, 0, 0)  # the last heartbeat round received: term, number, time
+        self.pending = 0
         self.served = 0
         self.served_by_lease = 0
 
@@ -106,9 +108,9 @@ class Reads:
         if self._node.identity.removal.is_removed:
             raise ReadFailed(REMOVED)
         config = self._node.config
-        pending = len(self._fresh) + len(self._asked) + len(self._leased) + len(self._confirmed)
-        if pending >= config.max_pending_reads:
-            raise TooManyReads(pending, config.max_pending_reads)
+        if self.pending >= config.max_pending_reads:
+            raise TooManyReads(self.pending, config.max_pending_reads)
+        self.pending += 1
         read = Read(self._node.draw_ticket(), by_lease, now + GRACE_TIMEOUTS * config.election_timeout_ms)
         leader = self._node.leading
         if by_lease and leader is not None and leader.lease_holds(now):
@@ -118,19 +120,12 @@ class Reads:
             self._fresh.append(read)
         return read.ticket
 
-    @property
-    def wait(self) -> bool:
-        """Whether any read is pending."""
-        return bool(self._fresh or self._asked or self._leased or self._confirmed)
-
     # Time
 
     @property
     def deadline(self) -> "int | None":
         """When the oldest read times out, or None if there are no reads. Each list is ordered oldest first."""
         oldest: "int | None" = None
-        if not self.wait:
-            return oldest
         for reads in (self._fresh, self._asked, self._leased, self._confirmed):
             if reads and (oldest is None or reads[0].deadline < oldest):
                 oldest = reads[0].deadline
@@ -138,6 +133,8 @@ class Reads:
 
     def give_up(self, now: int) -> None:
         """Fail the reads that have timed out."""
+        if now < (self.deadline or 0):
+            return
         self._fresh = self._given_up(self._fresh, now)
         self._asked = self._given_up(self._asked, now)
         self._leased = self._given_up(self._leased, now)
@@ -149,6 +146,7 @@ class Reads:
         for read in reads:
             if read.deadline <= now:
                 reason = UNCONFIRMED if read.index is None else BEHIND
+                self.pending -= 1
                 self._node.answer(read.ticket, ReadFailed(reason), None)
         return [read for read in reads if read.deadline > now]
 
@@ -248,6 +246,7 @@ class Reads:
             if _is_due(read, applied):
                 self.served += 1
                 self._node.tracer.read_served(read.ticket, applied, False)
+                self.pending -= 1
                 self._node.answer(read.ticket, None, read.index)
         self._confirmed = [read for read in self._confirmed if not _is_due(read, applied)]
         if not self._leased:
@@ -259,6 +258,7 @@ class Reads:
             if _is_due(read, applied):
                 self.served_by_lease += 1
                 self._node.tracer.read_served(read.ticket, applied, True)
+                self.pending -= 1
                 self._node.answer(read.ticket, None, read.index)
         self._leased = [read for read in self._leased if not _is_due(read, applied)]
 
@@ -325,7 +325,8 @@ class ReadRounds:
         Always false before the first commit of the term: until then the leader does not know what its predecessors have
         committed (thesis section 6.4).
         """
-        waiting = bool(self._requests) or self._leader.node.reads.are_fresh
+        reads = self._leader.node.reads
+        waiting = bool(self._requests) or (reads.pending > 0 and reads.are_fresh)
         return waiting and not self._rounds and self._leader.has_committed
 
     def round_sent(self, number: int) -> None:

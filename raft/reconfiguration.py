@@ -148,7 +148,8 @@ class Reconfiguration:
             if self._has_handed_over(now):
                 self._final_index = self._enter(known.newest.left(), now)
             return True
-        self._answer()
+        if self.ticket:
+            self._answer()
         if self._target is None and node.transfer is None:
             self.upgrade.advance(now)
         return True

@@ -11,9 +11,9 @@ from .snapshot import ChunkRequest, Download, Snapshot
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from .driver.restoring import Restoring
     from .node import Node
     from .ready import Restored
+    from .status import Restoring
 
 
 PATIENCE = 8

@@ -4,6 +4,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from .leader import Leader
     from .node import Node
+    from .snapshot import Snapshot
 
 
 class FollowerStatus:
@@ -93,7 +94,7 @@ class Status:
         feature_level: the active feature level, as far as the node knows (contract M10).
         supported_level: the highest feature level that the node supports, or that its `Config` allows.
         upgrade_waits_for: the members that block an upgrade to the leader's supported level, because they support a
-            lower level or are unreachable, sorted; empty unless the node is the leader.
+            lower level or are unreachable after having joined, sorted; empty unless the node is the leader.
         transfer: the member that the node is transferring leadership to, or None.
         followers: a tuple of `FollowerStatus`, empty unless the node leads.
     """
@@ -153,3 +154,31 @@ class Status:
             f"Status({self.id!r}, {self.role!r}, term={self.term}, leader={self.leader!r}, "
             f"last_index={self.last_index}, commit_index={self.commit_index}, applied_index={self.applied_index})"
         )
+
+
+class Restoring:
+    """The progress of restoring a state machine.
+
+    Args:
+        size_bytes: the size of the snapshot; None if unknown.
+
+    Attributes:
+        taken_bytes: how much of the content the state machine has consumed.
+    """
+
+    __slots__ = ("_size_bytes", "snapshot", "taken_bytes")
+
+    def __init__(self, snapshot: "Snapshot", size_bytes: "int | None" = None) -> None:
+        self.snapshot = snapshot
+        self.taken_bytes = 0
+        self._size_bytes = size_bytes or 0
+
+    @property
+    def size_bytes(self) -> int:
+        """The snapshot's size if known, and always above `taken_bytes`, since the restore is unfinished."""
+        return max(self._size_bytes, self.taken_bytes + 1)
+
+    @property
+    def tenths(self) -> int:
+        """How many tenths of the content the state machine has consumed."""
+        return 10 * self.taken_bytes // self.size_bytes

@@ -4,7 +4,7 @@ import gc
 import signal
 
 import pytest
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, Phase, settings
 
 from tests.micropython.interpreters import any_micropython, micropython
 from tests.support.mounts import namespace
@@ -17,6 +17,7 @@ pytest.register_assert_rewrite("tests.support.local_fixtures", "tests.support.so
 # A slow machine is no bug: properties fail for what they find, never for how long they took.
 settings.register_profile("quorate", deadline=None, print_blob=True, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("quorate")
+settings.register_profile("hunt", settings.default, phases=[Phase.explicit, Phase.generate], report_multiple_bugs=False)
 
 
 def pytest_configure():

@@ -3,41 +3,77 @@
     python -m tests.rotation [BASE]
 
 Changes count from the commit BASE, by default the last one that is three hours older than HEAD. The day is that of
-HEAD too, so a commit gets the same scenarios whenever it is tested.
+HEAD too, and costs are stated rather than timed, so a commit gets the same scenarios whenever it is tested.
 """
 
+import shlex
 import subprocess
 import sys
+from itertools import accumulate
 from pathlib import Path
 from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parents[1]
 DAY_S = 86_400
 RECENT_S = 3 * 3600  # a fresh clone does not know which of its commits are new
+BUDGET_MINUTES = 6
 
 
 class Scenario(NamedTuple):
-    """The extended tests in some paths of `tests/`, and the files that only they cover."""
+    """Some extended tests.
 
+    Attributes:
+        minutes: an estimate of how long they take on two cores.
+        tests: their paths in `tests/`.
+        files: what only they cover.
+        keywords: selects among them, as `pytest -k` does.
+    """
+
+    minutes: int
     tests: tuple[str, ...]
-    files: tuple[str, ...]
+    files: tuple[str, ...] = ()
+    keywords: str = ""
+
+    @property
+    def command(self):
+        keywords = [f'-k "{self.keywords}"'] if self.keywords else []
+        return ["make", "test-extended", "ARGS=" + " ".join([f"tests/{path}" for path in self.tests] + keywords)]
 
 
+AWS = ("ops/terraform/",)
+CHART = ("ops/helm/", "quorate/kubernetes/")
 SCENARIOS = (
-    Scenario(("machines_aws", "terraform"), ("ops/terraform/",)),
-    Scenario(("kubernetes", "ops"), ("ops/helm/", "quorate/kubernetes/", "examples/kubernetes/")),
-    Scenario(("containers",), ("ops/docker/",)),
-    Scenario(("patroni",), ("examples/patroni/",)),
-    Scenario(("faults", "gateway", "shell", "daemon"), ("examples/web/", "quorate/gateway/", "quorate/recipes/")),
-    Scenario(("firmware", "micro"), ("micro/", "examples/boards/")),
-    Scenario(("bench",), ("bench/",)),
+    Scenario(6, ("terraform",), AWS),
+    Scenario(6, ("machines_aws",), AWS, "upgrade"),
+    Scenario(6, ("machines_aws",), AWS, "not upgrade"),
+    Scenario(6, ("kubernetes/test_installation.py", "kubernetes/test_operations.py", "ops"), CHART),
+    Scenario(6, ("kubernetes/test_failures.py",), CHART, "change or upgrade"),
+    Scenario(6, ("kubernetes/test_failures.py",), CHART, "not (change or upgrade)"),
+    Scenario(6, ("kubernetes/test_apps.py",), (*CHART, "docs/kubernetes-apps.md")),
+    Scenario(6, ("kubernetes/test_embedded.py",), ("examples/kubernetes/",), "restores"),
+    Scenario(6, ("kubernetes/test_embedded.py",), ("examples/kubernetes/",), "not restores"),
+    Scenario(4, ("containers",), ("ops/docker/",)),
+    Scenario(5, ("patroni",), ("examples/patroni/",)),
+    Scenario(2, ("faults/test_gateway.py", "gateway", "shell"), ("quorate/gateway/", "quorate/recipes/")),
+    Scenario(3, ("faults/test_service.py", "faults/test_moving.py", "daemon"), ("examples/web/",)),
+    Scenario(5, ("firmware", "micro"), ("micro/", "examples/boards/")),
+    Scenario(2, ("bench",), ("bench/",)),
+    Scenario(5, ("transport_sim/test_many_seeds.py",)),
+    Scenario(3, ("deploys",)),
 )
 
 
 def choose(changed, day):
-    """Return the scenarios to run, given the changed files and the number of the day."""
-    touched = [each for each in SCENARIOS if any(file.startswith(each.files) for file in changed)]
-    return touched or [SCENARIOS[day % len(SCENARIOS)]]
+    """Return the scenarios to run, and those of changed files that exceed the budget.
+
+    The shortest come first, so that the most changes are tested. Equally long ones take turns from day to day.
+    """
+    today = day % len(SCENARIOS)
+    rotated = SCENARIOS[today:] + SCENARIOS[:today]
+    touched = [each for each in rotated if any(file.startswith(each.files) for file in changed)]
+    wanted = sorted(touched or rotated[:1], key=lambda each: each.minutes)
+    fitting = sum(total <= BUDGET_MINUTES for total in accumulate(each.minutes for each in wanted))
+    return wanted[:fitting], wanted[fitting:]
 
 
 def git(*arguments):
@@ -47,12 +83,14 @@ def git(*arguments):
 def main(base=""):
     committed_s = int(git("log", "-1", "--format=%ct"))
     base = base or git("rev-list", "-1", f"--before=@{committed_s - RECENT_S}", "HEAD") or "HEAD"
-    chosen = choose(git("diff", "--name-only", base, "--").splitlines(), committed_s // DAY_S)
-    paths = [f"tests/{path}" for each in chosen for path in each.tests]
-    for path in paths:
-        if (ROOT / path / "fetch").exists():
-            subprocess.check_call(ROOT / path / "fetch")
-    subprocess.check_call(["make", "test-extended", f"ARGS={' '.join(paths)}"], cwd=ROOT)
+    chosen, left_out = choose(git("diff", "--name-only", base, "--").splitlines(), committed_s // DAY_S)
+    for each in left_out:
+        print("No time for this, although its files have changed:", shlex.join(each.command), flush=True)
+    for each in chosen:
+        for path in each.tests:
+            if (fetch := ROOT / "tests" / path / "fetch").exists():
+                subprocess.check_call(fetch)
+        subprocess.check_call(each.command, cwd=ROOT)
 
 
 if __name__ == "__main__":

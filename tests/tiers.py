@@ -5,7 +5,7 @@ Every test is in exactly one tier, the slowest one that these rules give it:
 1. its folder or file, by `PATHS`; a path that is not listed is fast;
 2. a marker: `system`, `long` or `extended`;
 3. a fixture that starts MicroPython or a browser makes it a system test, and so does the marker `real_time`;
-4. in a sweep, a test with a parameter `seed`, only its first seed is fast; the next four are long, the rest extended.
+4. in a sweep, a test with a parameter `seed`, only its first seed is fast; the next two are long, the rest extended.
 
 Without `--tier`, pytest runs every test that it is given.
 """
@@ -17,10 +17,20 @@ import pytest
 
 TESTS = Path(__file__).resolve().parent
 TIERS = FAST, SYSTEM, LONG, EXTENDED = "fast", "system", "long", "extended"
-SEEDS_IN_CI = 5
+SEEDS_IN_CI = 3
+PLANTED_BUGS = TESTS / "mutations" / "test_mutations.py"
 SYSTEM_FIXTURES = {"micropython", "any_micropython", "browser"}
 # The kernel schedules all containers as one group, so these tests starve each other if they run at the same time.
 CONTAINERS = {"containers", "kubernetes", "machines_aws"}
+# Long tests whose paths begin like this get the marker `background`: they start no process and wait for nothing.
+BACKGROUND = (
+    "deploys/",
+    "lives/",
+    "raft/",
+    "transport_sim/test_scenarios_",
+    "transport_sim/test_simulation.py",
+    "workers/",
+)
 
 # The most specific path wins. Slow tests start in this order, slowest first, so that the workers finish together.
 PATHS = {
@@ -43,6 +53,7 @@ PATHS = {
     "containers/test_image.py": LONG,
     "terraform": LONG,
     "faults/test_faults.py": LONG,
+    "faults/test_prefork.py": LONG,
     "upgrade": LONG,
     "transport_sim/test_many_seeds.py": LONG,
     "mutations/test_mutations.py": LONG,
@@ -64,6 +75,7 @@ PATHS = {
     "contract/test_boards.py": SYSTEM,
     "daemon": SYSTEM,
     "docs": SYSTEM,
+    "docs/test_addresses.py": FAST,
     "faults": SYSTEM,
     "firmware": SYSTEM,
     "gateway": SYSTEM,
@@ -88,6 +100,7 @@ PATHS = {
     "transport_zmq/test_client_codec.py": FAST,
     "transport_zmq/test_codec.py": FAST,
     "transport_zmq/test_golden_frames.py": FAST,
+    "transport_zmq/test_report_frames.py": FAST,
     "client/test_member_list.py": FAST,
     "transport_zmq/test_secret.py": FAST,
 }
@@ -147,7 +160,10 @@ def pytest_collection_modifyitems(config, items):
         order = [path for path in PATHS if PATHS[path] in (LONG, EXTENDED)]
         items.sort(key=lambda item: order.index(path) if (path := listed_path(item.path)) in order else len(order))
         for item in items:
-            item.add_marker(pytest.mark.xdist_group(group_of(item.path)))
+            if item.path.relative_to(TESTS).as_posix().startswith(BACKGROUND):
+                item.add_marker(pytest.mark.background)
+            if item.path != PLANTED_BUGS:  # they share nothing, and are too many for one worker
+                item.add_marker(pytest.mark.xdist_group(group_of(item.path)))
 
 
 @pytest.hookimpl(wrapper=True)

@@ -28,6 +28,7 @@ from transport_sim.checks.coverage import Coverage
 from transport_sim.checks.invariants import Checker
 from transport_sim.checks.levels import Levels
 from transport_sim.checks.liveness import Liveness
+from transport_sim.checks.machine_conditions import check_machine
 from transport_sim.checks.removals import Removals
 from transport_sim.checks.session_model import SessionModel
 from transport_sim.checks.situations import Situations
@@ -105,6 +106,7 @@ class Cluster:
         heritage: the initial state, if the cluster was created from another one.
 
     Attributes:
+        timeout_us: the election timeout.
         loop: the event loop of the clients.
         leadership: tracks the leader for clients.
         faults: the number of faults so far, by kind.
@@ -143,6 +145,7 @@ class Cluster:
         self._degraded: set[str] = set()
         self._digest = hashlib.blake2b(digest_size=16)
         config = setting.config
+        self.timeout_us = config.election_timeout_ms * 1000
         longest_pause_ms = config.quiescent_timeouts * config.election_timeout_ms
         self.sessions = SessionModel(setting.limits, setting.application.machine())
         self.checker = Checker(
@@ -198,8 +201,9 @@ class Cluster:
         self._host = {host.id: host for host in self.hosts}
         if setting.may_move:
             founding = setting.configuration.addresses
-            timeout_us = config.election_timeout_ms * 1000
-            self.network.places = HostAddresses(self.scheduler, self.network, self.hosts, founding, timeout_us)
+            self.network.places = HostAddresses(
+                self.scheduler, lambda: self.network.cut, self.hosts, founding, self.timeout_us
+            )
 
     def _drift_ppm(self, id: str) -> int:
         drift_ppm = self.setting.drift_ppm
@@ -301,7 +305,7 @@ class Cluster:
             self.levels.turn_ended(host)
             self._removals.turn_ended(host)
             self.audit.turn_ended(host)
-            self.setting.application.turn_ended(host)
+            check_machine(self.setting.application, host)
             if self.network.places is not None:
                 self.network.places.turn_ended(host)
             for check in self.turn_checks:

@@ -9,7 +9,7 @@ from actors.errors import ReplayDiffers, SchemaDiffers
 from actors.storage.policy import NEVER
 from raft.errors import MachineDiffers
 from raft.machines.session_commands import plain
-from raft.members.checksum_comparison import CHECK_MS
+from raft.members.checksum_comparison import CHECK_MS, ChecksumReport
 from transport_sim.faults.fault_profile import FaultProfile
 from transport_sim.faults.injector import Injector
 from transport_sim.faults.rolling import RollingRestart
@@ -53,9 +53,7 @@ class Deploys:
         self._cluster = cluster
         self._injector = injector
         self._rng = cluster.rng.fork("deploys")
-        self._rolling = RollingRestart(
-            cluster.scheduler, cluster.hosts, cluster.setting.config.election_timeout_ms * 1000, self._install
-        )
+        self._rolling = RollingRestart(cluster, self._install)
         self._release = 1
         self._next_index = 0
         self._stopped = False
@@ -103,6 +101,14 @@ class Deploys:
         cluster, full = self._cluster, [host for host in members if host.replay is not None]
         victim = self._rng.pick(full)
         cluster.allow_divergence(victim)
+
+        def check_blame(host: Host) -> None:
+            listed = getattr(host.node.extensions.get(ChecksumReport), "diverged", ())
+            # Without a majority, a corrupt leader goes by its own results.
+            if host is not victim and (healthy := sorted({*listed} - {victim.id})):
+                raise InvariantError("M16", f"{host.id} lists healthy members as diverged: {healthy}")
+
+        cluster.turn_checks.append(check_blame)
 
         def is_noticed() -> bool:
             return len(full) == 1 or victim.actor is None or any("diverged" in _why_not_ready(host) for host in full)

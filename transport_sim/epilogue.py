@@ -9,18 +9,22 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.machines.session_commands import plain
+from raft.machines.session_commands import MACHINE_LEVEL, plain, stamp
+from raft.members.state_comparison import PROMPT_LEVEL
 from transport_sim.checks.quorums import suffices
-from transport_sim.faults import partitions
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host, Reply
 
 from .cluster import Cluster
+from .faults import partitions
 from .recovery import HEALING_TIMEOUTS, Recovery
 
 SHARE = 0.2  # share of runs for each membership procedure; address changes happen in all runs that allow them
 INVALID_TEXTS = ("two\nlines", "x" * 256)  # as an id or an address
 BACKLOG = 60  # commands that an overloaded member receives just before its election
+
+DIVERGENCE_SHARE = 0.5  # of the runs that compare by entry count alone; all that compare on a timer get the fault
+DETECTION_S = 20  # at two entries a second, too short for the usual entry count to stand in for the timer
 
 
 class Epilogue:
@@ -33,7 +37,7 @@ class Epilogue:
         self._cluster = cluster
         self._recovery = recovery
         self._rng = cluster.rng.fork("epilogue")
-        self._timeout_us = cluster.setting.config.election_timeout_ms * 1000
+        self._timeout_us = cluster.timeout_us
 
     def run(self) -> None:
         """Run the procedures; raise `InvariantError` if the logs do not converge before each one."""
@@ -203,3 +207,29 @@ class Epilogue:
     def _wait(self, timeouts: int, done: Callable[[], bool] | None = None) -> None:
         scheduler = self._cluster.scheduler
         scheduler.run_until(scheduler.now_us + timeouts * self._timeout_us, done)
+
+
+def diverge(cluster: Cluster, members: list[Host]) -> None:
+    """Corrupt a follower. It must stop if there is a majority against it; otherwise the leader must report it."""
+    rng, setting, level = cluster.rng.fork("divergence"), cluster.setting, members[0].feature_level
+    states = {host: host.sessions.state for host in members if host.sessions is not None}
+    has_timer = setting.compare_ms and level >= PROMPT_LEVEL
+    can_compare = len(states) > 1 and level >= MACHINE_LEVEL and all(state.is_cheap() for state in states.values())
+    if setting.boards or not can_compare or not (has_timer or rng.happens(DIVERGENCE_SHARE)):
+        return
+    victim = rng.pick([host for host in states if host is not cluster.leader()])
+    cluster.allow_divergence(victim)
+    for state in () if has_timer else states.values():
+        state.every_entries = 2
+
+    def is_noticed() -> bool:
+        is_reported = any(victim.id in state.diverged for state in states.values())
+        return is_reported and (victim.actor is None or len(states) == 2)
+
+    for _ in range(DETECTION_S):
+        victim.machine._moments += 1  # again, since a snapshot from the leader repairs it
+        for host in [*states] * 2:
+            host.propose(stamp(), lambda *_: None)
+        if cluster.scheduler.run_until(cluster.scheduler.now_us + 1_000_000, is_noticed):
+            return
+    raise InvariantError("M16", f"the state of {victim.id} differs from that of the other members, and nobody notices")

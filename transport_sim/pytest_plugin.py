@@ -17,10 +17,11 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import sys
 import warnings
 from collections import Counter
 from collections.abc import Callable, Generator
-from contextlib import nullcontext
+from contextlib import ExitStack, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -114,6 +115,23 @@ def quorate_cluster(request: pytest.FixtureRequest) -> Generator[LocalCluster, N
 
 
 @pytest.fixture
+def quorate_member() -> Generator[Callable[[Any], Any], None, None]:
+    """A function that gives your program's `Member` or `AsyncMember` an empty state for this test, and returns it.
+
+    The member becomes a cluster of one in a temporary directory, and keeps its callbacks and jobs. It is started if
+    your program had started it, and closed after the test.
+    """
+    from quorate.member.fresh import fresh_state
+
+    def refresh(member: Any) -> Any:
+        stack.enter_context(fresh_state(member))
+        return member
+
+    with ExitStack() as stack:
+        yield refresh
+
+
+@pytest.fixture
 def simulation(request: pytest.FixtureRequest) -> Callable[..., list[Result]]:
     """Run a state machine and its clients under the seeds and faults that the marker `simulation` sets.
 
@@ -137,6 +155,16 @@ def simulation(request: pytest.FixtureRequest) -> Callable[..., list[Result]]:
         return results
 
     return run
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """Bypass the log's queue in a test that uses `caplog`, so that it sees each record at once."""
+    log = sys.modules.get("actors.log")
+    with pytest.MonkeyPatch.context() as patch:
+        if "caplog" in getattr(item, "fixturenames", ()) and hasattr(log, "is_direct"):
+            patch.setattr(log, "is_direct", True)
+        return (yield)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -197,7 +225,7 @@ def _run(
     is_first: bool,
 ) -> Result:
     __tracebackhide__ = True
-    from transport_sim.traces.writing import trace_file
+    from transport_sim.traces.recording import trace_file
 
     from .result import NotVaried, SimulationFailed
     from .simulation import Simulation

@@ -55,7 +55,7 @@ class Recovery:
     def __init__(self, cluster: Cluster, gone: Collection[str] = ()) -> None:
         self._cluster = cluster
         self._gone = gone
-        self._timeout_us = cluster.setting.config.election_timeout_ms * 1000
+        self._timeout_us = cluster.timeout_us
         self.settled: list[Host] = []
 
     def elect(self) -> None:

@@ -1,6 +1,6 @@
 """Picks the settings of a random run: members, limits, timeouts, network, disks and clocks.
 
-The shares below apply where the focus of the run does not decide, see `faults/focus.py`.
+The shares below apply where the focus of the run does not decide, see `fault_profile.FOCUSES`.
 """
 
 from __future__ import annotations

@@ -19,9 +19,9 @@ from raft.driver.requests import LEASE
 from raft.errors import InvalidConfig
 from raft.reads import GRACE_TIMEOUTS
 from transport_sim.checks.cost import Meter
+from transport_sim.checks.machine_conditions import check_final_states
 from transport_sim.checks.session_tables import SessionTables
-from transport_sim.faults.fault_profile import draw_climate, draw_profile
-from transport_sim.faults.focus import focus_of
+from transport_sim.faults.fault_profile import draw_climate, draw_profile, focus_of
 from transport_sim.faults.idle_period import IdlePeriods
 from transport_sim.faults.injector import Injector
 from transport_sim.faults.kinds import KINDS, format_kinds
@@ -35,29 +35,25 @@ from transport_sim.faults.targeted_faults import TargetedFaults
 from transport_sim.faults.turnover import Turnover
 from transport_sim.traces.recording import SIMULATOR_VERSION, TRACE_VERSION, Line
 from transport_sim.workloads import bank, lock_users, mirroring, pipelining
-from transport_sim.workloads.hostile_client import HostileClient
+from transport_sim.workloads.hostile_client import HostileClient, Readings
 from transport_sim.workloads.ledger import Ledger
 from transport_sim.workloads.processes import ClientProcess, Process, start_processes
-from transport_sim.workloads.readings import Readings
 from transport_sim.workloads.real_client import RealClient
 from transport_sim.workloads.store import Oracle
-from transport_sim.workloads.verdict import allowance_s
-from transport_sim.workloads.workload import Workload
+from transport_sim.workloads.workload import Workload, allowance_s
 from transport_sim.world.application import Application
 from transport_sim.world.checker_state import CommittedLost, InvariantError
-from transport_sim.world.decision_log import DecisionLog
 from transport_sim.world.host import Host
 from transport_sim.world.initial_state import write_initial_state
 from transport_sim.world.network import NetworkConditions
 from transport_sim.world.programs import LATEST
-from transport_sim.world.rng import RandomSource
+from transport_sim.world.rng import DecisionLog, RandomSource
 from transport_sim.world.stopwatch import COMPARISON, SIMULATOR
 
 from .aftermath import Aftermath
 from .cluster import Cluster, described, place_of
 from .deploys import Deploys, draw_typed
-from .divergence import diverge
-from .epilogue import Epilogue
+from .epilogue import Epilogue, diverge
 from .hash_seed_check import HashSeedCheck
 from .neighbour import draw_neighbour
 from .recovery import MAX_RECOVERY_S, Recovery
@@ -226,20 +222,15 @@ class Simulation:
         pause_us = rng.pick(pauses_us)
         self.readings = readings = Readings(self._acknowledged_commands, record)
         self.reader = HostileClient("r", scheduler, root.fork("reader"), hosts, pause_us, record, readings=readings)
-        self.operator = Operator(scheduler, root.fork("operator"), hosts, self._kinds, self.leader, record)
+        self.operator = Operator(cluster, root.fork("operator"), self._kinds)
         self._usurper: LeaseAttack | None = None
         if profile.usurper and len(members) > 2 and not hosts[0].disk.forgets:
             self._usurper = LeaseAttack(cluster, self._read_at, self._propose_to, self._pause, self._hold)
-        timeout_us = self.config.election_timeout_ms * 1000
-        self._idle_periods = IdlePeriods(scheduler, root.fork("lull"), timeout_us, self._fall_silent)
+        self._idle_periods = IdlePeriods(cluster, root.fork("lull"), self._fall_silent)
         if self.config.quiescent_timeouts and self._usurper is None:
             self._idle_periods.begin()
-        self._replacement = Replacement(
-            scheduler, root.fork("replacement"), hosts, self.checker, self.operator, self.leader, timeout_us
-        )
-        self._injector = Injector(
-            scheduler, root.fork("injector"), self.network, hosts, profile, timeout_us, self.leader, self._replacement
-        )
+        self._replacement = Replacement(cluster, root.fork("replacement"), self.operator)
+        self._injector = Injector(cluster, root.fork("injector"), profile, self._replacement)
         if profile.worst_moments or profile.themes or (profile.focus and "worst-moment" in self._kinds):
             targeted = TargetedFaults(cluster, profile, self._injector, self.operator, self._read_at, self._propose_to)
             cluster.looked_at = targeted.turn_ended
@@ -257,10 +248,7 @@ class Simulation:
             self._embed_members()
         self._lasting: Lasting | None = None
         if profile.lasting and not hosts[0].disk.forgets:
-            rng = root.fork("lasting")
-            self._lasting = Lasting(
-                scheduler, rng, self.network, hosts, self.leader, timeout_us, self._hold, profile.focus
-            )
+            self._lasting = Lasting(cluster, root.fork("lasting"), self._hold, profile.focus)
         self.deploys = Deploys(cluster, self._injector) if is_typed else None
         self.neighbour = None if user_test or is_typed else draw_neighbour(cluster, root, seconds)
         if not user_test and self._kinds == KINDS and self.neighbour is None and root.fork("malformed").happens(0.5):
@@ -323,6 +311,10 @@ class Simulation:
         of_processes = [client for process in self.processes for client in (process.caller, *process.store_clients)]
         return [*self.clients, *self.session_clients, *self.real_clients, *of_processes, *filter(None, [self.embedded])]
 
+    @property
+    def _writers(self) -> list[HostileClient | RealClient | Process]:
+        return [*self.clients, *self.session_clients, *self.real_clients, *self.processes]
+
     def _acknowledged_commands(self) -> int:
         return max([client.acknowledged_position for client in self._ledgers], default=0)
 
@@ -372,7 +364,7 @@ class Simulation:
         if self.neighbour is not None:
             self.neighbour.check()
         recovery.check_outcomes(self._ledgers, [command for client in self._ledgers for command in client.proposed])
-        self.cluster.setting.application.ended(recovery.settled)
+        check_final_states(self.cluster.setting.application, recovery.settled)
         if self.workload is not None:
             self.workload.ended(next(host.machine.store for host in recovery.settled if not host.is_witness))
         if self.deploys is not None:
@@ -394,11 +386,17 @@ class Simulation:
 
     def run(self) -> Result:
         """Run to the end, or to the first violation."""
+        thresholds = gc.get_threshold()
+        gc.set_threshold(_YOUNG_OBJECTS)
+        try:
+            return self._run()
+        finally:
+            gc.set_threshold(*thresholds)  # last, so that the next collection finds the run's objects unreachable
+
+    def _run(self) -> Result:
         violation = None
         stopwatch = self.cluster.setting.application.stopwatch
         muted = MUTED.set(self.deploys is not None)
-        thresholds = gc.get_threshold()
-        gc.set_threshold(_YOUNG_OBJECTS)
         try:
             if self._meter is None:
                 stopwatch.run(SIMULATOR, self._play)
@@ -414,7 +412,6 @@ class Simulation:
             else:
                 violation = self._violation("failure", f"failed with {described(error)}", place=place_of(error))
         finally:
-            gc.set_threshold(*thresholds)
             MUTED.reset(muted)
             self.close()
         digest = self.cluster.final_digest()
@@ -470,9 +467,9 @@ class Simulation:
 
     def _begin_upgrades(self) -> None:
         """Schedule a rolling upgrade to each later version of a user's machine."""
-        timeout_us = self.config.election_timeout_ms * 1000
+        timeout_us = self.cluster.timeout_us
         for version in range(1, self._versions):
-            rolling = RollingRestart(self.scheduler, self.hosts, timeout_us)
+            rolling = RollingRestart(self.cluster)
             self._upgrades.append(rolling)
             begin_us = int(self._seconds * 1_000_000 * version / (self._versions + 1))
             self.scheduler.after(begin_us, rolling.begin, self.hosts, True, timeout_us // 10, timeout_us)
@@ -494,14 +491,8 @@ class Simulation:
 
     def _pause(self, paused: bool) -> None:
         """Pause or resume all proposals and membership changes."""
-        for client in self.clients:
+        for client in self._writers:
             client.paused = paused
-        for session_client in self.session_clients:
-            session_client.paused = paused
-        for real_client in self.real_clients:
-            real_client.paused = paused
-        for process in self.processes:
-            process.paused = paused
         self.operator.paused = paused
 
     def _fall_silent(self, silent: bool) -> None:
@@ -541,8 +532,8 @@ class Simulation:
             return
         for host in self.hosts:
             cluster.programs.upgrade(host.id, LATEST)
-        timeout_us = self.config.election_timeout_ms * 1000
-        rolling = RollingRestart(self.scheduler, self.hosts, timeout_us)
+        timeout_us = self.cluster.timeout_us
+        rolling = RollingRestart(self.cluster)
         rolling.begin(rng.shuffle(self.hosts), rng.happens(0.7), timeout_us // 10, timeout_us)
         longest_us = self.scheduler.now_us + MAX_RECOVERY_S * 1_000_000
         self.scheduler.run_until(longest_us, lambda: not rolling.is_in_flight)
@@ -552,36 +543,22 @@ class Simulation:
         self.cluster.rng.decision_log.allow_all()
         if self.cluster.trace is not None:
             self.cluster.trace.record("heal")
-        for client in self.clients:
+        for client in self._writers:
             client.stop()
-        for session_client in self.session_clients:
-            session_client.stop()
-        for real_client in self.real_clients:
-            real_client.stop()
-        for process in self.processes:
-            process.stop()
         self.reader.stop()
         self.operator.stop()
         if self.embedded is not None:
             self.embedded.is_stopped = True
-        self._idle_periods.stop()
-        if self.neighbour is not None:
-            self.neighbour.stop()
-        if self._usurper is not None:
-            self._usurper.stop()
-        if self._lasting is not None:
-            self._lasting.stop()
-        if self.deploys is not None:
-            self.deploys.stop()
-        for rolling in self._upgrades:
-            rolling.stop()
+        for source in (self._idle_periods, self.neighbour, self._usurper, self._lasting, self.deploys, *self._upgrades):
+            if source is not None:
+                source.stop()
         self._fall_silent(False)
         self.network.network_conditions = NetworkConditions()
         self.cluster.world.disk_speed.stall = 0.0
         world = self.cluster.world
         world.busy = world.slow_restores = world.failing_snapshots = world.long_snapshots = 0.0
         self.cluster.looked_at = lambda host: None  # no more targeted faults
-        self._injector.stop(self.checker.configurations(), self.operator.waits)
+        self._injector.repair(self.checker.configurations(), self.operator.waits)
 
     def _heal(self, recovery: Recovery) -> None:
         """Heal all faults; the cluster must recover.
@@ -606,7 +583,7 @@ class Simulation:
         replaced_us = self.scheduler.now_us + MAX_RECOVERY_S * 1_000_000
         if not self.scheduler.run_until(replaced_us, lambda: self._replacement.waiting is None):
             raise InvariantError("M6", f"a lost machine was not replaced within {MAX_RECOVERY_S} s")
-        given_up_us = self.scheduler.now_us + 2 * GRACE_TIMEOUTS * self.config.election_timeout_ms * 1000
+        given_up_us = self.scheduler.now_us + 2 * GRACE_TIMEOUTS * self.cluster.timeout_us
         if not self.scheduler.run_until(given_up_us, lambda: not self.readings.unanswered):
             raise InvariantError("L1", f"a read at {self.readings.unanswered} was never answered")
         recovery.answer()

@@ -11,6 +11,7 @@ from operator import attrgetter
 from typing import Any
 
 from actors.errors import NodeStopped
+from actors.text import without_secrets
 from raft.errors import NoEffect, OutcomeUnknown, Overloaded, ProposalRefused, UsageError
 
 # Matches a secret key passed as a path. Path normalization may have removed doubled or trailing characters.
@@ -30,7 +31,8 @@ class InvalidAddress(TransportError, ValueError):
     """
 
     def __init__(self, text: object) -> None:
-        super().__init__(f"{text!r} is not an address; write host:port, for example db1.example:7000 or [::1]:7000")
+        shown = without_secrets(repr(text))
+        super().__init__(f"{shown} is not an address; write host:port, for example db1.example:7000 or [::1]:7000")
         self.text = text
 
 
@@ -91,7 +93,8 @@ class KeyFileExposed(KeyFileError):
         super().__init__(
             path,
             f"this secret key is readable by other users (mode {mode:03o}); chmod 600 it, or create a new key "
-            "(a file owned by root may be 640 or 440, if this process belongs to the file's group)",
+            "(a file owned by root may be 640 or 440, if this process belongs to the file's group); "
+            "mount a read-only file under /run/secrets, or copy it with install -m 600",
         )
 
 
@@ -194,7 +197,7 @@ class NotAdmitted(Unauthorized):
     def token(cls, node: str, key: str) -> NotAdmitted:
         """Return the error for a node that does not accept the client's token."""
         why = "its token was revoked, or comes from a retired secret; get a new one from quorate token create"
-        return cls(node, key, why)
+        return cls(node, key, f"{why} (a member older than 0.3 also rejects every reader token)")
 
     @classmethod
     def secret(cls, node: str) -> NotAdmitted:

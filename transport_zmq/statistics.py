@@ -1,12 +1,16 @@
-"""Transport counters."""
+"""Transport counters, and the rate-limited log of refused input."""
 
 from __future__ import annotations
 
+import time
 from collections import Counter
+from dataclasses import dataclass
 
-from .refusal_log import RefusalLog
+from actors.log import logger
 
-LOG_EVERY_S = 10.0  # unused here (see `refusal_log`); kept for code that imports it
+from .refusal import REMEDIES
+
+LOG_EVERY_S = 10.0  # unused here (see `EVERY_S`); kept for code that imports it
 MAX_ERRORS = 50  # error classes that are counted separately
 OTHER = "other"
 
@@ -21,6 +25,10 @@ NODE_DOWN = "node down"  # for frames that arrive while the node is down
 CLIENT_GONE = "client gone"
 SLOW_CLIENT = "client does not read"
 TOO_LATE = "too late"  # the client has stopped waiting
+
+EVERY_S = 10.0  # at most one line per reason in this interval
+AGAIN_S = (60.0, 600.0, 3600.0)  # backoff between lines about the same sender
+MAX_SENDERS = 1000
 
 
 class Statistics:
@@ -70,3 +78,41 @@ class Statistics:
         """Count a refusal under one of `refusal.REASONS`, and log it subject to the rate limit."""
         self.refused[reason] += 1
         self._log.refuse(reason, detail, source)
+
+
+@dataclass
+class _SenderRecord:
+    last_s: float  # time of the last refusal
+    lines: int = 0
+    due_s: float = 0.0
+    count: int = 0  # refusals since the last log line
+
+
+class RefusalLog:
+    """Rate-limits the log lines about refused frames and connections."""
+
+    def __init__(self) -> None:
+        self._records: dict[tuple[str, str], _SenderRecord] = {}  # by reason and sender
+        self._due_s: dict[str, float] = {}  # by reason
+
+    def refuse(self, reason: str, detail: str, source: str) -> None:
+        """Log a refusal, or count it for a later line."""
+        now_s = time.monotonic()
+        key = (reason, source.rpartition(":")[0] or source)  # ignore the port, which changes with each connection
+        told = self._records.get(key)
+        if told is None or now_s - told.last_s >= AGAIN_S[0]:  # after a pause, start over
+            if len(self._records) >= MAX_SENDERS:
+                del self._records[next(iter(self._records))]
+            told = self._records[key] = _SenderRecord(now_s)
+        told.last_s = now_s
+        told.count += 1
+        if now_s < max(told.due_s, self._due_s.get(reason, 0.0)):
+            return
+        self._due_s[reason] = now_s + EVERY_S
+        told.due_s = now_s + AGAIN_S[min(told.lines, len(AGAIN_S) - 1)]
+        more = f", {told.count:,} times since the last line" if told.lines else ""
+        told.lines += 1
+        told.count = 0
+        what = f"{reason} ({detail})" if detail else reason
+        remedy = f"; {REMEDIES[reason]}" if reason in REMEDIES else ""
+        logger.warning("refused data from {}: {}{}{}", source, what, more, remedy)

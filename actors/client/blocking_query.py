@@ -6,13 +6,13 @@ the next node. Each query carries the position from which to report changes, so 
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from actors.errors import NodeStopped
+from actors.runtime.forks import this_process
 from actors.runtime.loop import PendingResult, TimedOut, run
 from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.errors import Overloaded, RaftError, ReadFailed, TooManyReads
@@ -61,12 +61,17 @@ class Waiter:
         self._replied = self._loop.event()
         self._closed = False
         self._call_in_loop: Callable[[Callable[[], object]], object] | None = None  # set by the first query
-        self._pid = os.getpid()
+        self._process = this_process()
 
     @property
     def closed(self) -> bool:
         """Whether `close` was called."""
         return self._closed
+
+    @property
+    def is_in_process(self) -> bool:
+        """False in a forked child, which must not touch the loop that it has inherited."""
+        return self._process is this_process()
 
     def take_over(self, other: Waiter) -> None:
         """Send queries to the same state machine, or store, as another waiter."""
@@ -128,8 +133,7 @@ class Waiter:
 
     def close_soon(self) -> None:
         """Cancel the pending query when the event loop next runs. Never blocks, so a finalizer may call it."""
-        # A forked child must not touch the loop that it has inherited.
-        if self._wait is not None and self._call_in_loop is not None and self._pid == os.getpid():
+        if self._wait is not None and self._call_in_loop is not None and self.is_in_process:
             self._call_in_loop(self.close)
 
     def _to_ask(self) -> Iterator[str]:

@@ -185,12 +185,13 @@ class Requester:
                 is_cut_short = deadline.left_s < MIN_READ_S
                 try:
                     return await self.loop.outcome(self._submit(member, request), attempt_timeout_s(deadline))
-                except TimedOut:
+                except TimedOut as silence:
+                    silence.__traceback__ = None  # a reference cycle would keep the answer, which may be large
                     # A last attempt that the deadline cut short must not hide the member's earlier refusal.
                     if not is_cut_short or member not in answers:
                         answers[member] = TimedOut("no answer")
                 except (ReadFailed, NodeStopped) as failure:
-                    answers[member] = failure
+                    answers[member] = failure.with_traceback(None)
                 if not deadline.left_s:
                     raise self._unavailable("no node served the read", deadline, answers)
             await self.loop.sleep(pause.take_s())

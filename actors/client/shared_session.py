@@ -81,7 +81,7 @@ async def open_session(requester: Requester, deadline: Deadline, random_below: C
             remedy = "close sessions that you no longer need, or raise the members' --max-sessions"
         else:
             cause = f"the feature level is below {CLOSING_LEVEL}"
-            remedy = "the level rises once all members are up together, without --feature-level"
+            remedy = "the level rises once all members that have joined are up, without --feature-level"
         refusal = Unavailable("no session could be opened", deadline.timeout_s, {"the leader": cause}, remedy)
         await requester.loop.sleep(pause.take_s())
         if not deadline.left_s:

@@ -58,8 +58,9 @@ class GilWatch:
             self._busy_reported_s = now_s
             logger.warning(
                 "other threads have kept the GIL busy for {:g} s, which delays this member's calls; move CPU-bound "
-                "work to another process. Running threads: {}",
+                "work to another process{}. Running threads: {}",
                 BUSY_S,
+                ", or set switch_interval_us=500" if sys.getswitchinterval() > 0.001 else "",
                 self._running_threads(),
             )
 

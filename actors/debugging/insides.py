@@ -30,7 +30,7 @@ def of_node(node: Node, now_ms: int, alarm_ms: int | None) -> dict[str, Any]:
         "next": node.deadline,
         "role": node.role.deadline,
         "reads": node.reads.deadline,
-        "eligibility": node.eligibility.deadline,
+        "eligibility": getattr(node.eligibility.bootstrapper, "deadline", None),
         "transfer": None if node.transfer is None else node.transfer.deadline,
     }
     return {

@@ -28,6 +28,7 @@ from gevent import get_hub
 
 from actors.log import logger
 from actors.logging.stack import stack_of
+from actors.runtime.forks import on_fork
 from actors.runtime.native_threads import NativeEvent, original, start_thread
 
 from .gil_watch import GilWatch
@@ -47,6 +48,7 @@ MAX_POLLS = 400  # ten seconds of fast polling
 COMPUTING, WAITING, STARVED, PAUSED = "computing", "waiting", "starved", "paused"
 
 _watches: dict[LoopWatch, int] = {}  # the open watches, and the ids of their loops' threads
+on_fork(_watches.clear)  # a child's threads reuse those ids
 
 
 class Usage(NamedTuple):

@@ -8,19 +8,19 @@ loop and gets a new one.
 from __future__ import annotations
 
 import gc
-import os
 import threading
 from typing import Any
 
 import gevent.hub
-from gevent import get_hub, getcurrent, monkey
-from gevent._hub_local import set_hub
+from gevent import getcurrent, monkey
+from gevent._hub_local import get_hub_if_exists, set_hub
 from gevent.hub import Hub
 from greenlet import greenlet
 
 from actors.errors import WrongThread
 
-_process = object()  # a token that is unique to this process
+from .forks import on_fork, this_process
+
 _open: set[Affinity] = set()  # open clusters and clients, in all threads
 _abandoned: list[Any] = []  # hubs inherited across a fork; garbage-collecting one would run it again
 
@@ -37,23 +37,23 @@ class Affinity:
 
     def __init__(self, what: str) -> None:
         self._what = what
-        self._process = _process
+        self._process = this_process()
         self.thread = main_greenlet()
         _open.add(self)
 
     @property
     def is_forked(self) -> bool:
         """Whether the caller is in a fork of the owning process."""
-        return self._process is not _process
+        return self._process is not this_process()
 
     @property
     def is_here(self) -> bool:
         """Whether the caller is in the owning thread and process."""
-        return self._process is _process and main_greenlet() is self.thread
+        return self._process is this_process() and main_greenlet() is self.thread
 
     def check(self) -> None:
         """Raise `WrongThread` if the caller is in another thread or process."""
-        if self._process is not _process:
+        if self._process is not this_process():
             raise WrongThread(None, self._what)
         if main_greenlet() is not self.thread:
             raise WrongThread(threading.current_thread().name, self._what)
@@ -80,11 +80,6 @@ def main_greenlet() -> Any:
     return greenlet
 
 
-def this_process() -> object:
-    """Return a token that identifies this process; it differs after a fork."""
-    return _process
-
-
 def _take_over(abandoned: Any, fresh: Any) -> None:
     """After a fork, move the inherited gevent loop to a new hub, without the parent's watchers and callbacks."""
     loop = fresh.loop
@@ -99,14 +94,15 @@ def _take_over(abandoned: Any, fresh: Any) -> None:
 
 
 def _begin_in_child() -> None:
-    global _process
-    _process = object()
     current, main = getcurrent(), main_greenlet()
-    is_inhabited = any(home.thread is main for home in _open)
-    _open.clear()
-    if not is_inhabited:
-        return  # gevent is used only by other code, which may call gevent.reinit itself
-    abandoned: Any = get_hub()
+    inherited = [home for home in _open.copy() if home.is_forked]
+    _open.difference_update(inherited)
+    abandoned: Any = get_hub_if_exists()
+    if abandoned is None or abandoned.loop is None:
+        return
+    if not any(home.thread is main for home in inherited):
+        abandoned.loop.reinit()  # only the host's greenlets run here, but they must not share the parent's wake-ups
+        return
     _abandoned.append(abandoned)
     if abandoned.loop.default and monkey.is_module_patched("subprocess"):
         # gevent's `subprocess` works only with the default loop, so the new hub must reuse it.
@@ -120,4 +116,4 @@ def _begin_in_child() -> None:
         current.parent = fresh  # control passes to the parent when a greenlet exits
 
 
-os.register_at_fork(after_in_child=_begin_in_child)
+on_fork(_begin_in_child, in_forking_thread=True)

@@ -3,7 +3,7 @@
     background.call(lambda: client.get("greeting"))
 
 Each process has at most one, started on first use. It holds the connections of clients that are shared between threads,
-and can host clusters. A forked child starts its own.
+and can host clusters. A forked child starts its own. Whatever other threads want from it is `Work` in its one queue.
 """
 
 from __future__ import annotations
@@ -12,9 +12,12 @@ import atexit
 import os
 import sys
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from contextvars import copy_context
+from functools import partial
+from itertools import groupby
+from operator import itemgetter
 from typing import Any, Protocol, TypeVar
 
 import gevent
@@ -24,13 +27,17 @@ from gevent.event import Event
 
 from raft.errors import PortableError
 
+from .forks import on_fork, this_process
+from .gevent_actor import GeventFuture
 from .guarded_loop import may_switch
 from .loop import Stop, TimedOut
-from .native_threads import MAX_WAIT_S, new_lock, start_thread
+from .native_threads import MAX_WAIT_S, original, start_thread
 
 T = TypeVar("T")
 
 END_S = 1.0  # how long process exit waits for the thread
+
+_new_lock = original("_thread", "allocate_lock")  # looked up once, because every call needs one
 
 
 class Late(TimedOut, PortableError):
@@ -45,35 +52,23 @@ class Late(TimedOut, PortableError):
         self.has_begun = has_begun
 
 
-def call(function: Callable[[], T], timeout: float | None = None) -> T:
+def call(function: Callable[[], T], timeout: float | None = None, *, must_finish: bool = False) -> T:
     """Run a function in the background thread, and return its result or raise its error.
 
     The function runs in its own greenlet and may make gevent calls that block. If the caller's thread uses gevent, its
     other greenlets run in the meantime, unless `may_switch` forbids it. If the caller is interrupted, for example by
-    Ctrl-C, the function is killed at its next wait. In the background thread itself, this simply calls the function.
+    Ctrl-C, the function is killed at its next wait, unless it `must_finish`. In the background thread itself, this
+    simply calls the function.
 
     Raises:
         Late: there was no result within `timeout` seconds. The function is killed at its next wait.
     """
-    if sys.is_finalizing():  # no other thread can run any more
-        raise Late(timeout, has_begun=False)
-    thread = _running()
-    if thread.is_here():
+    if is_here():
         return function()
-    work = _Work(function, new_alarm())
-    try:
-        thread.do(work.start)
-        if not work.alarm.wait(timeout):
-            raise Late(timeout, has_begun=not work.take())
-    except BaseException:
-        thread.do(work.stop)
-        raise
-    if work.error is not None:
-        try:
-            raise work.error
-        finally:
-            del work  # break the reference cycle through the traceback
-    result: T = work.result
+    work = Function(function, must_finish=must_finish)
+    if not work.run(timeout):
+        raise Late(timeout, work.abandon())
+    result: T = work.take_result()
     return result
 
 
@@ -83,15 +78,14 @@ def spawn(function: Callable[[], object]) -> Stop:
     Returns:
         A thread-safe, idempotent function that kills the greenlet.
     """
-    thread = _running()
-    work = _Work(function, None)
-    thread.do(work.start)
-    return lambda: thread.do(work.stop)
+    work = _Detached(function)
+    work.submit()
+    return work.abandon
 
 
 def is_here() -> bool:
     """Whether the caller runs in the background thread."""
-    return bool(_current) and _current[0].is_here()
+    return bool(_current) and _current[0].hub is get_hub_if_exists()
 
 
 def waits_by_gevent() -> bool:
@@ -119,20 +113,21 @@ class _BlockingAlarm:
     """A cross-thread signal whose `wait` blocks the whole thread."""
 
     def __init__(self) -> None:
-        self._lock = new_lock()
+        self._lock = _new_lock()
         self._lock.acquire()
 
     def ring(self) -> None:
         self._lock.release()
 
     def wait(self, timeout: float | None) -> bool:
-        return self._lock.acquire(timeout=MAX_WAIT_S if timeout is None else min(timeout, MAX_WAIT_S))
+        return bool(self._lock.acquire(timeout=MAX_WAIT_S if timeout is None else min(timeout, MAX_WAIT_S)))
 
 
 class _GeventAlarm:
     """A cross-thread signal whose `wait` yields to other greenlets."""
 
     def __init__(self) -> None:
+        this_process()  # an inherited event loop would share its wake-ups with the parent
         self._rung = Event()
         self._bell: Any = get_hub().loop.async_()
         self._bell.start(self._on_ring)
@@ -152,62 +147,147 @@ class _GeventAlarm:
         self._rung.set()
 
 
-class _Work:
-    """A function call submitted to the background thread, which calls `start` and `stop`."""
+class Work(GeventFuture[Any]):
+    """Something to do in the background thread, and the future for its outcome. Any thread may wait for it.
 
-    def __init__(self, function: Callable[[], object], alarm: _Alarm | None) -> None:
-        self.error: BaseException | None = None
-        self.result: Any = None
-        self._alarm = alarm
-        self._function = function
-        self._context = copy_context()
-        self._greenlet: Any = None
-        self._untaken = [None]
+    Attributes:
+        cancel: set by the background thread if the work runs in a greenlet, which it kills.
+        must_finish: whether an interrupted caller waits for the work instead of abandoning it, in order to undo it.
+    """
 
-    def take(self) -> bool:
-        """Claim this call atomically; only the first caller gets True. The function runs only if `_run` wins."""
-        try:
-            self._untaken.pop()
-        except IndexError:
-            return False
-        return True
+    cancel: Stop | None = None
+    must_finish = False
+    _is_abandoned = False
+    _thread: _Thread | None = None
+    _alarms: list[_Alarm] | None = None  # one for each waiting caller; most calls of a pipeline have none
 
     @property
-    def alarm(self) -> _Alarm:
-        """The signal that fires when the function has finished."""
-        assert self._alarm is not None
-        return self._alarm
+    def starter(self) -> Callable[[Sequence[Any]], None]:
+        """The function that starts this work, together with all that is queued next to it and has the same one."""
+        raise NotImplementedError
 
-    def start(self) -> None:
-        self._greenlet = gevent.spawn(self._run)
+    def submit(self) -> None:
+        """Queue the work."""
+        if not sys.is_finalizing():  # no other thread can run any more
+            self._thread = _running()
+            self._thread.queue(self.starter, self)
 
-    def stop(self) -> None:
-        if self._greenlet is not None:  # an interrupt may come just before `start` was queued
-            self._greenlet.kill(block=False)
-
-    def _run(self) -> None:
-        if not self.take():
-            return
-        if self._alarm is None:
-            self._context.run(self._function)
-            return
+    def run(self, timeout: float | None) -> bool:
+        """Queue the work and wait for it; return False on timeout. If the caller is interrupted, abandon it."""
         try:
-            self.result = self._context.run(self._function)
-        except BaseException as error:
-            self.error = error
-        self._alarm.ring()
+            self.submit()
+            return self.wait(timeout)
+        except BaseException:
+            if self.abandon() and self.must_finish:
+                self.wait(None)
+            raise
+
+    def begin(self) -> bool:
+        """Record that the work takes effect from now on; return False if it must not, because it was abandoned."""
+        # `setdefault` is atomic, so this and `abandon` agree on which came first.
+        return bool(vars(self).setdefault("_has_begun", True)) and (self.must_finish or not self._is_abandoned)
+
+    def abandon(self) -> bool:
+        """Stop the work at its next wait, and return whether it has begun. If not, it never will."""
+        has_begun: bool = vars(self).setdefault("_has_begun", False)
+        self._is_abandoned = True
+        if has_begun and self._thread is not None and not self.must_finish:
+            self._thread.queue(_cancel_all, self)
+        self._ring()
+        return has_begun
+
+    def finish(self, error: BaseException | None, result: Any) -> None:
+        """Set the outcome, and wake the callers."""
+        self._settle(result, error)
+
+    def take_result(self) -> Any:
+        """Like `get`, for the only caller. It breaks the reference cycle through an error's traceback."""
+        try:
+            return self.get()
+        finally:
+            self._error = None
+
+    def wait(self, timeout: float | None) -> bool:
+        """Wait for the outcome; return False on timeout."""
+        if not self._is_set and not sys.is_finalizing():
+            alarm = new_alarm()
+            alarms = vars(self).setdefault("_alarms", [])
+            alarms.append(alarm)
+            if self.is_done:  # just now, so `finish` may have missed the alarm
+                self._ring()
+            if not alarm.wait(None if timeout is None else max(0.0, timeout)):
+                with suppress(ValueError):  # another thread is ringing it
+                    alarms.remove(alarm)
+                    alarm.ring()
+        return self._is_set
+
+    def _settle(self, value: Any, error: BaseException | None) -> None:
+        try:
+            super()._settle(value, error)
+        finally:  # even if the callback of `when_done` raises
+            if self._alarms:
+                self._ring()
+
+    def _ring(self) -> None:
+        while self._alarms:
+            try:
+                self._alarms.pop().ring()
+            except IndexError:  # another thread has taken the last one
+                return
+
+
+class Function(Work):
+    """Work that calls a function in a greenlet of its own, with the caller's context variables."""
+
+    def __init__(self, function: Callable[[], object], *, must_finish: bool = False) -> None:
+        self._function, self._context = function, copy_context()
+        self.must_finish = must_finish
+
+    @property
+    def starter(self) -> Callable[[Sequence[Any]], None]:
+        return _spawn_all
+
+    def perform(self) -> None:
+        """Call the function in this greenlet, and set the outcome."""
+        if self.begin():
+            try:
+                result = self._context.run(self._function)
+            except BaseException as error:
+                self.finish(error, None)
+            else:
+                self.finish(None, result)
+
+
+class _Detached(Function):
+    """Nobody waits for it, so gevent prints its errors."""
+
+    def perform(self) -> None:
+        if self.begin():
+            self._context.run(self._function)
+
+
+def _spawn_all(works: Sequence[Function]) -> None:
+    for work in works:
+        work.cancel = partial(gevent.spawn(work.perform).kill, block=False)
+
+
+def _cancel_all(works: Sequence[Work]) -> None:
+    for work in works:
+        if work.cancel is not None:
+            work.cancel()
 
 
 class _Thread:
     """The background thread and its event loop."""
 
     def __init__(self) -> None:
-        self._orders: deque[Callable[[], object]] = deque()
-        self._hub: Any = None
+        self._queue: deque[tuple[Callable[[Sequence[Any]], object], Work | None]] = deque()
+        self.pid = os.getpid()
+        self.hub: Any = None
         self._bell: Any = None  # signaled by other threads when they queue a call
         self._is_over: Any = None
         self._problem: BaseException | None = None  # why the event loop could not be created
-        self._started, self._ended = new_lock(), new_lock()
+        self._started, self._ended = _new_lock(), _new_lock()
         self._started.acquire()
         self._ended.acquire()
         start_thread(self._serve)
@@ -215,24 +295,21 @@ class _Thread:
         if self._problem is not None:
             raise self._problem
 
-    def is_here(self) -> bool:
-        return get_hub_if_exists() is self._hub
-
-    def do(self, order: Callable[[], object]) -> None:
-        """Queue a call on the thread's event loop. Calls run in order, and must not block."""
-        self._orders.append(order)
-        self._bell.send()
+    def queue(self, function: Callable[[Sequence[Any]], object], work: Work | None) -> None:
+        """Have the thread's event loop pass work to a function, which must not block. The order is kept."""
+        self._queue.append((function, work))
+        self._bell.send()  # this wakes the thread only if no wake-up is pending
 
     def end(self) -> None:
         """Stop the thread, and wait briefly for it to exit."""
-        self.do(self._is_over.set)
+        self.queue(lambda _: self._is_over.set(), None)
         self._ended.acquire(timeout=END_S)
 
     def _serve(self) -> None:
         try:
-            self._hub = get_hub()
-            self._bell = self._hub.loop.async_()
-            self._bell.start(self._run_orders)
+            self.hub = get_hub()
+            self._bell = self.hub.loop.async_()
+            self._bell.start(self._take)
             self._is_over = Event()
         except BaseException as problem:
             self._problem = problem
@@ -242,16 +319,26 @@ class _Thread:
         self._is_over.wait()
         self._ended.release()
 
-    def _run_orders(self) -> None:
-        while self._orders:
-            self._orders.popleft()()
+    def _take(self) -> None:
+        # No more than is queued now, since callers may add work as fast as it is taken.
+        taken = [self._queue.popleft() for _ in range(len(self._queue))]
+        for function, group in groupby(taken, itemgetter(0)):
+            try:
+                function([work for _, work in group])
+            except Exception:  # the rest belongs to other callers
+                self.hub.handle_error(function, *sys.exc_info())
 
 
+at_exit: list[Callable[[], object]] = []  # called after the host's exit handlers, while the thread still runs
 _current: list[_Thread] = []  # the first is this process's thread
 _abandoned: list[_Thread] = []  # inherited from parent processes; their greenlets must not be collected
 
 
 def _running() -> _Thread:
+    for thread in _current:
+        if thread.pid == os.getpid():  # cheaper than `this_process`, and every call comes this way
+            return thread
+    this_process()  # a forked child forgets the thread of its parent
     if not _current:
         # No lock: a signal handler that interrupted its holder would deadlock. The loser of a race stops its thread.
         new = _Thread()
@@ -278,10 +365,13 @@ class _Shutdown:
         pass
 
     def __del__(self) -> None:
+        this_process()
+        while at_exit:
+            at_exit.pop()()
         if _current:
             _current[0].end()
             _current.clear()
 
 
-os.register_at_fork(after_in_child=_begin_in_child)
+on_fork(_begin_in_child)
 atexit.register(_Shutdown())

@@ -30,7 +30,9 @@ from actors.log import logger
 from actors.logging.stack import MAX_CALLS, innermost, users_calls
 from actors.text import text_of
 
+from .forks import on_fork
 from .loop import TimedOut
+from .native_threads import original
 from .references import BareRef
 
 T = TypeVar("T")
@@ -67,7 +69,7 @@ class GeventFuture(Future[T]):
         """
         if self._get_hook is not None:
             return super().get(timeout=timeout)
-        if not self._is_set and not self._wait(timeout):
+        if not self._is_set and not self.wait(timeout):
             raise _NoValue(f"{timeout} seconds")
         if self._error is not None:
             raise self._error
@@ -109,7 +111,12 @@ class GeventFuture(Future[T]):
         else:
             self._when_done = action
 
-    def _wait(self, timeout: float | None) -> bool:
+    @property
+    def is_done(self) -> bool:
+        """Whether the future has a value or an exception."""
+        return self._is_set
+
+    def wait(self, timeout: float | None) -> bool:
         """Wait for a value; return False on timeout."""
         # Equivalent to a gevent event with a timeout, but twice as fast; every blocking call waits here.
         hub = get_hub()
@@ -151,37 +158,38 @@ class GeventInbox:
     """An actor's FIFO queue. It holds pykka envelopes, and bare (unwrapped) messages that need no reply.
 
     Attributes:
+        items: the queued messages, oldest first.
         may_wait: returns whether a message can be queued without waking the actor.
     """
 
     def __init__(self) -> None:
         self.may_wait: Callable[[Any], bool] = _never
-        self._items: deque[Any] = deque()
+        self.items: deque[Any] = deque()
         self._waiting: Any = None  # the greenlet waiting for a message
 
     def put(self, item: Any, /) -> None:
         """Add an envelope or a bare message at the end; never blocks."""
-        self._items.append(item)
+        self.items.append(item)
         if self._waiting is not None and not self.may_wait(item):
             self._wake()
 
     def put_all(self, messages: Iterable[Any]) -> None:
         """Add bare messages, which need no reply, at the end; never blocks."""
-        self._items.extend(messages)
+        self.items.extend(messages)
         self._wake()
 
     def get(self) -> Any:
         """Remove and return the oldest item; wait if there is none."""
-        while not self._items:
+        while not self.items:
             self.wait()
-        return self._items.popleft()
+        return self.items.popleft()
 
     def empty(self) -> bool:
-        return not self._items
+        return not self.items
 
     def wait(self) -> None:
         """Yield to other greenlets at least once, then wait until there is a message."""
-        if self._items:
+        if self.items:
             gevent.sleep(0)
             return
         # Like a gevent event, but faster because it has a single waiter; this runs for every batch.
@@ -193,11 +201,11 @@ class GeventInbox:
 
     def kinds(self) -> dict[str, int]:
         """Count the queued messages by type."""
-        messages = [item.message if type(item) is Envelope else item for item in self._items]
+        messages = [item.message if type(item) is Envelope else item for item in self.items]
         return dict(Counter(type(message).__name__ for message in messages))
 
     def __len__(self) -> int:
-        return len(self._items)
+        return len(self.items)
 
     def _wake(self) -> None:
         waiting, self._waiting = self._waiting, None
@@ -305,13 +313,13 @@ class GeventActor(Actor):
 
     def _turn(self) -> None:
         stop = None
-        inbox = self.actor_inbox
+        items = self.actor_inbox.items
         try:
             until_s = self._until_s = time.monotonic() + MAX_TURN_S
-            for taken in range(min(len(inbox), MAX_TURN_MESSAGES)):
+            for taken in range(min(len(items), MAX_TURN_MESSAGES)):
                 if taken and time.monotonic() > until_s:
                     break  # the next batch handles the remaining messages
-                item = inbox.get()
+                item = items.popleft() if items else self.actor_inbox.get()  # after `crash`, waits to be killed
                 if type(item) is not Envelope:
                     self.on_receive(item)
                 elif isinstance(item.message, _ActorStop):
@@ -386,3 +394,10 @@ def describe(error: BaseException | None, *, with_text: bool = True) -> str:
     notes = getattr(error, "__notes__", None) if with_text else None
     noted = ", ".join(map(text_of, notes)) + ": " if isinstance(notes, list) and notes else ""
     return f"{text} ({noted}{way})"
+
+
+def _begin_in_child() -> None:
+    ActorRegistry._actor_refs_lock = original("_thread", "RLock")()  # another thread may have held it at the fork
+
+
+on_fork(_begin_in_child)

@@ -12,6 +12,8 @@ from collections.abc import Callable
 from importlib import import_module
 from typing import Any, Protocol
 
+from raft.errors import UsageError
+
 MAX_WAIT_S = 1e6  # locks reject infinite and very large timeouts
 
 
@@ -30,8 +32,33 @@ class NativeLock(Protocol):
 
 
 def start_thread(function: Callable[..., object], *arguments: Any) -> None:
-    """Call a function in a new daemon thread."""
-    original("_thread", "start_new_thread")(function, arguments)
+    """Call a function in a new daemon thread; raise `UsageError` under eventlet, where it would hang the program."""
+    eventlet = sys.modules.get("eventlet.patcher")
+    if eventlet is not None and eventlet.is_monkey_patched("thread"):
+        raise UsageError("Quorate needs real threads, which eventlet has replaced; use gevent, threads or asyncio")
+    hub = host_hub()
+
+    def run() -> None:
+        _this_thread.host_hub = hub
+        function(*arguments)
+
+    original("_thread", "start_new_thread")(run, ())
+
+
+def is_own_thread() -> bool:
+    """Whether `start_thread` has started the caller's thread."""
+    return hasattr(_this_thread, "host_hub")
+
+
+def host_hub() -> Any:
+    """Return the main thread's gevent hub if the program's threads are greenlets on it, or else None."""
+    if is_own_thread():
+        return _this_thread.host_hub
+    monkey = sys.modules.get("gevent.monkey")
+    if monkey is None or not monkey.is_module_patched("threading"):
+        return None
+    hub = sys.modules["gevent"].get_hub()
+    return hub if hub.main_hub else None
 
 
 def new_lock() -> NativeLock:
@@ -49,6 +76,9 @@ def original(module: str, name: str) -> Any:
     """Return the original standard library function or class, even if gevent has patched it."""
     monkey = sys.modules.get("gevent.monkey")
     return getattr(import_module(module), name) if monkey is None else monkey.get_original(module, name)
+
+
+_this_thread = original("_thread", "_local")()
 
 
 class NativeEvent:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Callable
 from typing import Any
 
 from gevent import get_hub
@@ -87,11 +88,15 @@ class ClusterClock:
 class GeventTimer:
     """A gevent timer that sends a `Tick` to one actor.
 
+    Args:
+        postpone: called when the timer fires; if it returns True, no `Tick` is sent.
+
     Attributes:
         deadline_ms: the latest deadline, which may have passed; None if cancelled.
     """
 
-    def __init__(self, mailbox: ActorRef[Any], clock: Clock) -> None:
+    def __init__(self, mailbox: ActorRef[Any], clock: Clock, postpone: Callable[[], bool] = bool) -> None:
+        self._postpone = postpone
         self.deadline_ms: int | None = None
         self._mailbox = mailbox
         self._clock = clock
@@ -104,7 +109,11 @@ class GeventTimer:
         delay_ms = max(0, deadline_ms - self._clock.now_ms())
         self._timer = get_hub().loop.timer(delay_ms / 1000)
         # The loop reads its clock once per iteration; without the update the timer would fire early.
-        self._timer.start(self._mailbox.tell, Tick(), update=True)
+        self._timer.start(self._fire, update=True)
+
+    def _fire(self) -> None:
+        if not self._postpone():
+            self._mailbox.tell(Tick())
 
     def cancel(self) -> None:
         self.deadline_ms = None

@@ -29,10 +29,9 @@ from raft.storage.snapshots import PART, counted
 from raft.storage.store import create_from
 
 from .backup_file import BackupFile, opened_backup, path_of, path_or_stream
-from .new_cluster import MachineFailed, NewCluster, load
+from .new_cluster import MachineFailed, NewCluster, Saved, load
 from .ownership import DirectoryInTheWay, check_is_vacant, names_a_folder
 from .real_disk import WritableDirectory, make_directory, sync_directory
-from .store_section import Saved
 
 ProgressCallback = Callable[[int, int], object]
 """A progress callback, called with (bytes done, total bytes)."""

@@ -11,10 +11,13 @@ space: saving a local snapshot waits without delaying other work, and a download
 from __future__ import annotations
 
 import errno
+import os
 import secrets
+import stat
 import time
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from operator import itemgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -22,6 +25,7 @@ import gevent
 from gevent.event import AsyncResult
 from pykka import ActorRef
 
+from actors.log import logger
 from actors.metrics.registry import Histogram
 from actors.runtime.native_threads import NativeEvent
 from raft.driver.actor import StorageBroke
@@ -35,16 +39,15 @@ from raft.storage.disk import CREATE, SYNC
 from raft.storage.files import BALLAST
 from raft.storage.identity import Identity, read_identity
 from raft.storage.log import SEGMENT_BYTES
+from raft.storage.recovery import Recovered
 from raft.storage.store import Store
 
 from . import first_limits, skipped, transfers
 from .alarms import Alarm, LoopAlarms
 from .batches import Batches
-from .disk_latency import DiskLatency
 from .ownership import delete_stored
 from .policy import ALWAYS, NEVER, SyncPolicy
 from .real_disk import RealDisk, needing_space, problem_of
-from .recovery_log import log_recovery, warn_if_exposed
 from .space import RETRY_S, Reserve, carry_out, is_small
 from .transfers import StoredContent, content_in_directory
 from .worker import Worker
@@ -53,6 +56,19 @@ if TYPE_CHECKING:
     from raft.storage.disk import Operations
 
 CHECK_US = 1_000_000  # how often to check that the files are still in the directory
+
+QUICK_S = 0.001
+"""The maximum average latency of a fast disk. A round trip to a thread takes a quarter of this."""
+ALONE_S = 0.0025
+"""Like `QUICK_S`, for single-entry writes, during which the loop has little else to do."""
+STALL_S = 0.02
+"""A write this slow is a stall, and raises the number of consecutive fast writes required."""
+AVERAGED_WRITES = 16
+"""The window of the moving average; on a busy host, individual writes are slow by chance."""
+QUICK_WRITES = 32
+"""The minimum number of consecutive fast writes before the next is expected to be fast."""
+MAX_QUICK_WRITES = 1 << 16
+"""The cap on the number of consecutive fast writes required."""
 
 
 class DirectoryStorage:
@@ -67,10 +83,10 @@ class DirectoryStorage:
         may_wait: whether the event loop may block on a fast disk. Set it only if the loop serves no other member.
         limits: the session limits that apply at the start of the log. The directory stores them for later starts,
             unless it already has stored limits (see `first_limits`). None if the limits can never change.
+        fsyncs: records the seconds taken to write and sync each batch.
 
     Attributes:
         store: the stored data; None until `load`.
-        fsyncs: an optional histogram that records the seconds taken to write and sync each batch.
     """
 
     def __init__(
@@ -83,11 +99,12 @@ class DirectoryStorage:
         segment_bytes: int = SEGMENT_BYTES,
         may_wait: bool = False,
         limits: SessionLimits | None = None,
+        fsyncs: Histogram | None = None,
     ) -> None:
         self.directory = directory
         self.policy = policy
         self.store: Store | None = None
-        self.fsyncs: Histogram | None = None
+        self.fsyncs = fsyncs
         self.skipped: dict[int, int] = {}  # see `skipped.py`; set by `load`
         self._node = node
         self._is_witness = is_witness
@@ -252,7 +269,7 @@ class DirectoryStorage:
             return operations
         if self.policy is not ALWAYS and _syncs(operations):
             return operations  # fast unsynced writes say nothing about sync latency
-        left: Operations = self._unless_failed(lambda: self._carry_out_timed(operations))
+        left: Operations = self._unless_failed(partial(self._carry_out_timed, operations))
         return left
 
     def _carry_out_timed(self, operations: Operations) -> Operations:
@@ -417,4 +434,73 @@ class DirectoryStorage:
 
 
 def _syncs(operations: Operations) -> bool:
-    return SYNC in [operation[0] for operation in operations]
+    return SYNC in map(itemgetter(0), operations)
+
+
+class DiskLatency:
+    """Predicts from recent disk latencies whether the next write will be fast enough to run inline.
+
+    Each stall doubles the number of consecutive fast writes required; the requirement halves again after sixteen times
+    that many fast writes. The event loop therefore soon stops blocking on a disk that stalls occasionally.
+
+    Args:
+        alone: whether the writes hold a single entry each, which selects the threshold `ALONE_S` over `QUICK_S`.
+    """
+
+    def __init__(self, alone: bool = False) -> None:
+        self._alone = alone
+        self._quick_writes = 0  # consecutive fast writes
+        self._required = QUICK_WRITES
+        self._average_s = 0.0  # average write latency, excluding stalls
+
+    @property
+    def is_quick(self) -> bool:
+        return self._quick_writes >= self._required
+
+    def record(self, seconds: float) -> None:
+        if seconds >= STALL_S:
+            self._quick_writes = 0
+            self._required = min(2 * self._required, MAX_QUICK_WRITES)
+            return
+        self._average_s += (seconds - self._average_s) / AVERAGED_WRITES
+        if self._average_s > (ALONE_S if self._alone else QUICK_S):
+            self._quick_writes = 0
+            return
+        self._quick_writes += 1
+        if self._required > QUICK_WRITES and self._quick_writes >= 16 * self._required:
+            self._required //= 2
+            self._quick_writes = self._required
+
+
+# Log messages about what a member finds in its data directory when it starts (contract D1).
+
+
+def warn_if_exposed(node: str, directory: Path) -> None:
+    """Log a warning if other users may write to a data directory, since a member trusts what it reads there.
+
+    The member starts anyway, because container volumes are often world-writable. A root-owned directory may be
+    group-writable if this process belongs to the group, because that is how Kubernetes shares volumes (fsGroup).
+    """
+    status = directory.stat()
+    is_shared_by_root = status.st_uid == 0 and status.st_gid in (os.getegid(), *os.getgroups())
+    if status.st_mode & stat.S_IWOTH or (status.st_mode & stat.S_IWGRP and not is_shared_by_root):
+        logger.warning(
+            "node {}: other users may write to {} (mode {:03o}) and change the stored data; run chmod 700 on it",
+            node, directory, stat.S_IMODE(status.st_mode),
+        )  # fmt: skip
+
+
+def log_recovery(node: str, directory: Path, recovered: Recovered) -> None:
+    """Log the torn write that was dropped after a crash, and any damaged snapshots that were skipped."""
+    if recovered.torn_tail is not None:
+        name, offset, size = recovered.torn_tail
+        logger.warning(
+            "node {}: dropped an unfinished write, left by a crash, from the end of the log: {:,} bytes at offset {:,} "
+            "of {}",
+            node, size, offset, directory / name,
+        )  # fmt: skip
+    for damage in recovered.passed_over:
+        logger.error(
+            "node {}: {} is damaged at offset {:,} ({}); using an older snapshot or the log instead",
+            node, directory / damage.file, damage.offset, damage.reason,
+        )  # fmt: skip

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import inspect
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TypeGuard
 
 from actors.errors import ReplayDiffers
@@ -21,24 +21,28 @@ from actors.machine import is_store, make_machine, with_sessions
 from actors.runtime.gevent_actor import describe
 from raft.errors import FatalError, InvalidConfig, MachineDiffers
 from raft.features import FEATURE_LEVEL
+from raft.machines import sections
 from raft.machines.kv import KeyValue
 from raft.machines.kv_commands import MalformedCommand, OutOfBounds
 from raft.machines.kv_history import FIRST_REVISION
+from raft.machines.machine_version import take_header
 from raft.machines.protocols import NumberingMachine, SnapshotMachine, StateMachine
 from raft.machines.session_commands import STORE_LEVEL
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SnapshotSessionMachine
-from raft.machines.snapshot_reader import MalformedSnapshot
+from raft.machines.side_store import SECTION, new_store
+from raft.machines.snapshot_reader import MalformedSnapshot, Reader
 from raft.members.recovery import found_new_cluster_with_a_backup
 from raft.members.tenure import restored_cluster_id
 from raft.snapshot import Snapshot
 from raft.storage.errors import DamagedStorage, StorageError
 from raft.storage.identity import Identity
 
-from .store_section import Saved, outline, with_store_skipped
-
 EPOCH_S = 1_577_836_800  # 2020-01-01 UTC
 MAX_FLOOR = 1 << 52  # reached in 2162; leaves room below 2**53, where JSON readers and floats begin to round
+
+Saved = Callable[[], Iterable[bytes]]
+"""Returns the content of a snapshot; may be called more than once."""
 
 
 class MachineFailed(StorageError):
@@ -214,3 +218,49 @@ def load(machine: NumberingMachine | SnapshotMachine, saved: Saved) -> SnapshotS
 
 def _can_skip_numbers(machine: StateMachine) -> TypeGuard[NumberingMachine]:
     return all(callable(getattr(machine, method, None)) for method in ("skip_numbers", "snapshot", "restore"))
+
+
+# Advances the revisions and lease ids of the store beside a state machine, in a snapshot and without that machine.
+
+
+def outline(saved: Saved) -> tuple[str, bool]:
+    """Return the name of a snapshot's state machine, empty if it has none, and whether a store is saved beside it.
+
+    Raises:
+        ValueError: the content is not a snapshot.
+    """
+    reader = Reader(saved())
+    _, machine = take_header(reader)
+    return machine, any(name == SECTION for name, _ in sections.decode(reader))
+
+
+def with_store_skipped(saved: Saved, count: int, floor: int) -> Saved:
+    """Return the content after its store has skipped some numbers; the rest is copied as it is.
+
+    A snapshot without a store gets an empty one, because the lost cluster may have begun to use it after the backup.
+
+    Raises:
+        ValueError: a section is malformed, or the store has too few numbers left.
+    """
+    reader = Reader(saved())
+    header, _ = take_header(reader)
+    store = new_store()
+    others = {}
+    for name, chunks in sections.decode(reader):
+        if name == SECTION:
+            store.restore(chunks)
+        else:
+            others[name] = list(chunks)
+    store.skip_numbers(count, floor)
+
+    def content() -> Iterator[bytes]:
+        if header:
+            yield header
+        yield from sections.encode({**others, SECTION: store.snapshot()})
+        reader = Reader(saved())
+        take_header(reader)
+        for _ in sections.decode(reader):
+            pass
+        yield from reader.rest()
+
+    return content

@@ -9,6 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from actors.log import logger
+from actors.runtime import forks
 
 FILE = "results"
 
@@ -58,6 +59,7 @@ class NotesFile:
         try:
             if self._file is None:
                 self._file = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+                forks.withhold(self._file)
             self._size = offset + (len(data) if os.pwrite(self._file, data, offset) == len(data) else 0)
         except OSError as error:
             if not self._has_failed:
@@ -68,7 +70,7 @@ class NotesFile:
         """Close the file."""
         file, self._file = self._file, None
         if file is not None:
-            os.close(file)
+            forks.close(file)
 
 
 class ReadOnlyNotes(NotesFile):

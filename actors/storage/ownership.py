@@ -22,10 +22,13 @@ from . import address_file, first_limits, notes_file, skipped
 from .real_disk import LOCK, ReadableDirectory, RealDisk, held
 
 CRASH = "crash.json"
-JOINING = "joining"  # how far an embedded member has got with adding itself to a cluster
 """The daemon's crash report."""
 
-_REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH, JOINING)  # written as NAME.new, then renamed
+JOINING = "joining"  # how far a member has got with adding itself to a cluster
+SOCKET = "socket"  # at which other processes attach to an embedded member
+ORIGIN = "origin"  # since when a member has known its cluster
+
+_REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH, JOINING, ORIGIN)  # written as NAME.new first
 _AUXILIARY_FILES = (LOCK, notes_file.FILE) + tuple(name + end for name in _REPLACED for end in ("", ".new"))
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
 _FIRST_BYTES = b"QUORATE"  # the prefix of every member file, unless it is empty or all zeros
@@ -150,6 +153,8 @@ def clear(directory: Path) -> None:
     try:
         delete_stored(disk)
         (directory / LOCK).unlink()
+        if (directory / SOCKET).is_socket():
+            (directory / SOCKET).unlink()
     finally:
         disk.close()
     with suppress(OSError):  # the directory holds other files, or is a symlink
@@ -177,7 +182,7 @@ def _is_ours(name: str) -> bool:
 def _is_creation_leftover(file: Path) -> bool:
     """Whether a crash during the creation of a data directory may have left this file."""
     if not file.is_file() or not _is_ours(file.name):
-        return False
+        return file.name == SOCKET and file.is_socket()
     if file.name == notes_file.FILE:
         return notes_file.holds_notes(file)
     with file.open("rb") as opened:

@@ -12,6 +12,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TypeVar
 
+from actors.paths import quoted_part
+from actors.runtime import forks
 from raft.errors import NoEffect
 from raft.storage.errors import DamagedStorage, StorageError
 from raft.storage.files import BALLAST
@@ -99,13 +101,13 @@ class ReadableDirectory:
     def _open(self, name: str) -> int:
         file = self._files.get(name)
         if file is None:
-            file = self._files[name] = os.open(self.directory / name, self._flags)
+            file = self._files[name] = forks.withhold(os.open(self.directory / name, self._flags))
         return file
 
     def _close(self, name: str) -> None:
         file = self._files.pop(name, None)
         if file is not None:
-            os.close(file)
+            forks.close(file)
 
 
 class WritableDirectory(ReadableDirectory):
@@ -127,7 +129,7 @@ class WritableDirectory(ReadableDirectory):
         except FileExistsError:
             path.unlink()
             file = os.open(path, _NEW, 0o600)
-        self._files[name] = file
+        self._files[name] = forks.withhold(file)
         if size:
             try:
                 if hasattr(os, "posix_fallocate"):
@@ -185,18 +187,22 @@ class RealDisk(WritableDirectory):
         super().__init__(directory.absolute())  # the program may change its working directory
         if not (directory / IDENTITY).exists():
             make_directory(directory)
-        self._lock = os.open(directory / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        self._lock = forks.withhold(os.open(directory / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            os.close(self._lock)
+            forks.close(self._lock)
             raise DirectoryInUse(directory) from None
-        _locked.add(self)
+        self._process = forks.this_process()
 
     def close(self) -> None:
         """Close all files and unlock the directory. Idempotent."""
         super().close()
-        self.unlock()
+        if self._lock >= 0:
+            if self._process is forks.this_process():
+                fcntl.flock(self._lock, fcntl.LOCK_UN)  # a child forked from C may still have the file open
+            forks.close(self._lock)
+            self._lock = -1
 
     def check_is_in_place(self) -> None:
         """Raise `StorageError` unless a restart would find the open files. Writes to deleted ones still succeed."""
@@ -207,24 +213,6 @@ class RealDisk(WritableDirectory):
                     continue
             gone = path if self.directory.exists() else f"the data directory {self.directory}"
             raise StorageError(f"{gone} was deleted, moved or replaced while the member was running")
-
-    def unlock(self) -> None:
-        """Close the lock file. The lock is released once forked processes have closed their copies too."""
-        _locked.discard(self)
-        if self._lock >= 0:
-            os.close(self._lock)
-            self._lock = -1
-
-
-_locked: set[RealDisk] = set()
-
-
-def _begin_in_child() -> None:
-    for disk in list(_locked):
-        disk.unlock()  # otherwise the directory stays locked for as long as this child lives
-
-
-os.register_at_fork(after_in_child=_begin_in_child)
 
 
 @contextmanager
@@ -288,6 +276,8 @@ def make_directory(directory: Path, mode_above: int = 0o777) -> None:
     Raises:
         OSError: the directory cannot be created, or the disk fails.
     """
+    if (quoted := quoted_part(directory)) and not os.path.exists(quoted):
+        raise OSError(errno.EINVAL, "the path is in quotes, which would become part of its name", str(directory))
     _make_directory(directory.absolute(), 0o700, mode_above)
 
 

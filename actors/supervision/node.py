@@ -63,13 +63,9 @@ class NodeActor(GeventActor, NodeView):
         InvalidRestore: the stored data is inconsistent.
 
     Attributes:
-        on_turn: an optional callback after each batch of messages, which is when the status may have changed. It must
-            not block or raise.
         machine: the user's state machine; None for a witness.
         state_lock: lets other threads read the state machine.
     """
-
-    on_turn: Callable[[], object] | None = None
 
     def __init__(
         self,
@@ -100,7 +96,7 @@ class NodeActor(GeventActor, NodeView):
         self._storage = storage
         self._transport = transport
         self._clock = clock
-        self._timer = GeventTimer(self.actor_ref, clock)
+        self._timer: GeventTimer = GeventTimer(self.actor_ref, clock, lambda: self._raft.postpone_tick())
         self._on_down = on_down
         self._failure: str | None = None
         self._node = Node(id, configuration, config, restored, seed, clock.now_ms())
@@ -130,14 +126,16 @@ class NodeActor(GeventActor, NodeView):
         self._restorer = GeventRestorer(self.actor_ref.tell, self.state_lock)
         ports = (clock, self._timer, transport, storage, applies, observer, self._restorer)
         self._raft = server_actor(self._node, *ports, self.is_late, self.state_lock)
+        self.on_receive = self._raft.on_receive  # type: ignore[method-assign]
         self.actor_inbox.may_wait = partial(can_defer, self._node)
         self._tenures = Tenures(self._node)
         self._metrics = metrics
         if metrics is not None:
             metrics.begin(self, self._node)
+            self.tell_all = partial(self._tell_all_timed, metrics)  # type: ignore[method-assign]
 
     def update_tenure(self, has_jobs: bool) -> Tenure | None:
-        """Return the node's tenure as leader, if it has one. Call this after each batch; see `Tenures.update`."""
+        """Return the node's tenure as leader, if it has one. Call this between batches; see `Tenures.update`."""
         if self._tenures.update(self._clock.now_ms(), has_jobs):
             self.actor_ref.tell(Tick())
         return self._tenures.current
@@ -146,6 +144,11 @@ class NodeActor(GeventActor, NodeView):
     def store(self) -> KeyValue | None:
         """The key-value store: the machine itself, or the one beside it. None for a witness or a wrapped store."""
         return self._store
+
+    def skip_election_timeout(self) -> None:
+        """Campaign in the next batch. This is for a sole voter, which has no leader to wait for."""
+        self._node.role.deadline = self._clock.now_ms()
+        self._tick()
 
     def take_last_snapshot(self) -> bool:
         """Ask for a snapshot of a typed machine, so that the next start replays nothing; return whether to wait."""
@@ -184,21 +187,15 @@ class NodeActor(GeventActor, NodeView):
             **insides.of_node(self._node, self._clock.now_ms(), self._timer.deadline_ms),
         }
 
-    def tell_all(self, messages: Iterable[Any]) -> None:
-        """Pass clients' requests to the node, and time them if it has metrics."""
-        if self._metrics is not None:
-            messages = tuple(messages)
-            self._metrics.requests.start(messages)
+    def _tell_all_timed(self, metrics: NodeMetrics, messages: Iterable[Any]) -> None:
+        messages = tuple(messages)
+        metrics.requests.start(messages)
         super().tell_all(messages)
 
     def on_start(self) -> None:
         self._storage.open(self.actor_ref)
         self._transport.open(self.actor_ref)
         self._raft.on_start()
-
-    def on_receive(self, message: Any) -> None:
-        """Handle a message; its effects are deferred to the end of the batch."""
-        self._raft.on_receive(message)
 
     def on_drained(self) -> None:
         """Flush the batch's writes, messages and replies."""
@@ -207,8 +204,7 @@ class NodeActor(GeventActor, NodeView):
             self.check_replayed()
         if self._metrics is not None:
             self._metrics.after_turn(self._node, self._until_s - MAX_TURN_S)
-        if self.on_turn is not None:
-            self.on_turn()
+        self.signals.after_batch(self._node)
 
     def on_undelivered(self, message: Any) -> None:
         """Reject a request that was still in the mailbox when the node went down."""

@@ -9,10 +9,14 @@ from actors.replay_check import ReplayCheck
 from raft.machines.revocations import Revocations
 from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SessionMachine
+from raft.members.bootstrap import Bootstrapper
 from raft.members.checksum_comparison import ChecksumReport
-from raft.membership import Configuration
+from raft.members.first_level import expects_level
+from raft.membership import Configuration, Configurations
 from raft.node import Node
 from raft.status import Status
+
+from .signals import NodeSignals
 
 
 class NodeView:
@@ -20,12 +24,15 @@ class NodeView:
 
     Attributes:
         has_replayed: whether the state machine has become at least as new as it was before the node restarted.
+        has_state: False for a witness, whose `session_machine` is None.
+        signals: tell the member's other parts what has changed.
     """
 
     _node: Node
     _clock: Clock
     _sessions: SessionMachine | None
     _replay: ReplayCheck | None
+    _applied_ms: int
 
     def check_replayed(self) -> None:
         """Update `has_replayed`. Call this after each batch, until it is true."""
@@ -33,6 +40,7 @@ class NodeView:
         index = log.readable_index
         if not index or node.snapshots.restoring is not None:
             return
+        self._applied_ms = self._applied_ms or node.now
         if self._stored is None:  # it may be replacing a lost disk, so it has to catch up with the leader
             is_added = log.configurations.at(index).has(node.id, self.incarnation)
             self.has_replayed = is_added and self.staleness_ms() is not None
@@ -41,6 +49,11 @@ class NodeView:
             # A heartbeat proves nothing here: it may have been sent before that run applied its last entries.
             self.has_replayed = (log.term_at(index) or 0, index) >= self._stored
 
+    @property
+    def awaits_first_level(self) -> bool:
+        """Whether this is the node's first start, in a new cluster that is about to raise its feature level."""
+        return self._stored in (None, (0, 0)) and expects_level(self._node, self._node.now - self._applied_ms)
+
     def status(self) -> Status:
         """Return the node's status, which is never mid-update: no other greenlet runs during a batch."""
         return self._node.status()
@@ -48,6 +61,11 @@ class NodeView:
     def staleness_ms(self) -> int | None:
         """Return the time since the state machine was last known to be up to date; None if it never was."""
         return self._node.staleness_ms(self._clock.now_ms())
+
+    @property
+    def current_ms(self) -> int | None:
+        """When that was, for any thread. It counts a leader's latest contact only once `staleness_ms` has."""
+        return self._node.reads.current_ms
 
     @property
     def accepted_ms(self) -> int | None:
@@ -65,6 +83,65 @@ class NodeView:
     def is_removed(self) -> bool:
         """Whether the node knows that it was removed from the cluster."""
         return self._node.identity.removal.is_removed
+
+    @property
+    def replaced_by(self) -> int:
+        """The incarnation that has this node's id, if the node was told so with its removal; otherwise 0."""
+        return self._node.identity.removal.bound if self.is_removed else 0
+
+    @property
+    def was_outside(self) -> bool:
+        """Whether the log still shows a time at which the cluster had no member with this id."""
+        return any(each.cluster and self._node.id not in each.members for each in self._node.log.configurations.all)
+
+    def ask_if_removed(self) -> None:
+        """Ask the other members now whether this node has been removed, instead of after a timeout."""
+        self._node.identity.removal.ask(0)
+        self._tick()
+
+    def bootstrap(self, configuration: Configuration) -> None:
+        """Give a node that started without a configuration its initial one, unless a leader has sent it one."""
+        node = self._node
+        if not node.configuration.members:
+            now = node.pass_time(self._clock.now_ms())
+            node.log.configurations = Configurations(0, configuration)
+            node.follow_configuration(now)
+            node.eligibility.bootstrapper = Bootstrapper.of(node, now)  # a refusal by any member still stops it (M12)
+            self._tick()
+
+    @property
+    def vote_term(self) -> int:
+        """The current term if this node has voted in it; otherwise 0."""
+        return 0 if self._node.vote is None else self._node.term
+
+    @property
+    def bootstrap_term(self) -> int | None:
+        """The term of the entry that gave the cluster its id; None unless that entry is in the log, and committed."""
+        log = self._node.log
+        indexes = () if log.base_index else range(1, log.commit_index + 1)
+        return next((log.term_at(index) for index in indexes if log.configurations.at(index).cluster), None)
+
+    @property
+    def yield_reason(self) -> str:
+        """Why the node refuses commands and reads; empty unless its cluster yields (contract M19)."""
+        return self._node.yield_reason
+
+    def set_yield_reason(self, reason: str) -> None:
+        self._node.yield_reason = reason
+        self._tick()
+
+    def has_acknowledged(self, follower: str) -> bool:
+        """Whether this node leads, and a follower has acknowledged any entry in its term."""
+        leader = self._node.leading
+        return leader is not None and follower in leader.progress and leader.progress[follower].match_index > 0
+
+    def absent_voters(self) -> dict[str, int]:
+        """Return how many ms longer than a quorum each voter has been silent; empty unless this node leads."""
+        leader = self._node.leading
+        if leader is None:
+            return {}
+        heard_ms = leader.quorum_heard_ms(self._node.now)  # not the clock: the leader itself may have been paused
+        return {id: heard_ms - leader.progress[id].heard_ms for id in self.configuration.voters if id != self._node.id}
 
     @property
     def is_out_of_space(self) -> bool:
@@ -92,6 +169,11 @@ class NodeView:
     def commit_index(self) -> int:
         """The index of the last entry that this node knows to be committed."""
         return self._node.log.commit_index
+
+    @property
+    def applied_index(self) -> int:
+        """The last entry that the state machine reflects; 0 during a restore."""
+        return self._node.log.readable_index
 
     def has_applied(self, index: int) -> bool:
         """Whether the state machine reflects the entry at this index; False during a restore."""
@@ -160,6 +242,10 @@ class NodeView:
         """The number of client sessions as of the last applied entry; None for a witness."""
         return None if self._sessions is None else self._sessions.sessions
 
+    def session_used_ms(self, id: int) -> int | None:
+        """Return the log time of a session's last use; None if it is unknown."""
+        return None if self._sessions is None else self._sessions.used_ms(id)
+
     @property
     def revocations(self) -> Revocations | None:
         """The revoked client tokens as of the last applied entry; None for a witness."""
@@ -177,9 +263,12 @@ class NodeView:
         return staleness_ms is not None and staleness_ms <= 2 * node.config.election_timeout_ms
 
     def _note_stored(self) -> None:
-        log = self._node.log
+        log = self.log = self._node.log
+        self.session_machine, self.has_state = self._sessions, self._sessions is not None
         self._stored = (log.last_term, log.last_index) if self.configuration.members else None
         self.has_replayed = False
+        self.signals = NodeSignals()
+        self._applied_ms = 0  # when this run first applied an entry
 
     def _tick(self) -> None:
         """Make the node run another batch, unless it is down."""

@@ -78,6 +78,9 @@ class Supervisor:
     Args:
         spawn: starts the member's actor from its storage; takes the callback to pass to `NodeActor` as `on_down`.
         on_down: called with the member's id after the node has gone down, for any reason.
+
+    Attributes:
+        node: the actor of the latest start, even if it is down; None before the first.
     """
 
     def __init__(
@@ -87,6 +90,7 @@ class Supervisor:
         on_down: Callable[[str], None],
     ) -> None:
         self.id = id
+        self.node: NodeActor | None = None
         self._spawn = spawn
         self._on_down = on_down
         self._actor: NodeActor | None = None
@@ -101,7 +105,7 @@ class Supervisor:
             raise AlreadyRunning(self.id)
         self._failure = None
         self._refused = None
-        self._actor = self._spawn(self._on_node_down)
+        self._actor = self.node = self._spawn(self._on_node_down)
 
     def crash(self) -> None:
         """Stop the node as a power failure would, without yielding to other greenlets. Raises `NotRunning`."""

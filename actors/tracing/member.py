@@ -19,6 +19,8 @@ from functools import partial
 from typing import Any
 
 from actors.log import logger
+from actors.machine import is_store
+from actors.text import one_line
 from raft.driver.requests import Propose
 from raft.entries import Entry
 from raft.events.observer import (
@@ -31,15 +33,39 @@ from raft.events.observer import (
     RoleChanged,
     SnapshotInstalled,
 )
+from raft.machines import kv_commands as store
+from raft.machines import session_commands as sessions
 from raft.messages import Append, Message
 
-from .commands import command_name
 from .context import TraceContext
 from .spans import CONSUMER, SERVER, Attributes, Span, Spans
 
 MAX_OPEN = 1024  # traced entries in flight; beyond this, a follower drops the oldest and a leader starts no more
 MAX_LINKS = 16  # per span
 COMMAND = "quorate.command"
+
+MAX_NAME_LENGTH = 100
+UNKNOWN = "unknown"
+
+_OF_STORE = {
+    store.PUT: "put",
+    store.GET: "get",
+    store.DELETE: "delete",
+    store.CAS: "cas",
+    store.TRANSACTION: "transaction",
+    store.GRANT: "grant lease",
+    store.KEEP_ALIVE: "renew lease",
+    store.REVOKE: "revoke lease",
+    store.RANGE: "range",
+    store.DELETE_RANGE: "delete range",
+    store.SET_QUOTA: "set quota",
+}
+_OF_CLUSTER = {
+    sessions.REGISTER: "open session",
+    sessions.OPEN: "open session",
+    sessions.CLOSE: "close session",
+    sessions.TOKENS: "tokens",
+}
 
 
 class _Command:
@@ -259,3 +285,21 @@ class MemberTracing:
             for index, command in self.entries.items()
             if 0 <= index - first < len(entries) and entries[index - first].term == command.term
         ]
+
+
+def command_name(machine: object, data: bytes) -> str:
+    """Return the name of the command in a proposal or an entry, which may be malformed."""
+    try:
+        if data[0] in _OF_CLUSTER:
+            return _OF_CLUSTER[data[0]]
+        command = sessions.decode(data)
+        if command.kind in (sessions.PLAIN, sessions.SESSION):
+            if name_of := getattr(machine, "command_name", None):
+                return one_line(str(name_of(command.payload))[:MAX_NAME_LENGTH]) or UNKNOWN
+            if not is_store(machine):
+                return UNKNOWN
+        elif data[:1] not in sessions.STORE_KINDS:
+            return UNKNOWN
+        return _OF_STORE[command.payload[0]]
+    except Exception:  # a user's method may raise anything, and its message may quote the command
+        return UNKNOWN

@@ -19,8 +19,7 @@ from rich.console import Console
 
 from quorate.cli.bench.run import BenchmarkFailed
 from quorate.cli.commands.bench import depths
-from quorate.cli.number_range import NumberRange
-from quorate.cli.path_type import PathType
+from quorate.cli.options import NumberRange, PathType
 from quorate.daemon.local_daemons import signals_as_exceptions
 from raft.errors import RaftError
 
@@ -68,22 +67,34 @@ class Peers:
         found = in_turns([*systems, *_pysyncobj()], loads, self._rounds, seconds, self._show)
         return {name: [_beside_best(name, each) for each in found] for name in embedded.CLASSES}
 
-    def embedded_synced(self, seconds: float) -> tuple[Speeds, Speeds, list[list[Footprint]]]:
-        """Measure `Member` with default settings: single writes beside etcd, single reads, and idle members."""
+    def embedded_blocking(self, seconds: float) -> Speeds:
+        """Compare a blocking `put` with PySyncObj's blocking call; both cross threads, and neither syncs."""
+        systems = [
+            System(MEMBER, partial(embedded.start, MEMBER, sync="never")),
+            System(PYSYNCOBJ, partial(pysyncobj.start, pysyncobj.AT_ONCE, blocks=True)),
+        ]
+        (speeds,) = in_turns(systems, [Load(1, reads=False)], self._rounds, seconds, self._show)
+        return speeds
+
+    def embedded_synced(self, seconds: float) -> tuple[Speeds, Speeds, Speeds, list[list[Footprint]]]:
+        """Measure `Member` with default settings: single requests beside etcd, local reads, and idle members."""
         writes = Speeds(Load(1, reads=False), {MEMBER: []} | ({ETCD: []} if self._client else {}))
+        linearizable = Speeds(Load(1, reads=True), {name: [] for name in writes.found})
         reads = Speeds(Load(1, reads=True), {LOCAL: [], CLIENT: []})
         footprints = []
         for number in range(self._rounds):
             self._show(f"{MEMBER}, synced, round {number + 1} of {self._rounds}")
             with embedded.start(MEMBER, serves_clients=True) as members:
                 footprints.append(members.idle(IDLE_TIMES * seconds))
-                reads.found[LOCAL].append(members.measure(reads.load, seconds))
+                reads.found[LOCAL].append(members.measure(reads.load, seconds, is_local=True))
                 reads.found[CLIENT].append(members.measure_client(reads.load, seconds))
-                writes.found[MEMBER].append(members.measure(writes.load, seconds))
+                for each in (writes, linearizable):
+                    each.found[MEMBER].append(members.measure(each.load, seconds))
             if self._client:
                 with etcd.start(self._client) as cluster:
-                    writes.found[ETCD].append(cluster.measure(writes.load, seconds))
-        return writes, reads, footprints
+                    for each in (writes, linearizable):
+                        each.found[ETCD].append(cluster.measure(each.load, seconds))
+        return writes, linearizable, reads, footprints
 
     def gateways(self, seconds: float) -> Speeds:
         """Compare synced puts through the HTTP gateways of Quorate and etcd."""
@@ -175,7 +186,7 @@ def main(
       unsynced  writes that are not synced, compared with PySyncObj
       failover  the pause in writes after `kill -9` of the leader, compared with etcd
       idle      the CPU usage of idle members, compared with etcd
-      embedded  members inside a program: writes at the leader, local reads, and the cost of an idle member
+      embedded  members inside a program: writes and reads at the leader, local reads, and the cost of an idle member
       gateway   synced puts over 64 HTTP connections, compared with etcd's JSON gateway
       growth    a million new keys, compared with etcd; minutes for each round, so only when named
 
@@ -250,8 +261,12 @@ def _measure_embedded(peers: Peers, outstanding: list[int], seconds: float) -> I
     by_class = peers.embedded_unsynced([Load(depth, reads=False) for depth in outstanding], seconds)
     objects = {name: [each.as_object() for each in speeds] for name, speeds in by_class.items()}
     yield "embedded_unsynced", objects, report.of_classes("unsynced writes", by_class)
-    writes, reads, footprints = peers.embedded_synced(seconds)
+    if pysyncobj.is_installed():
+        blocking = peers.embedded_blocking(seconds)
+        yield "embedded_blocking", blocking.as_object(), report.of_speeds("blocking unsynced writes", [blocking])
+    writes, linearizable, reads, footprints = peers.embedded_synced(seconds)
     yield "embedded_writes", writes.as_object(), report.of_speeds("writes", [writes])
+    yield "embedded_linearizable", linearizable.as_object(), report.of_speeds("linearizable reads", [linearizable])
     yield "embedded_reads", reads.as_object(), report.of_local_reads(reads)
     rounds = [[each._asdict() for each in members] for members in footprints]
     yield "embedded_idle", rounds, report.of_footprints(footprints)

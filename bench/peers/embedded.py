@@ -27,9 +27,9 @@ class Embedded:
         self._members = members
         self._endpoints = ",".join(endpoints)
 
-    def measure(self, load: Load, seconds: float) -> Measured:
-        """Measure writes or local reads inside the leader's process."""
-        request = [load.reads, load.outstanding, seconds * WARM_UP_PART, seconds, KEYS, VALUE_BYTES]
+    def measure(self, load: Load, seconds: float, is_local: bool = False) -> Measured:
+        """Measure a load inside the leader's process. Reads are linearizable, unless `is_local`."""
+        request = [load.reads, is_local, load.outstanding, seconds * WARM_UP_PART, seconds, KEYS, VALUE_BYTES]
         return self._members.measure(load, seconds, request)
 
     def measure_client(self, load: Load, seconds: float) -> Measured:

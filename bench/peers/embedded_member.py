@@ -25,9 +25,17 @@ class _Load:
     """The requests of a closed loop, and their latencies after the warm-up."""
 
     def __init__(
-        self, reads: bool, outstanding: int, warm_up_s: float, seconds: float, keys: int, value_bytes: int
+        self,
+        reads: bool,
+        is_local: bool,
+        outstanding: int,
+        warm_up_s: float,
+        seconds: float,
+        keys: int,
+        value_bytes: int,
     ) -> None:
         self.reads = reads
+        self.is_local = is_local
         self.outstanding = outstanding
         self.value = b"x" * value_bytes
         self.failed = 0
@@ -56,12 +64,13 @@ class _Load:
         return {"buckets": histogram.buckets, "failed": self.failed}
 
 
-def _read_locally(member: Member, load: _Load) -> None:
+def _read(member: Member, load: _Load) -> None:
     key = load.next_key()
     member.put(key, load.value, TIMEOUT_S)
+    get = member.local.get if load.is_local else member.get
     while load.is_running():
         begun_s = perf_counter()
-        if member.local.get(key) == load.value:
+        if get(key) == load.value:
             load.record(begun_s)
         else:
             load.failed += 1
@@ -106,7 +115,7 @@ async def _write_in_tasks(member: AsyncMember, load: _Load) -> None:
 
 def _generate(member: Member, load: _Load) -> None:
     if load.reads:
-        _read_locally(member, load)
+        _read(member, load)
     elif load.outstanding == 1:
         _write_one_at_a_time(member, load)
     else:

@@ -24,17 +24,18 @@ def is_installed() -> bool:
 
 
 class PySyncObj:
-    """A running cluster. It never syncs its journals."""
+    """A running cluster. It never syncs its journals. If it `blocks`, it makes one blocking call at a time."""
 
-    def __init__(self, members: hosts.Hosts) -> None:
+    def __init__(self, members: hosts.Hosts, blocks: bool) -> None:
         self._members = members
+        self._blocks = blocks
 
     def measure(self, load: Load, seconds: float) -> Measured:
-        return self._members.measure(load, seconds, [load.outstanding, seconds, VALUE_BYTES])
+        return self._members.measure(load, seconds, [self._blocks, load.outstanding, seconds, VALUE_BYTES])
 
 
 @contextmanager
-def start(settings: dict[str, Any]) -> Iterator[PySyncObj]:
+def start(settings: dict[str, Any], blocks: bool = False) -> Iterator[PySyncObj]:
     """Run a cluster with the given `SyncObjConf` settings for the duration of the `with` block."""
     addresses = [f"{LOCALHOST}:{port}" for port in free_ports(len(MEMBERS))]
     with home() as folder:
@@ -43,4 +44,4 @@ def start(settings: dict[str, Any]) -> Iterator[PySyncObj]:
             for i, own in enumerate(addresses)
         ]
         with hosts.start("PySyncObj", "bench.peers.pysyncobj_member", arguments, folder) as members:
-            yield PySyncObj(members)
+            yield PySyncObj(members, blocks)

@@ -12,7 +12,7 @@ import threading
 import time
 from typing import Any
 
-from pysyncobj import FAIL_REASON, SyncObj, SyncObjConf
+from pysyncobj import FAIL_REASON, SyncObj, SyncObjConf, SyncObjException
 from pysyncobj.batteries import ReplDict
 
 from quorate.cli.bench.histogram import Histogram
@@ -36,17 +36,33 @@ class _Load:
         self._failed = 0
         self._took_s: list[float] = []
 
-    def run(self) -> dict[str, Any]:
-        for _ in range(self._in_flight):
-            self._begin()
-        self._ended.wait(self._end_s - time.perf_counter() + LOST_S)
+    def run(self, blocks: bool) -> dict[str, Any]:
+        if blocks:
+            self._write_one_at_a_time()
+        else:
+            for _ in range(self._in_flight):
+                self._begin()
+            self._ended.wait(self._end_s - time.perf_counter() + LOST_S)
         histogram = Histogram()
         for took_s in self._took_s:
             histogram.add(took_s)
         return {"buckets": histogram.buckets, "failed": self._failed}
 
-    def _begin(self) -> None:
+    def _next_key(self) -> str:
         self._begun += 1
+        return f"{self._name}-{self._begun % KEYS}"
+
+    def _write_one_at_a_time(self) -> None:
+        while (begun_s := time.perf_counter()) < self._end_s:
+            try:
+                self._values.set(self._next_key(), self._value, sync=True, timeout=LOST_S)
+            except SyncObjException:
+                self._failed += 1
+            else:
+                if self._begin_s < (now_s := time.perf_counter()) < self._end_s:
+                    self._took_s.append(now_s - begun_s)
+
+    def _begin(self) -> None:
         begun_s = time.perf_counter()
 
         def done(result: object, reason: int) -> None:
@@ -62,7 +78,7 @@ class _Load:
                 if not self._in_flight:
                     self._ended.set()
 
-        self._values.set(f"{self._name}-{self._begun % KEYS}", self._value, callback=done)
+        self._values.set(self._next_key(), self._value, callback=done)
 
 
 def main() -> None:
@@ -74,7 +90,8 @@ def main() -> None:
     for line in sys.stdin:
         request = json.loads(line)
         if request:
-            answer: Any = _Load(values, *request).run()
+            blocks, *load = request
+            answer: Any = _Load(values, *load).run(blocks)
         else:
             status = member.getStatus()
             answer = {"ready": member.isReady(), "leads": status["leader"] == status["self"]}

@@ -1,4 +1,4 @@
-"""MkDocs hooks. They fill in the API reference, and adapt pages written to be read in the repository to the site."""
+"""MkDocs hooks. They fill in the references, and adapt pages written to be read in the repository to the site."""
 
 import logging
 import os
@@ -6,12 +6,14 @@ import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+import click
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
 
 import quorate
 import quorate.events
+from quorate.cli.main import cli
 
 log = logging.getLogger("mkdocs.hooks")  # with --strict, a warning fails the build
 
@@ -32,7 +34,8 @@ RELATIVE_LINK = re.compile(r"\[([^\]]*)\]\((?!\w+:)([^)\s#]+)(#[^)\s]*)?\)")
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
-    """Add the pages that live outside docs/."""
+    """Add the pages that live outside docs/, and the live page's icon."""
+    files.append(File.generated(config, "icon.svg", abs_src_path=str(ROOT / "quorate/daemon/page/icon.svg")))
     for name, source in OUTSIDE.items():
         files.append(File.generated(config, name, abs_src_path=str(source)))
     return files
@@ -128,7 +131,20 @@ def exception_tree(base: type = BaseException, depth: int = 0) -> Iterator[str]:
         yield from exception_tree(cls, depth + 1)
 
 
+def commands(parent: click.Context) -> Iterator[str]:
+    """Yield the help of a command, and then a section for each of its subcommands."""
+    yield f"```text\n{parent.get_help()}\n```\n"
+    if isinstance(parent.command, click.Group):
+        for name in parent.command.list_commands(parent):
+            command = parent.command.get_command(parent, name)
+            if command is not None and not command.hidden:
+                context = click.Context(command, parent, name, **command.context_settings)
+                yield f"{'###' if parent.parent else '##'} {context.command_path}\n"
+                yield from commands(context)
+
+
 GENERATED = {
+    "commands": lambda: commands(click.Context(cli, info_name="quorate", terminal_width=80, **cli.context_settings)),
     "featured names": featured_names,
     "other names": other_names,
     "first level": first_level,

@@ -7,7 +7,7 @@ from machine import ADC, Pin
 import micro.main
 
 pump = Pin(15, Pin.OUT, value=0)
-sensor = ADC(Pin(26))  # an LM35: 10 mV per degree
+sensor = ADC(Pin(34 if hasattr(ADC, "read_uv") else 26))  # an LM35 (10 mV per degree), on an ESP32 or a Pico W
 
 
 async def app(board):
@@ -15,8 +15,8 @@ async def app(board):
     async def regulate(lead):
         try:
             while True:
-                setpoint = float(board.local.get("setpoint") or 0)
-                pump.value(sensor.read_u16() * 330 / 65535 < setpoint)
+                degrees = sensor.read_uv() / 10_000 if hasattr(ADC, "read_uv") else sensor.read_u16() * 330 / 65535
+                pump.value(degrees < float(board.local.get("setpoint") or 0))
                 await asyncio.sleep(0.5)
         finally:
             pump.value(0)  # before another board takes over

@@ -3,8 +3,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: flags
-spec:
-  replicas: 3
+spec: # no `replicas`: use `kubectl scale`, so that applying this again never stops a voter
   serviceName: flags-members
   podManagementPolicy: Parallel # no replica is ready until a majority runs; updates still go one at a time
   selector:
@@ -34,20 +33,15 @@ spec:
       containers:
         - name: flags
           image: registry.example/flags:1
-          command: [sh, -ec]
-          args:
-            - |
-              case ",$QUORATE_PEERS" in
-                *",$QUORATE_NAME="*) ;; # an initial member; later ones add themselves to the cluster
-                *) export QUORATE_JOIN=true QUORATE_PEERS="$QUORATE_PEERS,$QUORATE_NAME=$QUORATE_NAME.flags-members:7101" ;;
-              esac
-              # One worker, because only one process can run the member.
-              exec python3 -m uvicorn service:app --host 0.0.0.0 --port 8000 --timeout-graceful-shutdown 10
+          # One worker, because only one process can run the member.
+          command: [python3, -m, uvicorn, "service:app", --host=0.0.0.0, --port=8000, --timeout-graceful-shutdown=10]
           env:
             - name: QUORATE_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - {name: QUORATE_JOIN, value: auto} # bootstrap if all peers are empty, and otherwise join
             - name: QUORATE_PEERS # the initial members; it stays the same when the cluster grows
               value: flags-0=flags-0.flags-members:7101,flags-1=flags-1.flags-members:7101,flags-2=flags-2.flags-members:7101
+            - {name: QUORATE_ADVERTISE, value: "$(QUORATE_NAME).flags-members:7101"}
             - {name: QUORATE_DATA_DIR, value: /var/lib/quorate/member}
             - {name: QUORATE_SECRET_FILE, value: /run/quorate/secret}
             - {name: QUORATE_LISTEN, value: "0.0.0.0:7101"}

@@ -1,4 +1,3 @@
-# service.py
 from fastapi import FastAPI, responses
 
 from quorate import AsyncMember, Machine, QuorateError, command, query
@@ -27,6 +26,7 @@ member.on_change(Flags.enabled)(lambda flags: print("flags:", flags, flush=True)
 app = FastAPI(lifespan=member.lifespan)
 app.add_exception_handler(QuorateError, lambda _, error: responses.JSONResponse(str(error), 503))
 app.add_api_route("/flags", lambda: member.local.enabled())  # a local read needs no majority
+app.add_api_route("/livez", lambda: responses.Response(status_code=503 if member.failure else 200))
 
 
 @app.put("/flags/{name}", status_code=204)

@@ -8,9 +8,12 @@ import io
 import keyword
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any
 
 import click
+
+from quorate.cli import output
+from quorate.cli.standard_error import hide_secrets
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -37,6 +40,7 @@ COMMANDS = {
     "lock": "Run a command while holding a lock.",
     "member": "Show and change the members of a cluster.",
     "put": "Store VALUE under KEY.",
+    "queue": "Show a work queue, and requeue its dead letters.",
     "quota": "Show the size of the store, and set its quota.",
     "recover": "Create a new cluster from one survivor when a majority is lost.",
     "restore": "Create a new cluster from a backup.",
@@ -72,27 +76,20 @@ def main() -> None:
     if shadow is not None:
         sys.stderr.write(f"quorate: {shadow}\n")
         sys.exit(2)
+    hide_secrets()
     try:
         sys.exit(cli.main(standalone_mode=False, complete_var=COMPLETE_VARIABLE))
     except click.ClickException as error:
-        _show(error)
-        sys.exit(error.exit_code)
+        output.exit_with_error(error, error.exit_code, _shown(error))
     except (click.Abort, KeyboardInterrupt):
         sys.stderr.write("quorate: interrupted\n")
         sys.exit(INTERRUPTED)
     except OSError as error:
-        _end(error)
+        output.end(error)
 
 
-def _end(error: OSError) -> NoReturn:
-    """Exit after a write to standard output has failed."""
-    from quorate.cli import output
-
-    output.end(error)
-
-
-def _show(error: click.ClickException) -> None:
-    """Print an error on stderr, escaping control characters: the message may quote user input or a file."""
+def _shown(error: click.ClickException) -> str:
+    """Format an error, escaping control characters: the message may quote user input or a file."""
     shown = io.StringIO()
     error.show(shown)
     text = shown.getvalue() + _advice(error)
@@ -100,7 +97,7 @@ def _show(error: click.ClickException) -> None:
         from actors.text import lines  # imported lazily: it is slow to load
 
         text = lines(text)
-    sys.stderr.write(text)
+    return text.removesuffix("\n")
 
 
 def _advice(error: click.ClickException) -> str:
@@ -142,6 +139,10 @@ class _Subcommands(click.Group):
         self._modules = {name: f"{package}.{name}" + ("_" if keyword.iskeyword(name) else "") for name in summaries}
         self._summaries = summaries
 
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        ctx.meta.setdefault(output.ARGUMENTS, tuple(args))
+        return super().parse_args(ctx, args)
+
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted([*super().list_commands(ctx), *self._modules])
 
@@ -170,7 +171,7 @@ class _Subcommands(click.Group):
             result = super().invoke(ctx)
             print(end="", flush=True)  # surface write errors here rather than at interpreter exit
         except BrokenPipeError as error:  # click would exit with 1, which means "no"
-            _end(error)
+            output.end(error)
         return result
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
@@ -242,8 +243,8 @@ def demo(processes: bool, boards: bool, micropython: str | None, as_json: bool) 
         console, pace_s = plain_console(quiet=as_json), 0.0 if as_json else 1.2
         if boards:
             from quorate.cli.commands.settings_options import refuse
+            from quorate.cli.demo.board_process import NoMicroPython, find
             from quorate.cli.demo.boards import run as run_boards
-            from quorate.cli.demo.micropython import NoMicroPython, find
 
             try:
                 interpreter = find(micropython)

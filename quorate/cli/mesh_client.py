@@ -16,9 +16,9 @@ from typing import Any, NamedTuple
 from actors.client.stale_read import StaleRead
 from actors.errors import Unavailable
 from micro.values import encode
-from quorate.client.client_core import EndpointStatus
-from quorate.client.kv_json import Json
-from quorate.client.watches import Event
+from quorate.client.core import EndpointStatus
+from quorate.client.store.as_json import Json
+from quorate.client.store.watches import Event
 from raft.errors import UsageError
 from transport_zmq.peers.mesh_caller import MeshCaller, UdpNetwork, explained
 from transport_zmq.security.client_file import ClientFile

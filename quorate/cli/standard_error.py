@@ -1,4 +1,4 @@
-"""A daemon's stderr, which may be an unread pipe, a stopped terminal, a file on a full disk, or closed.
+"""The command's stderr. A daemon's may be an unread pipe, a stopped terminal, a file on a full disk, or closed.
 
 Output that cannot be written in time is silently dropped. Otherwise a daemon that fails to start could hang while
 printing the error, or exit with the wrong code.
@@ -31,6 +31,28 @@ def set_up() -> None:
     sys.stderr = io.TextIOWrapper(
         _BestEffortStream(_opened()), encoding="utf-8", errors="backslashreplace", write_through=True
     )
+
+
+def hide_secrets() -> None:
+    """Mask secrets and tokens in everything that this process prints on `sys.stderr`, including tracebacks."""
+    if sys.stderr is not None:
+        sys.stderr = _Redacting(sys.stderr)
+
+
+class _Redacting:
+    buffer = None  # click would write to it directly if the encoding is ASCII
+
+    def __init__(self, stream: Any) -> None:
+        self._stream = stream
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+    def write(self, text: str) -> int:
+        from actors.text import without_secrets  # imported lazily: most commands print no error
+
+        self._stream.write(without_secrets(text))
+        return len(text)
 
 
 def _opened() -> int:

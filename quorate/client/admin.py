@@ -12,14 +12,14 @@ from raft.errors import ProposalRefused
 from raft.machines import revocations
 from raft.machines.session_table import APPLIED
 
-from . import kv_operations
-from .kv_calls import AsyncKeyValueCalls
+from .store import operations
+from .store.calls import AsyncKeyValueCalls
 
 if TYPE_CHECKING:
     from actors.storage.backup_file import BackupFile
 
-    from .client_core import EndpointAnswer
-    from .dispatch import Core, DaemonRequest, Dispatcher
+    from .dispatch import Dispatcher
+    from .links import DaemonRequest, EndpointAnswer, Links
 
 
 class ClusterAdmin:
@@ -35,7 +35,7 @@ class ClusterAdmin:
     Timeouts are in seconds. In a cluster with keys, the client needs the admin role, or calls raise `Unauthorized`.
     """
 
-    def __init__(self, dispatcher: Dispatcher[Core]) -> None:
+    def __init__(self, dispatcher: Dispatcher[Links]) -> None:
         self._async = AsyncClusterAdmin(dispatcher)
 
     def add_member(
@@ -195,7 +195,7 @@ class ClusterAdmin:
 class AsyncClusterAdmin:
     """The `cluster` attribute of `AsyncClient`. Arguments and errors are those of `ClusterAdmin`."""
 
-    def __init__(self, dispatcher: Dispatcher[Core]) -> None:
+    def __init__(self, dispatcher: Dispatcher[Links]) -> None:
         self._dispatcher = dispatcher
 
     async def add_member(
@@ -236,7 +236,7 @@ class AsyncClusterAdmin:
     async def set_quota(self, quota: int | None, timeout: float = 5.0) -> None:
         """Set the key-value store's quota in bytes, or remove it with None."""
         calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
-        await kv_operations.set_quota(calls, quota, timeout)
+        await operations.set_quota(calls, quota, timeout)
 
     async def revoke_token(self, name: str, timeout: float = 5.0) -> None:
         """Revoke all tokens with this name, including any created later, and close their connections."""
@@ -256,10 +256,11 @@ class AsyncClusterAdmin:
         """Write a point-in-time backup, from which `quorate restore` creates a new cluster."""
         from actors.storage.backup_file import path_or_stream  # imported lazily: few clients need it
 
-        runner = self._dispatcher.here()
-        runner.core.check_open()
-        # The runner gets no deadline, because a large backup legitimately outlasts the timeout.
-        return await runner.call(runner.core.backup(path_or_stream(file), Deadline(timeout), force))
+        here = self._dispatcher.here()
+        core = here.core
+        core.check_open()
+        # The dispatcher gets no deadline, because a large backup legitimately outlasts the timeout.
+        return await here.run(core.links.backup(core.requester, path_or_stream(file), Deadline(timeout), force))
 
     async def log_level(
         self, level: str | None = None, timeout: float = 5.0, *, all_members: bool = False
@@ -272,11 +273,11 @@ class AsyncClusterAdmin:
         return await self._ask_each("dump", None, timeout, all_members)
 
     def _id(self, member: str) -> str:
-        return self._dispatcher.here().core.member_id(member)
+        return self._dispatcher.here().core.links.member_id(member)
 
     async def _manage_tokens(self, command: bytes, timeout: float) -> bytes:
         """Commit a token command. A cluster that has just started may need a moment to raise its feature level."""
-        deadline, pause_s = Deadline(timeout), kv_operations.LEVEL_PAUSE_S
+        deadline, pause_s = Deadline(timeout), operations.LEVEL_PAUSE_S
         while True:
             reply = await self._dispatcher.call(lambda core, left: core.administer(command, left), deadline.left_s)
             if reply.outcome == APPLIED:
@@ -295,5 +296,5 @@ class AsyncClusterAdmin:
         self, kind: DaemonRequest, argument: str | None, timeout: float, all_members: bool
     ) -> list[EndpointAnswer]:
         return await self._dispatcher.call(
-            lambda core, deadline: core.ask_each(kind, argument, deadline, all_members), timeout, is_read=True
+            lambda core, deadline: core.links.ask_each(kind, argument, deadline, all_members), timeout, is_read=True
         )

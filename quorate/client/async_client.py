@@ -14,14 +14,15 @@ from transport_zmq.errors import ClientClosed
 from transport_zmq.sockets.address import look_up
 
 from .admin import AsyncClusterAdmin
-from .asyncio_loop import AsyncioLoop
 from .client import Client
-from .client_core import ClientCore, EndpointStatus
+from .connections.cluster import ClusterConnections
+from .connections.member_list import Discovery
+from .core import Core, EndpointStatus
 from .deprecated import AsyncDeprecatedAdmin
-from .dispatch import Dispatcher, Runner
-from .kv_calls import AsyncKeyValueCalls
-from .member_list import Discovery
+from .dispatch import Dispatcher
+from .dispatch.asyncio_loop import AsyncioLoop
 from .settings import Keys, settings_from
+from .store.calls import AsyncKeyValueCalls
 
 
 class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
@@ -51,10 +52,10 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         token: str | os.PathLike[str] | None = None,
     ) -> None:
         loop = AsyncioLoop()
-        settings = settings_from(endpoints, machine, keys, server_keys, tracing, token)
+        settings = self._settings = settings_from(endpoints, machine, keys, server_keys, tracing, token)
         discovery = Discovery.of(discover)
-        self._core = ClientCore(settings, loop, look_up, discovery)
-        super().__init__(_LoopDispatcher(self._core, loop), loop)
+        self._core = Core(ClusterConnections(settings, loop, look_up, discovery), settings.tracing)
+        super().__init__(Dispatcher(self._core, loop, loop.check_runs_here), loop)
         self._admin = AsyncClusterAdmin(self._dispatcher)
         self._connect_blocking = partial(
             Client,
@@ -93,7 +94,7 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
             self._core.leave()
             if self._uses_background:
                 background.spawn(self._close_blocking)
-            await self.loop.run_blocking(self._core.end)
+            await self.loop.run_blocking(self._core.links.release)
 
     async def status(self, timeout: float = 5.0, *, cluster: bool = False) -> list[EndpointStatus]:
         """Return the status of each endpoint, or with `cluster=True` of every member."""
@@ -103,7 +104,7 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         """Return the status of the daemon at any "host:port", such as one that is waiting to be added."""
         self._dispatcher.here().core.check_open()
         keys = () if server_key is None else server_key
-        own, token = self._core.keys, cast(str, self._core.token)
+        own, token = self._settings.keys, cast(str, self._settings.token)
         async with AsyncClient(
             endpoint, machine=None, keys=own, server_keys=keys, discover=False, token=token
         ) as other:
@@ -124,15 +125,3 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
     def _close_blocking(self) -> None:
         if self._blocking is not None:
             self._blocking.close()
-
-
-class _LoopDispatcher(Dispatcher[ClientCore]):
-    """Accepts calls only on one asyncio event loop."""
-
-    def __init__(self, core: ClientCore, loop: AsyncioLoop) -> None:
-        super().__init__(Runner(core))
-        self.caller_loop = self._loop = loop
-
-    def here(self) -> Runner[ClientCore]:
-        self._loop.check_runs_here()
-        return self._runner

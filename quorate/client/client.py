@@ -13,15 +13,18 @@ from raft.machines.kv import KeyValue
 from transport_zmq.sockets.address import Resolve
 
 from .admin import ClusterAdmin
-from .client_core import ClientCore, EndpointStatus
+from .connections.cluster import ClusterConnections
+from .connections.member_list import Discovery
+from .core import Core, EndpointStatus
 from .deprecated import DeprecatedAdmin
 from .dispatch import Dispatcher
-from .kv_calls import KeyValueCalls
-from .member_list import Discovery
 from .settings import Keys, settings_from
+from .store.calls import KeyValueCalls
 
 if TYPE_CHECKING:
     from .pipeline import Pipeline
+
+NewCore = Callable[[Loop, Resolve], Core[ClusterConnections]]
 
 
 class Client(KeyValueCalls, DeprecatedAdmin):
@@ -99,10 +102,10 @@ class Client(KeyValueCalls, DeprecatedAdmin):
         return {name: value for name, value in vars(self).items() if name not in connected and value is not self._admin}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        from .thread_dispatch import SelfClosingDispatcher
+        from .dispatch.threads import ThreadDispatcher
 
         vars(self).update(state)
-        self._attach(SelfClosingDispatcher(self._new_core()))
+        self._attach(ThreadDispatcher(self._new_core(), closes_itself=True))
 
     def close(self) -> None:
         """Close all connections. Writes in flight raise `OutcomeUnknown`.
@@ -139,7 +142,7 @@ class Client(KeyValueCalls, DeprecatedAdmin):
         """
         self._core.check_open()
         keys = () if server_key is None else server_key
-        own, token = self._core.keys, cast(str, self._core.token)
+        own, token = self._settings.keys, cast(str, self._settings.token)
         with Client(endpoint, machine=None, keys=own, server_keys=keys, discover=False, token=token) as other:
             return other.status(timeout)[0]
 
@@ -147,20 +150,20 @@ class Client(KeyValueCalls, DeprecatedAdmin):
         """Do nothing: any thread may use a client."""
 
     @property
-    def _core(self) -> ClientCore:
+    def _core(self) -> Core[ClusterConnections]:
         return self._dispatcher.here().core
 
-    def _new_core(self) -> Callable[[Loop, Resolve], ClientCore]:
+    def _new_core(self) -> NewCore:
         settings, discovery = self._settings, self._discovery  # a reference to the client would keep it alive
-        return lambda loop, resolve: ClientCore(settings, loop, resolve, discovery)
+        return lambda loop, resolve: Core(ClusterConnections(settings, loop, resolve, discovery), settings.tracing)
 
-    def _attach(self, dispatcher: Dispatcher[ClientCore]) -> None:
+    def _attach(self, dispatcher: Dispatcher[ClusterConnections]) -> None:
         self._dispatcher = dispatcher
         KeyValueCalls.__init__(self, dispatcher)
         self._admin = ClusterAdmin(dispatcher)
 
-    def _connect(self, new_core: Callable[[Loop, Resolve], ClientCore]) -> Dispatcher[ClientCore]:
+    def _connect(self, new_core: NewCore) -> Dispatcher[ClusterConnections]:
         """Create the dispatcher. The command line overrides this to avoid importing gevent."""
-        from .thread_dispatch import ThreadDispatcher
+        from .dispatch.threads import ThreadDispatcher
 
         return ThreadDispatcher(new_core)

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from raft.changes import Change
 
     from .admin import AsyncClusterAdmin, ClusterAdmin
-    from .client_core import EndpointAnswer
+    from .links import EndpointAnswer
 else:
 
     def deprecated(message):

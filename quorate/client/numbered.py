@@ -12,12 +12,13 @@ from actors.client import shared_session
 from actors.client.deadline import Deadline
 from actors.client.shared_session import Numbers
 from raft.machines.kv import Result
-from raft.machines.session_commands import FIRST_CHOSEN, MAX_NUMBER, stamp
+from raft.machines.session_commands import FIRST_CHOSEN, MAX_NUMBER, StoreBytes, stamp
 from transport_zmq.errors import in_doubt_when_closed
 
 from .async_client import AsyncClient
-from .client_core import ClientCore
-from .kv_results import checked
+from .connections.cluster import ClusterConnections
+from .core import Core
+from .store.results import checked
 
 SESSION_PATTERN = "^[0-9a-f]{40}$"
 
@@ -60,7 +61,7 @@ async def open_session(client: AsyncClient, timeout: float) -> OpenedSession:
     """Open a session that outlives the client."""
     core, deadline = client._core, Deadline(timeout)
     about = await core.links.about(deadline)
-    session = await shared_session.open_session(core._client, deadline, randbelow)
+    session = await shared_session.open_session(core.requester, deadline, randbelow)
     return OpenedSession(SessionId(session, core.links.cluster), about.window, about.timeout_ms)
 
 
@@ -69,7 +70,7 @@ async def close_session(client: AsyncClient, id: SessionId, timeout: float) -> N
     core, deadline = client._core, Deadline(timeout)
     if await _cluster_of(core, deadline) == id.cluster:
         with in_doubt_when_closed():
-            await shared_session.close_session(core._client, id.session, deadline)
+            await shared_session.close_session(core.requester, id.session, deadline)
 
 
 class NumberedClient(AsyncClient):
@@ -90,12 +91,12 @@ class NumberedClient(AsyncClient):
 
     async def propose(self, command: bytes, timeout: float = 5.0, *, session: bool = True) -> Any:
         """Apply a command of the state machine, always in the caller's session."""
-        return self._core.decode(await self._apply(command, timeout, store=False))
+        return await self._apply(command, timeout)
 
     async def _command(self, command: bytes, timeout: float) -> Result:
-        return checked(self._core.decode_store(await self._apply(command, timeout, store=True)))
+        return checked(await self._apply(StoreBytes(command), timeout))
 
-    async def _apply(self, command: bytes, timeout: float, *, store: bool) -> bytes:
+    async def _apply(self, command: bytes, timeout: float) -> Any:
         if self._is_used:
             raise SecondCommand
         self._is_used = True
@@ -106,13 +107,13 @@ class NumberedClient(AsyncClient):
             if await _cluster_of(core, deadline) != self._cluster_id:
                 cause = "the session was opened in another cluster, or before this one was restored from a backup"
                 raise shared_session.forgotten(self._numbers.session, cause)
-            command = await core._routed(command, deadline, store)
-            result = await shared_session.apply_once(core._client, self._numbers, window, command, deadline)
+            command, recipient = await core.route(command, deadline)
+            result = await shared_session.apply_once(core.requester, self._numbers, window, command, deadline)
         self.has_result = True
-        return result
+        return recipient.decode_result(result)
 
 
-async def _cluster_of(core: ClientCore, deadline: Deadline) -> int:
+async def _cluster_of(core: Core[ClusterConnections], deadline: Deadline) -> int:
     """Return the id of the client's cluster. Once the client knows it, its requests reach no other cluster."""
     if not core.links.cluster:
         await core.administer(stamp(), deadline)  # changes nothing; the client adopts the id in the response

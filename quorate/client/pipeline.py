@@ -8,38 +8,41 @@ from typing import TYPE_CHECKING, Any, Self
 
 from gevent import get_hub, getcurrent, sleep
 from gevent._hub_local import get_hub_if_exists
-from gevent.event import Event
 from gevent.pool import Pool
 
-from actors.arguments import as_bytes, checked_timeout
+from actors.arguments import as_bytes
 from actors.errors import WrongThread
 from actors.runtime import background
-from actors.runtime.affinity import this_process
 from actors.runtime.default_loop import GEVENT
+from actors.runtime.forks import this_process
 from actors.runtime.gevent_actor import GeventFuture
-from actors.runtime.loop import run
-from raft.errors import InvalidCommand, InvalidConfig, RaftError
+from actors.runtime.guarded_loop import may_switch
+from raft.errors import InvalidCommand, QuorateError, RaftError
 from raft.machines import kv_commands
 from raft.machines.kv import DONE, Result
 from raft.machines.kv_commands import OutOfBounds
+from raft.machines.session_commands import StoreBytes
 from transport_zmq.wire.rows import BATCH_ITEMS
 
-from .client_core import LinkedCore
+from .core import Call
 from .dispatch import Dispatcher
-from .kv_results import checked
-from .kv_types import Lease
-from .node_connection import ANSWER_S
+from .dispatch.background import LATE_S, BackgroundCall, give_up
+from .links import Links
+from .store.leases import Lease
+from .store.results import checked
 
 if TYPE_CHECKING:
-    from .kv_calls import KeyValueCalls
+    from .store.calls import KeyValueCalls
 
 MAX_IN_FLIGHT = 1024  # the default session window
+SLOW_S = 0.01  # a full pipeline waits this long for its oldest request, then looks whether others have finished
 
 Convert = Callable[[Any], Any]
+_InFlight = dict["_Request", None]  # oldest first
 
 
 class Pipeline:
-    """Sends requests without waiting for the responses, and returns futures. Create one with `Client.pipeline`.
+    """Sends requests without waiting for the responses, and returns futures. `Client.pipeline` creates one.
 
         with client.pipeline() as pipeline:
             stored = [pipeline.put(key, value) for key, value in pairs]
@@ -49,24 +52,21 @@ class Pipeline:
     Requests may take effect in any order. Leaving the `with` block waits for all of them but raises none of their
     errors; each future's `get` raises its own error. A call blocks only while 1024 requests are in flight.
 
-    In the thread that created the client and the pipeline, a request needs no greenlet unless it must be retried, which
-    is much cheaper than calling the client from your own greenlets. In other threads each call costs more.
+    A request needs no greenlet unless it must be retried, which is much cheaper than calling the client from your own
+    greenlets. Any thread may use a pipeline; the one that created it and its `Client` is the fastest.
     """
 
-    def __init__(self, client: KeyValueCalls, dispatcher: Dispatcher[LinkedCore[Any]]) -> None:
+    def __init__(self, client: KeyValueCalls, dispatcher: Dispatcher[Links]) -> None:
+        here = dispatcher.here()
         self._client = client
-        self._runner = dispatcher.here()
-        self._core = self._runner.core
+        self._dispatcher = dispatcher
+        self._core = here.core
+        self._shared_core = here.core if here.is_thread_safe else None
         self._process = this_process()
-        # Direct calls are allowed only in this hub's thread.
-        self._hub: Any = get_hub() if self._runner.is_direct else self
-        core, calls = self._core, client._async
-        end, end_of_store = partial(self._end, core.decode), partial(self._end, core.decode_store)
-        self._commands = _Batch(client.propose, core.start_proposals, end)
-        self._writes = _Batch(lambda *call: run(calls._command(*call)), core.start_store_commands, end_of_store)
-        self._queries = _Batch(lambda *call: run(calls._query(*call)), core.start_store_queries, end_of_store)
-        self._in_flight = 0  # the number of pending commands and queries without a greenlet
-        self._any_completed: Event | None = None  # set when such a request completes; None if nobody is waiting
+        self._hub: Any = self if here.is_thread_safe else get_hub()  # only its thread may use `_core` directly
+        self._unsent: list[_Request] = []
+        self._direct: _InFlight = {}
+        self._shared: _InFlight = {}
         self._pool = Pool(MAX_IN_FLIGHT)
         self._shared_pool: Pool | None = None  # lives in the background thread
 
@@ -82,8 +82,11 @@ class Pipeline:
         Example:
             future = pipeline.call(client.range, "a", "b")
         """
-        is_direct = self._is_direct()
-        future: GeventFuture[Any] = GeventFuture() if is_direct else _ThreadSafeFuture()
+        if not self._is_direct():
+            function = background.Function(partial(method, *arguments, **settings))
+            background.call(partial(self._spawn_for_others, function.perform))
+            return function
+        future: GeventFuture[Any] = GeventFuture()
 
         def work() -> None:
             try:
@@ -91,10 +94,7 @@ class Pipeline:
             except Exception as error:
                 future.answer(error, None)
 
-        if is_direct:
-            self._pool.spawn(work)
-        else:
-            background.call(lambda: self._spawn_for_others(work))
+        self._pool.spawn(work)
         return future
 
     def put(
@@ -110,29 +110,26 @@ class Pipeline:
         if lease or ttl is not None:
             return self.call(self._client.put, key, value, timeout, lease=lease, ttl=ttl)
         try:
-            self._core.check_open()
             command = kv_commands.put(as_bytes("key", key), as_bytes("value", value))
-        except (RaftError, OutOfBounds) as error:
+        except OutOfBounds as error:
             return _failed(error)
-        return self._start(self._writes, command, timeout, _nothing)
+        return self._start(StoreBytes(command), timeout, _nothing)
 
     def get(self, key: bytes | str, timeout: float = 5.0) -> GeventFuture[bytes | None]:
         """Start `Client.get`, and return a future with the value."""
         try:
-            self._core.check_open()
             query = kv_commands.get(as_bytes("key", key))
-        except (RaftError, OutOfBounds) as error:
+        except OutOfBounds as error:
             return _failed(error)
-        return self._start(self._queries, query, timeout, _value)
+        return self._start(StoreBytes(query), timeout, _value, is_read=True)
 
     def delete(self, key: bytes | str, timeout: float = 5.0) -> GeventFuture[bool]:
         """Start `Client.delete`, and return a future with its result."""
         try:
-            self._core.check_open()
             command = kv_commands.delete(as_bytes("key", key))
-        except (RaftError, OutOfBounds) as error:
+        except OutOfBounds as error:
             return _failed(error)
-        return self._start(self._writes, command, timeout, _key_existed)
+        return self._start(StoreBytes(command), timeout, _key_existed)
 
     def cas(
         self,
@@ -147,25 +144,26 @@ class Pipeline:
         if keep_lease:
             return self.call(self._client.cas, key, expected, value, timeout, keep_lease=True)
         try:
-            self._core.check_open()
             known = None if expected is None else as_bytes("expected", expected)
             command = kv_commands.cas(as_bytes("key", key), known, as_bytes("value", value))
-        except (RaftError, OutOfBounds) as error:
+        except OutOfBounds as error:
             return _failed(error)
-        return self._start(self._writes, command, timeout, _is_done)
+        return self._start(StoreBytes(command), timeout, _is_done)
 
     def propose(self, command: bytes, timeout: float = 5.0) -> GeventFuture[Any]:
         """Start `Client.propose` with a session, and return a future with its result."""
         if type(command) is not bytes:
             return _failed(InvalidCommand(command))
-        return self._start(self._commands, command, timeout, _unchanged)
+        return self._start(command, timeout, _unchanged)
 
     def wait(self) -> None:
         """Wait for all requests. Outside the client's own thread, wait only for requests made outside that thread."""
         if self._is_direct():
-            while self._in_flight or len(self._pool):
-                self._wait_for_one()
+            while self._direct or len(self._pool):
+                _wait_for(self._direct)
                 self._pool.join()
+        while self._shared:
+            _wait_for(self._shared)
         if self._shared_pool is not None:
             background.call(self._shared_pool.join)
 
@@ -185,87 +183,93 @@ class Pipeline:
             self._shared_pool = Pool(MAX_IN_FLIGHT)
         self._shared_pool.spawn(work)
 
-    def _start(self, batch: _Batch, request: bytes, timeout: float, convert: Convert) -> GeventFuture[Any]:
+    def _start(self, request: bytes, timeout: float, convert: Convert, is_read: bool = False) -> GeventFuture[Any]:
         """Add a request to the next batch and return its future. Blocks only while too many are in flight."""
+        is_direct = self._is_direct()
+        in_flight = self._direct if is_direct else self._shared
+        while len(in_flight) >= MAX_IN_FLIGHT and may_switch():
+            _wait_for(in_flight, 1, SLOW_S)
         try:
-            checked_timeout(timeout)
-        except InvalidConfig as error:
+            if is_direct:
+                call: _Request = _Request(self._core, request, timeout, is_read)
+            else:
+                self._shared_core = self._shared_core or self._dispatcher.shared().core
+                call = _SharedRequest(self._shared_core, request, timeout, is_read)
+            call.core.check_open()
+        except QuorateError as error:
             return _failed(error)
-        # Without a greenlet, a short timeout would not be noticed.
-        if get_hub_if_exists() is not self._hub or timeout < ANSWER_S:
-            return self.call(lambda: convert(batch.ask(request, timeout)))
-        while self._in_flight >= MAX_IN_FLIGHT and getcurrent() is not self._hub:
-            self._wait_for_one()
-        call = _Call(request, timeout, convert, batch.end)
-        calls = batch.calls
-        if not calls:
-            GEVENT.call_soon(batch.send)
-        self._in_flight += 1
-        calls.append(call)
-        if len(calls) >= BATCH_ITEMS:  # the cluster can start on these while the caller continues
+        call.convert, call.in_flight = convert, in_flight
+        if isinstance(call, _SharedRequest):
+            call.process = self._process
+            in_flight[call] = None
+            call.submit()
+            return call
+        if not self._unsent:
+            GEVENT.call_soon(self._send)
+        in_flight[call] = None  # after the call above, which Ctrl-C may interrupt
+        self._unsent.append(call)
+        if len(self._unsent) >= BATCH_ITEMS:  # the cluster can start on these while the caller continues
             if getcurrent() is self._hub:
-                batch.send()
+                self._send()
             else:
                 sleep(0)  # let the event loop send them, so that Ctrl-C cannot interrupt the send
         return call
 
-    def _wait_for_one(self) -> None:
-        """Wait until one of the batched requests completes, if any is in flight."""
-        if self._in_flight:
-            if self._any_completed is None:
-                self._any_completed = Event()
-            self._any_completed.wait()
+    def _send(self) -> None:
+        calls, self._unsent = self._unsent, []
+        now_s = self._core.now_s()
+        for call in calls:
+            call.begun_s = now_s  # a caller that kept its loop from running has not used up the timeout
+        self._core.start(calls)
 
-    def _end(self, decode: Convert, call: _Call, error: Exception | None, encoded: Any) -> None:
-        self._in_flight -= 1
-        if self._any_completed is not None:
-            self._any_completed.set()
-            self._any_completed = None
-        value = None
+
+class _Request(Call, GeventFuture[Any]):
+    """A request in the core's own thread, and the future for its result, which `convert` produces."""
+
+    convert: Convert
+    in_flight: _InFlight
+
+    def finish(self, error: BaseException | None, result: Any) -> None:
         if error is None:
             try:
-                value = call.convert(decode(encoded))
-            except Exception as problem:  # a user's `decode_result` may raise any error
-                error = problem
-        call.answer(error, value)
+                result = self.convert(result)
+            except Exception as refusal:
+                error = refusal
+        try:
+            self._settle(result, error)
+        finally:  # only now, so that no other thread's `wait` returns before the future is set
+            self.in_flight.pop(self, None)
 
 
-class _Batch:
-    """Unsent requests of one kind. `start` sends many without waiting; `ask` sends one and waits for its result."""
+class _SharedRequest(_Request, BackgroundCall):
+    """A request from any other thread. Whoever waits for it gives it up if the background thread is blocked."""
 
-    def __init__(
-        self, ask: Callable[[bytes, float], Any], start: Callable[[list[_Call]], None], end: Callable[..., None]
-    ) -> None:
-        self.ask = ask
-        self.end = end  # completes a request that `start` has sent
-        self.calls: list[_Call] = []
-        self._start = start
+    process: object
+    _given_up: RaftError | None = None
 
-    def send(self) -> None:
-        calls, self.calls = self.calls, []
-        if calls:
-            self._start(calls)
-
-
-class _Call(GeventFuture[Any]):
-    """A batched request (a `session_client.Startable`) and the future for its result, which `convert` produces."""
-
-    def __init__(self, command: bytes, timeout: float, convert: Convert, end: Callable[..., None]) -> None:
-        self.command = command
-        self.timeout = timeout
-        self.convert = convert
-        self._end = end
-
-    def done(self, error: Exception | None, encoded: Any) -> None:
-        self._end(self, error, encoded)
-
-
-class _ThreadSafeFuture(GeventFuture[Any]):
-    """A future that is resolved in the background thread, and that any thread may wait for."""
+    def wait(self, timeout: float | None) -> bool:
+        if not self._is_set and self._given_up is None:
+            if self.process is not this_process():  # the parent may still apply it
+                raise WrongThread(None, "pipeline")
+            overdue_in_s = self.deadline.overdue_in_s(LATE_S)
+            if timeout is not None and timeout < overdue_in_s:
+                return super().wait(timeout)
+            if not super().wait(overdue_in_s):
+                self._given_up = give_up(self, self.timeout, self.is_read)
+        return True
 
     def get(self, *, timeout: float | None = None) -> Any:
-        get = partial(super().get, timeout=timeout)
-        return get() if self._is_set else background.call(get)
+        value = super().get(timeout=timeout)
+        if self._given_up is not None:
+            raise self._given_up
+        return value
+
+
+def _wait_for(in_flight: _InFlight, count: int | None = None, timeout: float | None = None) -> None:
+    """Wait for the oldest requests, by default for all."""
+    for call in list(in_flight)[:count]:  # a copy, since other threads may change it
+        if call.is_done or call.wait(timeout):
+            in_flight.pop(call, None)
 
 
 def _failed(error: Exception) -> GeventFuture[Any]:

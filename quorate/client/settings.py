@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from actors.lists import parts
 from actors.paths import with_home
+from actors.text import hiding_secrets
 from actors.tracing.client import ClientTracing
 from raft.errors import InvalidConfig, QuorateError
 from transport_zmq.errors import KeyFileError
@@ -38,6 +39,7 @@ class Settings(NamedTuple):
         return settings_from, (self.endpoints, self.machine, key_file, self.server_keys, None, self.token)
 
 
+@hiding_secrets()
 def settings_from(
     endpoints: str | Sequence[str] | None,
     machine: Callable[[], Any] | None,

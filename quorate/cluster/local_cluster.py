@@ -9,7 +9,9 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 import gevent
 
+from actors import log_queue
 from actors.arguments import checked_timeout, disjoint_groups
+from actors.client.deadline import Deadline
 from actors.lists import parts
 from actors.machine_trial import try_snapshots
 from actors.metrics.metrics import Metrics
@@ -21,9 +23,11 @@ from actors.storage.factories import DirectoryFactory, MemoryFactory
 from actors.storage.policy import SyncPolicy
 from actors.supervision.supervisor import MemberStatus
 from quorate.client.admin import ClusterAdmin
+from quorate.client.core import Core
 from quorate.client.deprecated import deprecated
-from quorate.client.dispatch import Dispatcher, Runner
-from quorate.client.kv_calls import KeyValueCalls
+from quorate.client.dispatch import Dispatcher
+from quorate.client.dispatch.background import BackgroundDispatcher
+from quorate.client.store.calls import KeyValueCalls
 from raft.changes import Change
 from raft.config import Config
 from raft.errors import (
@@ -36,7 +40,7 @@ from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
 
-from .local_core import LocalCore
+from .local_links import LocalLinks
 from .local_nodes import MAX_NODES, LocalNodes
 
 # In-process messages arrive within microseconds, so short timeouts are enough to detect a dead leader.
@@ -51,7 +55,7 @@ def _in_cluster_thread(method: Callable[Concatenate[LocalCluster, P], T]) -> Cal
 
     @wraps(method)
     def call(self: LocalCluster, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        self._core.check_thread()
+        self._links.check_thread()
         bound = partial(method, self, *args, **kwargs)
         return background_thread.call(bound) if self._dispatcher.is_thread_safe else bound()
 
@@ -151,7 +155,7 @@ class LocalCluster(KeyValueCalls):
         policy = SyncPolicy.parse(sync)
         config = LOCAL_CONFIG if config is None else config
 
-        def start() -> LocalCore:
+        def start() -> Core[LocalLinks]:
             factory = (
                 MemoryFactory()
                 if directory is None
@@ -172,17 +176,13 @@ class LocalCluster(KeyValueCalls):
                     members.create(id, witness=id in voters.witnesses, configuration=voters)
             if listen:
                 members.listen()
-            return LocalCore(members, limits, metrics, any_thread=background)
+            return Core(LocalLinks(members, limits, metrics, any_thread=background))
 
-        if background:
-            from quorate.client.thread_dispatch import BackgroundRunner  # most clusters need no thread
-
-            runner: Runner[LocalCore] = BackgroundRunner(background_thread.call(start))
-        else:
-            runner = Runner(start())
-        self._core = runner.core
-        self._nodes = runner.core.nodes
-        self._dispatcher = Dispatcher(runner)
+        self._core = core = background_thread.call(start) if background else start()
+        self._links = core.links
+        self._nodes = core.links.nodes
+        kind = BackgroundDispatcher if background else Dispatcher
+        self._dispatcher: Dispatcher[LocalLinks] = kind(core, check_caller=core.links.check_may_wait)
         super().__init__(self._dispatcher)
         self._admin = ClusterAdmin(self._dispatcher)
 
@@ -192,7 +192,7 @@ class LocalCluster(KeyValueCalls):
         return self._admin
 
     def __enter__(self) -> Self:
-        self._core.check_open()
+        self._links.check_open()
         return self
 
     def __exit__(self, *exception: object) -> None:
@@ -203,7 +203,7 @@ class LocalCluster(KeyValueCalls):
 
     def _describe(self) -> str:
         nodes = f"{len(self.members)} node{'s' if len(self.members) > 1 else ''}"
-        if self._core.closed:
+        if self._links.closed:
             return f"LocalCluster({nodes}, closed)"
         leader = self._nodes.leadership.leader()
         leads = "no leader" if leader is None else f"{leader} leads"
@@ -216,6 +216,7 @@ class LocalCluster(KeyValueCalls):
         It is safe to call again, for example after Ctrl-C has interrupted it. In a forked child it does nothing.
         """
         self._dispatcher.close()
+        log_queue.flush()
 
     # Status
 
@@ -230,7 +231,7 @@ class LocalCluster(KeyValueCalls):
 
         A member keeps its address while it is down, and across restarts.
         """
-        self._core.check_open()
+        self._links.check_open()
         ports = self._nodes.ports
         if ports is None:
             raise UsageError("this cluster has no client ports; create it with listen=True")
@@ -251,7 +252,9 @@ class LocalCluster(KeyValueCalls):
 
     def wait_for_leader(self, timeout: float = 5.0) -> str:
         """Wait until a majority of the voters agree on a leader, and return its id. Raises `Unavailable` on timeout."""
-        return run(self._dispatcher.call(LocalCore.wait_for_leader, timeout, is_read=True))
+        self._links.check_open()
+        deadline = Deadline(timeout)
+        return run(self._dispatcher.run(self._links.wait_for_leader(deadline), deadline, is_read=True))
 
     @_in_cluster_thread
     def status(self) -> list[MemberStatus]:
@@ -261,7 +264,7 @@ class LocalCluster(KeyValueCalls):
     @_in_cluster_thread
     def sleep(self, seconds: float) -> None:
         """Sleep while the cluster keeps running; `time.sleep` would pause it."""
-        self._core.check_open()
+        self._links.check_open()
         gevent.sleep(checked_timeout(seconds))
 
     # Faults
@@ -271,7 +274,7 @@ class LocalCluster(KeyValueCalls):
 
         A leader first tries to transfer leadership, for up to `timeout` seconds, and then stops in any case.
         """
-        run(self._dispatcher.call(lambda core, deadline: core.stop(node, deadline), timeout))
+        run(self._dispatcher.call(lambda core, deadline: core.links.stop(node, deadline), timeout))
 
     @_in_cluster_thread
     def kill(self, node: str | int) -> None:
@@ -280,7 +283,7 @@ class LocalCluster(KeyValueCalls):
         Raises:
             NotRunning: the member is already down.
         """
-        supervisor = self._nodes[self._core.member_id(node)].supervisor
+        supervisor = self._nodes[self._links.member_id(node)].supervisor
         supervisor.crash()
         supervisor.join()
 
@@ -294,7 +297,7 @@ class LocalCluster(KeyValueCalls):
             AlreadyRunning: the member is not down.
             ProgramTooOld: `config` does not support the cluster's feature level.
         """
-        id = self._core.member_id(node)
+        id = self._links.member_id(node)
         if config is not None:
             self._nodes.configure(id, config)
         self._nodes.start(id)
@@ -309,7 +312,7 @@ class LocalCluster(KeyValueCalls):
         Raises:
             AlreadyRunning: the member is not down.
         """
-        self._nodes.erase(self._core.member_id(node))
+        self._nodes.erase(self._links.member_id(node))
 
     @_in_cluster_thread
     def partition(self, *groups: Iterable[str | int]) -> None:
@@ -322,7 +325,7 @@ class LocalCluster(KeyValueCalls):
         Raises:
             InvalidGroups: a group is not a list of members, or a member is in two groups.
         """
-        self._core.check_open()
+        self._links.check_open()
         parts = disjoint_groups(groups, self._nodes.named)
         named = [member for part in parts for member in part]
         self._nodes.network.partition([*parts, [member for member in self._nodes.ids if member not in named]])
@@ -330,12 +333,12 @@ class LocalCluster(KeyValueCalls):
     @_in_cluster_thread
     def cut(self, sender: str | int, receiver: str | int) -> None:
         """Drop all messages from one member to another, in that direction only."""
-        self._nodes.network.cut(self._core.member_id(sender), self._core.member_id(receiver))
+        self._nodes.network.cut(self._links.member_id(sender), self._links.member_id(receiver))
 
     @_in_cluster_thread
     def heal(self) -> None:
         """Undo every `partition` and `cut`."""
-        self._core.check_open()
+        self._links.check_open()
         self._nodes.network.heal()
 
     # The 0.1 administration methods, which accept `Client`'s keyword `member` as well as their own `node`.
@@ -351,7 +354,7 @@ class LocalCluster(KeyValueCalls):
         timeout: float = 5.0,
         member: str | None = None,
     ) -> str:
-        self._core.check_open()
+        self._links.check_open()
         id = node if member is None else member
         id = self._nodes.new_id() if id is None else id
         if id in self._nodes:
@@ -361,15 +364,15 @@ class LocalCluster(KeyValueCalls):
 
     @deprecated("use cluster.remove_member")
     def remove(self, node: str | int | None = None, timeout: float = 5.0, *, member: str | int | None = None) -> None:  # noqa: D102
-        self._admin.remove_member(self._core.member_id(node if member is None else member), timeout)
+        self._admin.remove_member(self._links.member_id(node if member is None else member), timeout)
 
     @deprecated("use cluster.promote_member")
     def promote(self, node: str | int | None = None, timeout: float = 5.0, *, member: str | int | None = None) -> None:  # noqa: D102
-        self._admin.promote_member(self._core.member_id(node if member is None else member), timeout)
+        self._admin.promote_member(self._links.member_id(node if member is None else member), timeout)
 
     @deprecated("use cluster.demote_member")
     def demote(self, node: str | int | None = None, timeout: float = 5.0, *, member: str | int | None = None) -> None:  # noqa: D102
-        self._admin.demote_member(self._core.member_id(node if member is None else member), timeout)
+        self._admin.demote_member(self._links.member_id(node if member is None else member), timeout)
 
     @deprecated("use cluster.change_members")
     def change(self, *changes: Change, timeout: float = 5.0) -> None:  # noqa: D102
@@ -377,7 +380,7 @@ class LocalCluster(KeyValueCalls):
 
     @deprecated("use cluster.transfer_leadership")
     def transfer(self, target: str | int | None = None, timeout: float = 5.0) -> str:  # noqa: D102
-        return self._admin.transfer_leadership(None if target is None else self._core.member_id(target), timeout)
+        return self._admin.transfer_leadership(None if target is None else self._links.member_id(target), timeout)
 
     @deprecated("use cluster.backup")
     def backup(self, file: str | Path, timeout: float = 5.0, *, force: bool = False) -> BackupFile:  # noqa: D102

@@ -12,6 +12,7 @@ AWAY = (
 )
 MOVED = AWAY  # alias for an old name
 ONE_AWAY = "start it, or check its network and its log"
+NEVER_JOINED = "; to join, it needs a release that supports feature level {}, so upgrade it if it runs an older one"
 SLOW = "check its disk and its log"
 NO_LEADER = "all other members are reachable, but no candidate wins a majority; check their logs"
 SAME_SECRET = "give every member the same secret"
@@ -30,11 +31,28 @@ _FOR_EMBEDDED = {
     _ADD_UNKNOWN: _JOIN_AGAIN,
     REMOVED: f"it was removed from the cluster; stop it or, to add it again, {_JOIN_AGAIN}",
 }
+_FOR_AUTO = {
+    ADD_AGAIN: (
+        "with a new directory at the same address it replaces that member by itself; otherwise, move the member's data "
+        "directory aside"
+    ),
+    _ADD_UNKNOWN: "it joins by itself",
+    REMOVED: "it was removed from the cluster; it joins again by itself, at the latest when it is restarted",
+}
 
 
 def for_embedded(message: str) -> str:
     """Return a message with the remedies that suit an embedded member."""
-    for remedy, replacement in _FOR_EMBEDDED.items():
+    return _with_remedies(message, _FOR_EMBEDDED)
+
+
+def for_auto(message: str) -> str:
+    """Return a message with the remedies that suit a member with `join="auto"`."""
+    return _with_remedies(message, _FOR_AUTO)
+
+
+def _with_remedies(message: str, remedies: dict[str, str]) -> str:
+    for remedy, replacement in remedies.items():
         message = message.replace(remedy, replacement)
     return message
 

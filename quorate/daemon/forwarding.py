@@ -1,4 +1,4 @@
-"""Client requests between members, over their peer connections (ADR 67).
+"""Client requests between members, over their peer connections (ADR 0021).
 
 Both ends are the client protocol's own: a `NodeConnection` sends requests, and the other member's `ClientPort` serves
 them. Only the socket in between is replaced.
@@ -7,12 +7,15 @@ them. Only the socket in between is replaced.
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any
 
 from actors.supervision.node import NodeActor
-from quorate.client.node_connection import About, NodeConnection
+from actors.supervision.supervisor import Supervisor
+from quorate.client.connections.node import About, Argument, NodeConnection, Reply
+from quorate.client.links import ANSWER_S
 from raft.errors import OutcomeUnknown
 from raft.machines.session_commands import CLOSING_LEVEL
 from transport_zmq.errors import InvalidAddress
@@ -21,8 +24,8 @@ from transport_zmq.server.client_port import ClientPort
 from transport_zmq.sockets.address import Address, is_board
 from transport_zmq.sockets.client_listener import FULL, SENT
 from transport_zmq.sockets.network import Network
-from transport_zmq.wire.calls import CALLS, RESULTS, Part
-from transport_zmq.wire.client_codec import CHANGE, PROPOSE
+from transport_zmq.wire.calls import CALLS, NUMBERED_LEVEL, RESULTS, Part
+from transport_zmq.wire.client_codec import CHANGE, PROPOSE, WATCH
 from transport_zmq.wire.frame import Header
 
 from .client_addresses import ClientAddresses
@@ -33,31 +36,49 @@ TOO_OLD = (
 )
 
 
-class Forwarding:
-    """Sends this member's requests to other members, and has its client port serve theirs.
+class MemberConnections(ABC):
+    """Sends a process's requests to the members, including its own.
 
     Attributes:
-        actor: the running node; None before it starts.
-        answered_index: a commit index that covers every command that another member has answered.
+        answered_index: a commit index that covers every command that has been answered from outside this process.
         is_closed: whether the member has shut down.
     """
 
-    def __init__(
-        self, network: Network, transport: PeerTransport, port: ClientPort, addresses: ClientAddresses
-    ) -> None:
-        self.actor: NodeActor | None = None
+    def __init__(self, network: Network, member: str, frame_bytes: int) -> None:
         self.answered_index = 0
         self.is_closed = False
-        self.member = transport.member
-        self.network = network
-        self.port = port
-        self.transport = transport
-        self._addresses = addresses
+        self.member, self.network, self.frame_bytes = member, network, frame_bytes
         self._connections: dict[str, MemberConnection] = {}
         self._leader: str | None = None
         self._is_removed = False
-        transport.on_call = self._receive
-        port.relay = self._relay
+
+    @property
+    @abstractmethod
+    def actor(self) -> NodeActor | None:
+        """The node; None before it starts."""
+
+    @abstractmethod
+    def route(self, member: str) -> int:
+        """Return a number that changes when the underlying connection does; 0 while requests cannot be sent."""
+
+    @abstractmethod
+    def is_connected(self, member: str) -> bool: ...
+
+    @abstractmethod
+    def address(self, member: str) -> str:
+        """Return the address under which a member appears in status reports, or ""."""
+
+    @abstractmethod
+    def hello(self) -> dict[str, Any]:
+        """Return this member's answer to `HELLO`; empty if it is not known."""
+
+    @abstractmethod
+    def send(self, member: str, stream: int, frame: bytes) -> bool:
+        """Send a frame of requests, whose answers go to `receive_results`."""
+
+    def receive_results(self, member: str, part: Part) -> None:
+        if member in self._connections:
+            self._connections[member].receive_part(part)
 
     def connection(self, member: str) -> MemberConnection:
         """Return the connection to a member, which may be this one. It is not necessarily ready."""
@@ -71,7 +92,7 @@ class Forwarding:
         connection.refresh()
         return connection
 
-    def after_turn(self) -> None:
+    def follow_role(self) -> None:
         """Stop waiting for a former leader, which may be paused or cut off, so that sessions retry at the new one."""
         leader = None if self.actor is None else self.actor.leader
         if leader != self._leader:
@@ -83,18 +104,70 @@ class Forwarding:
             for connection in list(self._connections.values()) if self._is_removed else ():
                 connection.abandon(CHANGE, f"{self.member} was removed before it got an answer")
 
-    def disconnect(self) -> None:
+    def disconnect(self, why: str = "the client was closed") -> None:
         """Fail all pending requests."""
         connections, self._connections = self._connections, {}
         for connection in connections.values():
-            connection.close()
+            connection.close(why)
 
     def close(self) -> None:
         """Fail all pending requests, and send no more."""
         self.is_closed = True
         self.disconnect()
 
-    def _relay(self) -> Callable[[Any], None] | None:
+
+class Forwarding(MemberConnections):
+    """Sends this member's requests over its peer connections, and has its client port serve those of other members.
+
+    Attributes:
+        relayed: takes the answers for attached processes, by stream.
+    """
+
+    def __init__(
+        self,
+        network: Network,
+        transport: PeerTransport,
+        port: ClientPort,
+        addresses: ClientAddresses,
+        supervisor: Supervisor,
+    ) -> None:
+        super().__init__(network, transport.member, port.frame_bytes)
+        self.port = port
+        self.transport = transport
+        self.relayed: dict[int, Callable[[str, Part], None]] = {}
+        self._addresses = addresses
+        self._answers = secrets.randbits(63)  # the number of the last answer; a caller's stream outlives a restart here
+        self._supervisor = supervisor
+
+    @property
+    def actor(self) -> NodeActor | None:
+        return self._supervisor.node
+
+    def route(self, member: str) -> int:
+        return 1 if member == self.member else self.transport.call_route(member)
+
+    def is_connected(self, member: str) -> bool:
+        return member == self.member or self.transport.connected.get(member, False)
+
+    def address(self, member: str) -> str:
+        book = self.transport.book
+        return book.own if member == self.member else next(iter(book.addresses(member)), "")
+
+    def hello(self) -> dict[str, Any]:
+        return self.port.hello()
+
+    def send(self, member: str, stream: int, frame: bytes) -> bool:
+        if member != self.member:
+            return self.transport.send_call(CALLS, member, stream, 0, frame)
+        self.port.serve(f"{member} {stream}", member, frame, partial(self._answer_own, stream))
+        return True
+
+    def _answer_own(self, stream: int, _: object, frame: bytes) -> str:
+        # Deferred, because a callback may send the next request, and the port is not reentrant.
+        self.network.loop.call_soon(partial(self.receive_results, self.member, Part(stream, 0, 0, len(frame), frame)))
+        return SENT
+
+    def relay(self) -> Callable[[Any], None] | None:
         """Return the function that sends a client's request to the leader, if the client cannot go there itself."""
         leader = self._leader
         if leader is None or leader == self.member or self._has_client_address(leader):
@@ -110,11 +183,11 @@ class Forwarding:
         peer_address = self.transport.reached(member)
         return not (peer_address and _is_loopback(address) and not _is_loopback(peer_address))
 
-    def _receive(self, header: Header, part: Part) -> None:
+    def receive(self, header: Header, part: Part) -> None:
+        """Handle another member's requests or answers."""
         sender = header.sender
-        if header.kind == RESULTS:
-            if sender in self._connections:
-                self._connections[sender].receive_part(part)
+        if header.kind != CALLS:
+            self.relayed.get(part.stream, self.receive_results)(sender, part)
         elif self.actor is not None:
             is_joining = sender not in self.actor.configuration.members
             answer = partial(self._answer, sender, part.stream)
@@ -122,29 +195,33 @@ class Forwarding:
 
     def _answer(self, member: str, stream: int, _: object, frame: bytes) -> str:
         assert self.actor is not None
-        if not self.transport.send_call(RESULTS, member, stream, self.actor.commit_index, frame):
+        self._answers += 1
+        number = self._answers if self.actor.feature_level >= NUMBERED_LEVEL else 0
+        if not self.transport.send_call(RESULTS, member, stream, self.actor.commit_index, frame, number):
             return FULL  # the port retries for a while, within its limits for clients that do not read
         self.actor.announce_commit()  # the caller waits until it has applied its commands
         return SENT
 
 
 class MemberConnection(NodeConnection):
-    """A connection to a member without a socket of its own: through the peer transport, or within this process."""
+    """A connection to a member without a socket of its own."""
 
-    def __init__(self, forwarding: Forwarding, member: str) -> None:
+    def __init__(self, forwarding: MemberConnections, member: str) -> None:
         self._forwarding = forwarding
-        self._carrier = (
-            _Loopback(forwarding, self._receive) if member == forwarding.member else _Peer(forwarding, member)
+        self._carrier = _Carrier(forwarding, member)
+        try:
+            address = Address.parse(forwarding.address(member))
+        except InvalidAddress:
+            address = Address(member, 0)
+        super().__init__(
+            forwarding.network, address, [], lambda *_: getattr(forwarding.actor, "cluster", 0), lambda: None
         )
-        transport = forwarding.transport
-        address = _peer_address(transport, member)
-        super().__init__(forwarding.network, address, [], lambda *_: transport.signature()[0], lambda: None)
         self.member = member
         self._route = 0
         self._parts = bytearray()
-        self._parts_of = (0, 0)  # the size and the commit index of their frame
+        self._parts_of = (0, 0, 0)  # the number, the size and the commit index of their frame
         # Members share their limits, and all that accept calls can close sessions, so there is no need for a hello.
-        self._assumed = About(member, None, 0, 0, forwarding.port.frame_bytes, None, {}, {}, CLOSING_LEVEL)
+        self._assumed = About(member, None, 0, 0, forwarding.frame_bytes, None, {}, {}, CLOSING_LEVEL)
 
     @property
     def problem(self) -> str | None:
@@ -154,7 +231,7 @@ class MemberConnection(NodeConnection):
 
     def refresh(self) -> None:
         """Follow the state of the underlying connection. Requests that were sent on an earlier one fail."""
-        route = 0 if self._forwarding.is_closed else self._carrier.route
+        route = 0 if self._forwarding.is_closed else self._carrier.route()
         if route != self._route:
             self._route = route
             self._lose("the connection was lost")
@@ -178,9 +255,10 @@ class MemberConnection(NodeConnection):
             return
         frame = part.data
         if len(frame) < part.total:
+            of = (part.number, part.total, part.commit_index)
             if not part.offset:
-                self._parts, self._parts_of = bytearray(), (part.total, part.commit_index)
-            if part.offset != len(self._parts) or (part.total, part.commit_index) != self._parts_of:
+                self._parts, self._parts_of = bytearray(), of
+            if part.offset != len(self._parts) or of != self._parts_of:
                 self._parts.clear()
                 return
             self._parts += frame
@@ -193,9 +271,17 @@ class MemberConnection(NodeConnection):
     def _open_channel(self) -> _Carrier:
         return self._carrier
 
+    def _ask(self, kind: int, arguments: Sequence[Argument], timeout_s: float, replies: Iterable[Reply]) -> None:
+        if kind == WATCH and self.member != self._forwarding.member:
+            timeout_s = ANSWER_S  # a frame may be lost, and the next attempt tries this member's own replica first
+            self._alarm.set()
+        super()._ask(kind, arguments, timeout_s, replies)
+
     def _check_pending(self) -> None:
         self.refresh()
         super()._check_pending()
+        if self._pending and self.member != self._forwarding.member:
+            self._alarm.set()  # also for watches: only `refresh` notices that the member has restarted
 
 
 class _Carrier:
@@ -205,75 +291,24 @@ class _Carrier:
         stream: tells this connection's requests from those of earlier ones, which used the same numbers.
     """
 
-    def __init__(self, forwarding: Forwarding) -> None:
+    carries_bulk = False
+
+    def __init__(self, forwarding: MemberConnections, member: str) -> None:
         self.stream = secrets.randbits(64)
         self.unresolved: list[str] = []
-        self._forwarding = forwarding
-
-    @property
-    def route(self) -> int:
-        """A number that changes when the underlying connection does; 0 while requests cannot be sent."""
-        return 1
+        self.route = partial(forwarding.route, member)
+        self.send = partial(forwarding.send, member, self.stream)
+        self._is_connected = partial(forwarding.is_connected, member)
 
     @property
     def connected(self) -> bool:
-        return True
-
-    @property
-    def carries_bulk(self) -> bool:
-        return False
-
-    def send(self, frame: bytes) -> bool:
-        raise NotImplementedError
+        return self._is_connected()
 
     def reconsider(self) -> None:
         pass
 
     def close(self, linger_ms: int = 0) -> None:
         pass
-
-
-class _Peer(_Carrier):
-    def __init__(self, forwarding: Forwarding, member: str) -> None:
-        super().__init__(forwarding)
-        self._member = member
-        self._transport = forwarding.transport
-
-    @property
-    def route(self) -> int:
-        return self._transport.call_route(self._member)
-
-    @property
-    def connected(self) -> bool:
-        return self._transport.connected.get(self._member, False)
-
-    def send(self, frame: bytes) -> bool:
-        return self._transport.send_call(CALLS, self._member, self.stream, 0, frame)
-
-
-class _Loopback(_Carrier):
-    def __init__(self, forwarding: Forwarding, on_answers: Callable[[bytes], None]) -> None:
-        super().__init__(forwarding)
-        self._on_answers = on_answers
-
-    def send(self, frame: bytes) -> bool:
-        member = self._forwarding.member
-        self._forwarding.port.serve(f"{member} {self.stream}", member, frame, self._answer)
-        return True
-
-    def _answer(self, _: object, frame: bytes) -> str:
-        # Deferred, because a callback may send the next request, and the port is not reentrant.
-        self._forwarding.network.loop.call_soon(partial(self._on_answers, frame))
-        return SENT
-
-
-def _peer_address(transport: PeerTransport, member: str) -> Address:
-    """Return the address under which a member appears in status reports."""
-    addresses = [transport.book.own] if member == transport.member else transport.book.addresses(member)
-    try:
-        return Address.parse(addresses[0] if addresses else "")
-    except InvalidAddress:
-        return Address(member, 0)
 
 
 def _is_loopback(address: str) -> bool:

@@ -14,6 +14,7 @@ from actors.text import one_line
 from transport_zmq.refusal import HOST, PAGE
 from transport_zmq.sockets.address import Address, resolve
 from transport_zmq.sockets.binding import open_one
+from transport_zmq.sockets.inheritance import Port, withhold
 from transport_zmq.statistics import Statistics
 
 from . import page
@@ -107,11 +108,13 @@ class HttpServer:
         self._streams.close()
         if self._server is not None:
             self._server.stop(timeout=0.5)
+            withhold(self)
             self._server = None
 
     def _started(self, host: str) -> Server:
         server = Server((host, self.address.port), self._answer, self._statistics)
         server.start()
+        withhold(self, Port(*server.socket.getsockname()[:2]))
         return server
 
     def _answer(self, environment: dict[str, Any], start_response: Callable[..., Any]) -> list[bytes]:

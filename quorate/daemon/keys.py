@@ -73,6 +73,26 @@ class MemberKeys:
         self._on_change: Callable[[], None] = lambda: None
         self._alarm = Alarm(POLL_S, self._poll)
 
+    def why_not_bootstrap(self) -> str:
+        """Return why a new cluster must not use these secrets, or ""."""
+        return self._describe_mistake(
+            "set it to the output of `quorate secret generate`, without quotes, or name its file in QUORATE_SECRET_FILE"
+        )
+
+    def warn_of_mistake(self) -> None:
+        """Warn of a secret that only an existing cluster may use."""
+        if problem := self._describe_mistake(
+            "rotate it: create NEW with `quorate secret generate`, and give all members OLD,NEW, then NEW,OLD, then "
+            "NEW (quorate secret --help)"
+        ):
+            logger.warning(problem)
+
+    def _describe_mistake(self, remedy: str) -> str:
+        for secret in (self.security and self.security.secrets) or ():
+            if secret.mistake:
+                return f"the secret {secret.mistake}, and that exact text lets anyone act as a member; {remedy}"
+        return ""
+
     def watch(self, on_change: Callable[[], None]) -> None:
         """Reload changed files until `close`, and call `on_change` after each successful reload."""
         self._on_change = on_change
@@ -112,6 +132,7 @@ class MemberKeys:
             logger.info("reloaded the allow-list {}", which)
         if secrets is not None and secrets.path in paths and self._reloaded(secrets, f"secrets {which}"):
             logger.info("reloaded the secret file {}: the secrets are {}", which, ", ".join(secrets.fingerprints))
+            self.warn_of_mistake()
 
     def _reloaded(self, file: AllowList | BoardKeys | Secrets, what: str) -> bool:
         """Reload a file; return whether that succeeded."""

@@ -6,11 +6,11 @@ import os
 import re
 import sys
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from actors.debugging.redaction import redacted
 from actors.log import logger
 from actors.logging.line import as_colored, as_human, as_json, as_text
-from actors.logging.process_log import ProcessLog
 from raft.events.observer import (
     DEBUG,
     ESSENTIAL,
@@ -29,10 +29,14 @@ from raft.events.observer import (
     SpaceChanged,
     StorageFault,
 )
+from raft.features import BASE_LEVEL
 from raft.membership import Configuration
 from raft.messages import Message
 
-from .advice import ADD_AGAIN, ONE_AWAY, REMOVED, SLOW, on_refusal
+from .advice import ADD_AGAIN, NEVER_JOINED, ONE_AWAY, REMOVED, SLOW, on_refusal
+
+if TYPE_CHECKING:
+    from actors.logging.process_log import ProcessLog
 
 _OBSERVED = {"debug": DEBUG, "trace": TRACE, "info": INFO}
 _WORDS = re.compile(r"(?<!^)(?=[A-Z])")
@@ -46,6 +50,8 @@ def set_up(node: str, level: str, form: str) -> ProcessLog:
         level: one of `options.LOG_LEVELS`.
         form: one of `options.LOG_FORMATS`.
     """
+    from actors.logging.process_log import ProcessLog  # an embedded member logs through its host
+
     human = as_colored if sys.stderr.isatty() and "NO_COLOR" not in os.environ else as_human
     return ProcessLog(node, level.upper(), {"json": as_json, "text": as_text}.get(form, human))
 
@@ -57,6 +63,7 @@ class EventLog:
         level: one of `options.LOG_LEVELS`.
         problem: returns why a member is unreachable; empty if it is reachable.
         spelled: see `Settings.spelled`.
+        has_acknowledged: returns whether a follower has acknowledged any entry to this leader.
 
     Attributes:
         level: the most detailed event level to observe.
@@ -68,10 +75,13 @@ class EventLog:
         problem: Callable[[str], str] = lambda id: "",
         directory: object = "",
         spelled: Callable[[str], str] = str,
+        has_acknowledged: Callable[[str], bool] = lambda id: False,
     ) -> None:
+        self._has_acknowledged = has_acknowledged
         self._spelled = spelled
         self._directory = directory
         self._problem = problem
+        self._missed_levels: dict[str, int] = {}  # the feature level that was in force before each late member joined
         self._members = ""  # the membership, as last logged
         self._logged_campaign_events: set[object] = set()  # campaign events logged since the last known leader
         self.set_level(level)
@@ -119,7 +129,8 @@ class EventLog:
                 return "WARNING", f"{event.follower} has lost entries that it had acknowledged; resending them"
             case FollowerHealth(stuck=True):
                 away = self._problem(event.follower)
-                return "WARNING", f"{event.follower} {away or 'makes no progress'}; {ONE_AWAY if away else SLOW}"
+                advice = (ONE_AWAY if away else SLOW) + self._release_advice(event.follower)
+                return "WARNING", f"{event.follower} {away or 'makes no progress'}; {advice}"
             case FollowerHealth():
                 return "INFO", f"{event.follower} makes progress again"
             case SpaceChanged(full=True):
@@ -129,10 +140,18 @@ class EventLog:
                 return "INFO", "the disk has space again"
         return None
 
+    def _release_advice(self, member: str) -> str:
+        """Return which release a member needs, if the feature level rose without it: it may be unable to read why."""
+        # Having joined proves nothing: the leader can read an older release's messages, and binds its id.
+        level = self._missed_levels.get(member, BASE_LEVEL)
+        return "" if level == BASE_LEVEL or self._has_acknowledged(member) else NEVER_JOINED.format(level)
+
     def _is_worth_logging(self, event: object) -> bool:
         """Return whether an event is worth logging at INFO; a leaderless member campaigns repeatedly."""
         match event:
             case ConfigurationChanged():
+                known = event.configuration
+                self._missed_levels |= {id: known.feature_level for id in known.members if not known.has_joined(id)}
                 earlier, self._members = self._members, _shown(event.configuration)
                 return self._members != earlier  # skip changes to member details only, as at bootstrap
             case RoleChanged(leader=None):

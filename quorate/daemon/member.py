@@ -13,7 +13,9 @@ import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
+
+import gevent
 
 from actors.client.deadline import Deadline
 from actors.debugging import insides
@@ -22,27 +24,28 @@ from actors.debugging.gil_watch import GilWatch
 from actors.debugging.loop_watch import LoopWatch
 from actors.debugging.redaction import without_passwords
 from actors.log import logger
-from actors.logging.process_log import ProcessLog
-from actors.metrics.metrics import Metrics
 from actors.metrics.node import NodeMetrics
+from actors.paths import quoted_part
 from actors.replay_check import SCHEMA
 from actors.runtime.gevent_actor import describe
+from actors.runtime.loop import run
 from actors.runtime.timers import MonotonicClock
 from actors.storage import first_limits
 from actors.storage.directory import DirectoryStorage
 from actors.storage.notes_file import NotesFile
 from actors.storage.ownership import check_may_begin, identity_of
 from actors.storage.policy import NEVER
+from actors.storage.small_file import SmallFile
 from actors.supervision.node import NodeActor
 from actors.supervision.supervisor import Supervisor, hand_over, take_last_snapshots
 from raft.errors import StorageFailed
 from raft.events.observer import ESSENTIAL, SnapshotFailed
-from raft.machines.protocols import StateMachine
+from raft.features import BASE_LEVEL
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
 from raft.storage.identity import Identity
+from raft.storage.log import SEGMENT_BYTES, segment_bytes_for
 from transport_zmq.errors import NotAnswerable
-from transport_zmq.peers.boards import Boards
 from transport_zmq.peers.transport import PeerTransport, RoutingObserver
 from transport_zmq.security.board_keys import BoardKeys
 from transport_zmq.server.client_port import ClientPort
@@ -51,25 +54,30 @@ from transport_zmq.sockets.network import Network
 from transport_zmq.wire.limits import ClientLimits, Limits
 
 from . import crash_file
-from .client_addresses import ClientAddresses, reachable
+from .client_addresses import ClientAddresses
 from .disk_watch import DiskWatch
-from .errors import MAX_SHOWN, ConflictingSettings, MissingSetting
+from .errors import MAX_SHOWN, ConflictingSettings, InvalidSecretSetting, MissingSetting
 from .event_history import ENDING, STARTED, EventHistory
 from .forwarding import Forwarding
 from .host_names import HostNames
 from .keys import MemberKeys
 from .logs import EventLog
 from .machines import MachineFactory
-from .member_addresses import CHECKS_PER_TIMEOUT, MemberAddresses
+from .member_addresses import MemberAddresses, address_book
+from .membership import Membership
+from .membership.origin import Parts
 from .metrics import DaemonMetrics
-from .options import LOG_LEVELS
+from .options import AUTO, LOG_LEVELS
 from .server_sent_events import Streams
 from .settings import Settings
 from .state import State
 from .tracing import sampling_of, spans_of
 
 if TYPE_CHECKING:
+    from actors.logging.process_log import ProcessLog
+    from actors.metrics.metrics import Metrics
     from actors.tracing.member import MemberTracing
+    from transport_zmq.peers.boards import Boards
 
     from .http import HttpServer
 
@@ -99,7 +107,7 @@ class MemberRuntime:
         state: liveness, readiness and statistics.
         loop_watch: records event loop stalls; None until it is started.
         actor: the node's actor; None before the start, and once the node is down.
-        after_turn: called on the loop after each batch, and when the node goes down. They must not block or raise.
+        membership: joins and leaves the cluster; set when the node starts.
         failure: the error that stopped the node or the final flush; None if there was none.
         metrics: None if nothing reads them.
     """
@@ -107,40 +115,65 @@ class MemberRuntime:
     def __init__(
         self,
         settings: Settings,
-        on_down: Callable[[BaseException | None], None],
+        on_down: Callable[[BaseException | None], object],
         log: ProcessLog | None = None,
         has_metrics: bool = False,
     ) -> None:
         self.settings = settings
         self.clock = MonotonicClock()
         self.actor: NodeActor | None = None
-        self.after_turn: list[Callable[[], object]] = []
+        self.membership: Membership
+        self._tasks: list[Any] = []
         self.failure: BaseException | None = None
         self._crash = b""  # the dump taken when the node failed
         self.loop_watch: LoopWatch | None = None
         self._log = log
         self._log_level = settings.log_level
         self._on_down = on_down
-        self._machines = MachineFactory(settings.machine, settings.machine_source, settings.machine_class)
+        machine = MachineFactory(settings.machine, settings.machine_source, settings.machine_class).make()
         stored = identity_of(settings.data_dir)
         if stored is None:
             check_may_begin(settings.data_dir, besides=settings.files)
         self._configuration = _beginning(settings, stored)
         self._is_witness = _is_witness(settings, stored)
+        self._machine = None if self._is_witness else machine
         self._spans = spans_of(settings)
+        self._tracing = self._member_tracing()
+        self.metrics = _metrics(settings, has_metrics)
+        self.supervisor = Supervisor(settings.name, self._spawn, lambda id: None)
         self._keys = MemberKeys(settings)
+        is_alone = settings.join == AUTO and set(settings.peers) == {settings.name}
+        is_bootstrapping = stored is None and (self._configuration is not None or is_alone)
+        if is_bootstrapping and (problem := self._keys.why_not_bootstrap()):
+            raise InvalidSecretSetting(problem)
+        self._keys.warn_of_mistake()
         self._network = Network(self._keys.security, insecure_bind=settings.insecure_bind)
         self.loop = self._network.loop
-        limits = Limits.of(settings.config)
-        self._addresses = MemberAddresses(settings, self._configuration, reachable(settings.listen))
         self._boards = _boards(settings, self._network, self._keys.boards)
         self._transport = PeerTransport(
             self._network,
             settings.name,
-            str(settings.listen),
-            limits,
-            book=self._addresses.book,
+            None if settings.is_dev else str(settings.listen),
+            Limits.of(settings.config),
+            book=address_book(settings, self._configuration),
             boards=self._boards,
+            feature_level=lambda: node.feature_level if (node := self.supervisor.node) else BASE_LEVEL,
+            signature=lambda: (node.cluster, node.incarnation) if (node := self.supervisor.node) else (0, 0),
+            probe_s=settings.election_timeout_ms / 1000,
+            tracing=self._tracing,
+            on_call=lambda header, part: self.forwarding.receive(header, part),
+            on_report=lambda header, report: self.membership.receive(header, report) if self._tasks else None,
+        )
+        self.addresses = MemberAddresses(settings, self._transport, self.supervisor, lambda: self.state.is_outside)
+        self.state: State = State(
+            settings,
+            self._network.statistics,
+            self._transport,
+            self.addresses.missing,
+            self.supervisor,
+            lambda: self.membership.joining.problem,
+            self._is_witness,
+            self._keys.security,
         )
         self._client_addresses = ClientAddresses(
             settings.name, settings.client_listen, settings.client_peers, self._transport
@@ -152,35 +185,38 @@ class MemberRuntime:
             ClientLimits.of(settings.config),
             LIMITS,
             self._client_addresses,
+            facts=self.state.facts,
+            set_log_level=self.set_log_level,
+            dump=self.dump,
+            tracing=self._tracing,
+            relay=lambda: self.forwarding.relay(),
         )
-        self.forwarding = Forwarding(self._network, self._transport, self.clients, self._client_addresses)
-        first = self._configuration
+        self.forwarding: Forwarding = Forwarding(
+            self._network, self._transport, self.clients, self._client_addresses, self.supervisor
+        )
         self._storage = DirectoryStorage(
             settings.data_dir,
             settings.name,
             is_witness=self._is_witness,
             policy=settings.sync,
-            first=first,
+            first=self._configuration,
+            segment_bytes=segment_bytes_for(settings.config.max_entry_bytes) if settings.is_dev else SEGMENT_BYTES,
             may_wait=True,
             limits=LIMITS,
+            fsyncs=None if self.metrics is None else self.metrics.of_disk(settings.name, settings.data_dir),
         )
         self._notes = NotesFile(settings.data_dir)
-        self._next_check_s = 0.0  # when to next check the peers and the disk
-        self._disk_watch = DiskWatch(settings.data_dir, lambda: self._storage.hangs_s)
-        self._actor: NodeActor | None = None  # unlike `actor`, kept for the dump once the node is down
-        self.supervisor = Supervisor(settings.name, self._spawn, lambda id: None)
-        missing = self._addresses.missing
-        self.state = State(settings, self._network.statistics, self._transport, missing, self._is_witness)
-        self.state.security = self._keys.security
-        self.clients.facts = self.state.facts
-        self.clients.set_log_level = self.set_log_level
-        self.clients.dump = self.dump
         self._streams = Streams(self.clients.status)
-        log_of_events = EventLog(settings.log_level, self._addresses.problem, settings.data_dir, settings.spelled)
-        self._observers = _Observers(self.supervisor, log_of_events, self._streams.history)
-        self.metrics = _metrics(settings, has_metrics)
+        log_of_events = EventLog(
+            settings.log_level,
+            self.addresses.problem,
+            settings.data_dir,
+            settings.spelled,
+            lambda id: self.actor is not None and self.actor.has_acknowledged(id),
+        )
+        metrics = None if self.metrics is None else self.metrics.of_node(settings.name)
+        self._observers = _Observers(self.supervisor, log_of_events, self._streams.history, metrics, self._tracing)
         if self.metrics is not None:
-            self._storage.fsyncs = self.metrics.of_disk(settings.name, settings.data_dir)
             requests = self.metrics.of_node(settings.name).requests
             figures = DaemonMetrics(self.state, self._network.statistics, self.clients, requests)
             self.metrics.registry.add(settings.name, figures)
@@ -190,7 +226,7 @@ class MemberRuntime:
     def launch(
         cls,
         settings: Settings,
-        on_down: Callable[[BaseException | None], None],
+        on_down: Callable[[BaseException | None], object],
         log: ProcessLog | None = None,
         has_metrics: bool = False,
     ) -> MemberRuntime:
@@ -198,11 +234,12 @@ class MemberRuntime:
         runtime = cls(settings, on_down, log, has_metrics)
         try:
             if settings.is_embedded:
-                runtime._storage.lock()  # a second worker finds the port taken too, but this error says what to do
+                runtime._storage.lock()  # a daemon has taken the port too, but this error says what to do
             runtime.listen()
             runtime.start()
-        except BaseException:
+        except BaseException as error:
             runtime.release()
+            settings.add_remedy(error)
             raise
         return runtime
 
@@ -228,13 +265,20 @@ class MemberRuntime:
             RaftError: the stored data is inconsistent.
         """
         self.supervisor.start()
+        self._serve_node()
+        if quoted_part(self.settings.data_dir):
+            logger.warning(
+                "the data is in {}, with the quotes, so it may be outside its volume; stop this member, move the "
+                "directory, and remove the quotes from the setting",
+                self.settings.data_dir.absolute(),
+            )
         self._keys.watch(self._on_keys_changed)
         if self.metrics is not None:
             self.metrics.begin()
         http = "off" if self._http is None else str(self._http.address)
         logger.info(
             "listening for members at {}, for clients at {}, HTTP {}",
-            self._transport.address,
+            "off" if self.settings.is_dev else self._transport.address,
             "off" if self.settings.client_listen is None else self.clients.address,
             http,
         )
@@ -314,8 +358,8 @@ class MemberRuntime:
             logger.info("log level changed from {} to {}", self._log_level, level)
             self._log_level = level
             self._observers.log.set_level(level)
-            if self._actor is not None:
-                self._actor.listen(self._observers.level)
+            if self.supervisor.node is not None:
+                self.supervisor.node.listen(self._observers.level)
             if self._log is not None:
                 self._log.set_level(level.upper())
         return level
@@ -329,7 +373,7 @@ class MemberRuntime:
             "python": sys.version,
             "settings": {**settings, "log_level": self._log_level},
             "status": self.clients.status(),
-            "raft": None if self._actor is None else self._actor.insides(),
+            "raft": None if self.supervisor.node is None else self.supervisor.node.insides(),
             "actors": insides.of_actors(),
             "clients": self.clients.load(),
             "blocks": [] if self.loop_watch is None else self.loop_watch.blocks(),
@@ -340,6 +384,7 @@ class MemberRuntime:
 
     def release(self) -> None:
         """Sync all data to disk, close all ports and release the data directory."""
+        gevent.killall(self._tasks)
         self._keys.close()
         if self.metrics is not None:
             self.metrics.end()
@@ -349,7 +394,7 @@ class MemberRuntime:
         self.clients.close()
         self.clients.release()
         self._transport.release()
-        self._addresses.close()
+        self.addresses.close()
         self._notes.close()
         try:
             self._storage.settle()
@@ -361,49 +406,64 @@ class MemberRuntime:
 
     def _spawn(self, on_down: Callable[[BaseException | None], None]) -> NodeActor:
         def down(error: BaseException | None) -> None:
+            self.settings.add_remedy(error)
             self.actor, self.failure = None, error
             on_down(error)
             self._on_down(error)  # first, so that a daemon exits even if there is no memory for a dump
-            self._call_after_turn()
+            actor.signals.down.fire()
             if error is not None:
                 self._crash = self.dump()  # now, before the parts are released
 
-        machine: StateMachine | None = None if self._is_witness else self._machines.make()
-        metrics = None if self.metrics is None else self.metrics.of_node(self.settings.name)
-        self._observers.metrics = metrics
-        tracing = self._observers.tracing = self._tracing(machine)
         actor = NodeActor.spawn(
             self.settings.name,
-            self._configuration,
+            None if self.settings.join == AUTO else self._configuration,
             self.settings.config,
             secrets.randbits(SEED_BITS),
             clock=self.clock,
             storage=self._storage,
             transport=self._transport,
-            machine=machine,
+            machine=self._machine,
             limits=first_limits.read(self.settings.data_dir) or LIMITS,
             wanted_limits=self.settings.session_limits,
             observer=RoutingObserver(self._transport, self._observers),
             on_down=down,
-            metrics=metrics,
-            tracing=tracing,
+            metrics=self._observers.metrics,
+            tracing=self._tracing,
             notes=self._notes,
             accepted=self.settings.accept_changes,
         )
+        return actor
+
+    def _serve_node(self) -> None:
+        """Start the parts that need the node, before its first batch."""
+        actor = self.actor = self.supervisor.node
+        assert actor is not None
         if SCHEMA in self.settings.accept_changes and len(actor.configuration.members) != 1:
             logger.warning(self.settings.spelled("accept-changes is ignored for schema, which needs a cluster of one"))
-        actor.on_turn = self._after_turn
-        self.actor = self._actor = actor
+        if self.settings.is_dev:
+            logger.warning("dev mode is not for production: the only copy of the data is {}", self.settings.data_dir)
+            actor.skip_election_timeout()
+        actor.signals.periodic.add(self.addresses.look)
+        actor.signals.periodic.add(DiskWatch(self.settings.data_dir, lambda: self._storage.hangs_s).look)
+        actor.signals.role.add(self.forwarding.follow_role)
+        if self._http is not None:
+            actor.signals.batch.add(self._streams.notify)
         if self._log is not None:
             self._log.position = lambda: actor.position
-        self._addresses.begin(actor, self._transport, lambda: self.state.is_outside)
-        self._transport.feature_level = lambda: actor.feature_level
-        self._transport.tracing = self.clients.tracing = tracing
-        self.clients.open(actor, machine)
-        self.forwarding.actor = actor
-        self.state.begin(actor, self.supervisor)
+        self.addresses.begin(actor)
+        self.clients.open(actor, self._machine)
+        parts = Parts(
+            self.settings,
+            self.loop,
+            actor,
+            self.supervisor,
+            self.forwarding,
+            self.addresses.problem,
+            self._keys.why_not_bootstrap,
+        )
+        self.membership = Membership(parts, partial(SmallFile, self.settings.data_dir), time.time)
+        self._tasks = [gevent.spawn(lambda task: run(task()), task) for task in self.membership.tasks]
         self._streams.history.note(STARTED)
-        return actor
 
     def _http_server(self, address: Address) -> HttpServer:
         # Imported here, because most embedded members have no HTTP port.
@@ -423,27 +483,12 @@ class MemberRuntime:
             is_shared=bool(self.settings.http_hosts or self.settings.http_peers),
         )
 
-    def _tracing(self, machine: StateMachine | None) -> MemberTracing | None:
+    def _member_tracing(self) -> MemberTracing | None:
         if self._spans is None:
             return None
         from actors.tracing.member import MemberTracing
 
-        return MemberTracing(self._spans, sampling_of(self.settings), machine)
-
-    def _call_after_turn(self) -> None:
-        for callback in tuple(self.after_turn):  # other threads may change the list
-            callback()
-
-    def _after_turn(self) -> None:
-        if self.after_turn:
-            self._call_after_turn()
-        self._streams.notify()
-        self.forwarding.after_turn()
-        now_s = time.monotonic()
-        if now_s >= self._next_check_s:
-            self._next_check_s = now_s + self.settings.election_timeout_ms / 1000 / CHECKS_PER_TIMEOUT
-            self._addresses.look()
-            self._disk_watch.look()
+        return MemberTracing(self._spans, sampling_of(self.settings), self._machine)
 
 
 def names_of(settings: Settings) -> set[str]:
@@ -466,11 +511,18 @@ class _Observers:
         tracing: None if tracing is off.
     """
 
-    def __init__(self, supervisor: Supervisor, log: EventLog, history: EventHistory) -> None:
+    def __init__(
+        self,
+        supervisor: Supervisor,
+        log: EventLog,
+        history: EventHistory,
+        metrics: NodeMetrics | None,
+        tracing: MemberTracing | None,
+    ) -> None:
         self.log = log
         self.recorder = FlightRecorder()
-        self.metrics: NodeMetrics | None = None
-        self.tracing: MemberTracing | None = None
+        self.metrics = metrics
+        self.tracing = tracing
         self._supervisor = supervisor
         self._history = history
 
@@ -503,6 +555,8 @@ def _metrics(settings: Settings, is_wanted: bool) -> Metrics | None:
     """Return the member's metrics; None if nothing would read them."""
     if settings.http is None and settings.statsd is None and not is_wanted:
         return None
+    from actors.metrics.metrics import Metrics  # most embedded members have none
+
     return Metrics(
         settings.statsd,
         statsd_tags=settings.statsd_tags,
@@ -514,6 +568,8 @@ def _metrics(settings: Settings, is_wanted: bool) -> Metrics | None:
 def _boards(settings: Settings, network: Network, keys: BoardKeys | None) -> Boards | None:
     if settings.listen_udp is None or keys is None:
         return None
+    from transport_zmq.peers.boards import Boards  # only a member with boards needs their code
+
     grace_ms = ANSWER_TIMEOUTS * settings.election_timeout_ms
     return Boards(network, settings.name, settings.listen_udp, keys, grace_ms)
 
@@ -529,7 +585,7 @@ def _beginning(settings: Settings, stored: Identity | None) -> Configuration | N
         return None  # unsynced writes may be lost, so it cannot resume as an initial member (contract D6)
     if stored is not None:
         return Configuration.decode(stored.first) if stored.first else None
-    if settings.join:
+    if settings.join is True or (settings.join == AUTO and settings.peers):
         return None
     if not settings.peers:
         raise MissingSetting(

@@ -17,6 +17,7 @@ from actors.address_book import AddressBook
 from actors.log import logger
 from actors.storage import address_file
 from actors.supervision.node import NodeActor
+from actors.supervision.supervisor import Supervisor
 from raft.driver.requests import ChangeMembership
 from raft.errors import InvalidChange
 from raft.membership import Configuration
@@ -24,9 +25,9 @@ from transport_zmq.peers.transport import PeerTransport
 from transport_zmq.sockets.address import unknown_names
 
 from .advice import AWAY, LOST, NO_LEADER, REPLACED, SAME_SECRET
+from .client_addresses import reachable
 from .settings import Settings
 
-CHECKS_PER_TIMEOUT = 4  # maximum number of checks per election timeout
 GRACE_TIMEOUTS = 5  # election timeouts without a leader before missing members are logged
 SILENCE_TIMEOUTS = 3  # without a leader, each member requests votes at least every two election timeouts
 RESEND_S = 60.0  # delay before missing members are logged again; doubles each time
@@ -34,26 +35,32 @@ MAX_RESEND_S = 3600.0
 SAVED_WITHIN_S = 5.0
 
 
+def address_book(settings: Settings, initial_members: Configuration | None) -> AddressBook:
+    """Return a member's address book, from its settings, its directory and its bootstrap configuration, if any."""
+    founding = {} if initial_members is None else initial_members.addresses
+    remembered = address_file.read(settings.data_dir)
+    return AddressBook(
+        settings.name, settings.peers, remembered, founding, settings.advertise, reachable(settings.listen)
+    )
+
+
 class MemberAddresses:
     """Keeps the address book of one member up to date.
 
     Args:
-        initial_members: the bootstrap configuration, if this is an initial member.
-        listens: the listen address, advertised if no other is given; empty if unknown.
+        is_outside: returns whether this member is outside the cluster: not yet added, removed or refused.
     """
 
-    def __init__(self, settings: Settings, initial_members: Configuration | None, listens: str) -> None:
+    def __init__(
+        self, settings: Settings, transport: PeerTransport, supervisor: Supervisor, is_outside: Callable[[], bool]
+    ) -> None:
         self._directory: Path = settings.data_dir
         self._spelled = settings.spelled
         self._timeout_s = settings.election_timeout_ms / 1000
-        founding = {} if initial_members is None else initial_members.addresses
-        self._remembered = address_file.read(settings.data_dir)
-        self.book = AddressBook(settings.name, settings.peers, self._remembered, founding, settings.advertise)
-        self.book.listens = listens
-        self._bootstrapped_with = dict(AddressBook(settings.name, founding=founding).entries)
-        self._actor: NodeActor | None = None
-        self._transport: PeerTransport | None = None
-        self._is_outside: Callable[[], bool] = lambda: False
+        self.book = transport.book
+        self._transport = transport
+        self._supervisor = supervisor
+        self._is_outside = is_outside
         self._saving: AsyncResult[None] | None = None
         self._asks = False  # whether an address change is in flight
         self._disputes: dict[tuple[str, str, str], float] = {}  # start time of each address conflict; 0 once logged
@@ -64,24 +71,21 @@ class MemberAddresses:
         self._reported_s = 0.0
         self._resend_s = 0.0
 
-    def begin(self, actor: NodeActor, transport: PeerTransport, is_outside: Callable[[], bool] = lambda: False) -> None:
-        """Resolve and persist the peer addresses before the node sends anything.
+    @property
+    def _actor(self) -> NodeActor | None:
+        return self._supervisor.node
 
-        Args:
-            is_outside: returns whether this member is outside the cluster: not yet added, removed or refused.
-        """
-        self._actor, self._transport, self._is_outside = actor, transport, is_outside
+    def begin(self, actor: NodeActor) -> None:
+        """Resolve and persist the peer addresses before the node sends anything."""
         self.book.incarnation = actor.incarnation
         self.book.begin(actor.configuration, actor.status().last_index)
-        if self.book.entries != (self._remembered or self._bootstrapped_with):
+        if self.book.entries != self.book.stored:
             self._save()
-        transport.probe_s = self._timeout_s
-        transport.signature = lambda: (actor.cluster, actor.incarnation)
-        transport.follow(actor.configuration)
+        self._transport.follow(actor.configuration)
 
     def look(self) -> None:
         """Run the periodic address checks; call this between the node's batches."""
-        if self._actor is None or self._transport is None:
+        if self._actor is None:
             return
         if self.book.settle(*self._actor.committed_on_disk):
             self._saving = get_hub().threadpool.spawn(self._save)
@@ -92,7 +96,7 @@ class MemberAddresses:
             return
         self._alone_since_s = None
         if leader == self.book.member and not self._asks:
-            self._bring_up_to_date(self._actor, self._transport)
+            self._bring_up_to_date(self._actor)
 
     def close(self) -> None:
         """Wait for any pending save of the address book to finish."""
@@ -101,7 +105,7 @@ class MemberAddresses:
 
     def missing(self) -> str:
         """Describe the unreachable voters, with their addresses and the remedy; empty if there are none."""
-        if self._actor is None or self._transport is None:
+        if self._actor is None:
             return ""
         configuration = self._actor.configuration
         voters = [id for id in configuration.members if id != self.book.member and configuration.votes(id)]
@@ -115,7 +119,7 @@ class MemberAddresses:
 
     def problem(self, id: str) -> str:
         """Return why another member is unreachable, with its addresses; empty if it is reachable."""
-        if self._transport is None:
+        if self._actor is None:
             return ""
         where = " or ".join(self.book.addresses(id))
         if id in self._transport.elsewhere:
@@ -133,7 +137,7 @@ class MemberAddresses:
 
     def _is_silent(self, id: str) -> bool:
         """Return whether a connected member has been silent for too long, as seen by a leader or a candidate."""
-        if self._actor is None or self._transport is None:
+        if self._actor is None:
             return False
         silent_s = self._transport.silence_s(id)
         if self._actor.leader == self.book.member:
@@ -148,12 +152,12 @@ class MemberAddresses:
         except OSError as error:
             logger.warning(self._spelled("cannot save the addresses of --peers in {}: {}"), self._directory, error)
 
-    def _bring_up_to_date(self, actor: NodeActor, transport: PeerTransport) -> None:
+    def _bring_up_to_date(self, actor: NodeActor) -> None:
         """Propose the new addresses of members that have moved."""
         configuration = actor.configuration
         if configuration.joint or configuration != actor.committed[1]:
             return
-        moved = self.book.moved(transport.reached)
+        moved = self.book.moved(self._transport.reached)
         self._report_disputes(moved.disputes)
         if not moved.changes:
             return

@@ -30,6 +30,7 @@ from .host_names import ANY
 LOG_LEVELS = ("error", "warning", "info", "debug", "trace")
 LOG_FORMATS = ("human", "text", "json")
 OFF = "off"
+AUTO = "auto"
 PATHS = ("DIR", "FILE")  # metavars of the options that take a path
 _YES = ("true", "yes", "on", "1")
 _NO = ("false", "no", "off", "0")
@@ -82,6 +83,8 @@ class Option(NamedTuple):
         Raises:
             Unreadable: the string is not valid.
         """
+        if self.metavar not in PATHS and has_secret_or_token(text):  # settings appear in the status and in dumps
+            raise Unreadable("free of secrets and tokens; the secret belongs in QUORATE_SECRET or a file", "***")
         return self.read(text if self.metavar in PATHS and os.path.lexists(text) else text.strip())
 
 
@@ -224,6 +227,12 @@ def flag(text: str) -> bool:
     raise Unreadable("true or false", text)
 
 
+def flag_or_auto(text: str) -> bool | str:
+    if text.lower() in (*_YES, *_NO, AUTO):
+        return AUTO if text.lower() == AUTO else flag(text)
+    raise Unreadable(f"true, false or {AUTO}", text)
+
+
 def sync_policy(text: str) -> SyncPolicy:
     try:
         return SyncPolicy.parse(text.lower())
@@ -325,10 +334,19 @@ OPTIONS = (
     ),
     Option(
         "join",
-        flag,
+        flag_or_auto,
         "false",
-        "",
-        "Wait to be added to a running cluster instead of bootstrapping one. --peers then only supplies addresses.",
+        "[auto]",
+        "With auto: bootstrap a cluster only if all of --peers answer that they are empty, and otherwise join theirs, "
+        "also after a lost disk. Without a value: never bootstrap, but wait to be added to a running cluster.",
+    ),
+    Option(
+        "remove-absent-after-ms",
+        integer(0, 24 * MAX_MS),
+        "0",
+        "MS",
+        "As the leader, remove a voter that has been absent for this long, once another has joined in its place; "
+        "0 for never.",
     ),
     Option(
         "advertise",
@@ -512,6 +530,14 @@ OPTIONS = (
     ),
     Option("stop-timeout-ms", integer(0, MAX_MS), "10000", "MS", "Maximum time for a clean shutdown, in milliseconds."),
     Option(
+        "switch-interval-us",
+        integer(0, 1_000_000),
+        "0",
+        "US",
+        "Python's thread switch interval for the whole process, in microseconds; 500 speeds up a member in a program "
+        "with busy threads. With 0, a daemon uses 500 and an embedded member changes nothing.",
+    ),
+    Option(
         "statsd",
         optional_reachable,
         OFF,
@@ -572,6 +598,6 @@ def as_keywords(message: str) -> str:
         dashes, name = found.groups()
         if name not in BY_NAME:
             return "config" if dashes and name == "config" else found[0]
-        return BY_NAME[name].attribute + ("=True" if dashes and BY_NAME[name].read is flag else "")
+        return BY_NAME[name].attribute + ("=True" if dashes and BY_NAME[name].read in (flag, flag_or_auto) else "")
 
     return _MENTION.sub(keyword, message)

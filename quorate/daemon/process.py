@@ -8,13 +8,13 @@ import resource
 import sys
 from contextlib import suppress
 
-SWITCH_S = 0.0005  # the disk thread waits at most this long for the loop to yield
+SWITCH_US = 500  # the disk thread waits at most this long for the loop to yield
 YOUNG_OBJECTS = 50_000  # a batch allocates thousands of objects, and reference counting frees nearly all of them
 OLD_COLLECTIONS = 50
 MAX_FILES = 65_536  # the daemon never needs more open files
 
 
-def settle() -> None:
+def settle(switch_interval_us: int = 0) -> None:
     """Tune the interpreter: shorten the thread switch interval and make garbage collection rare.
 
     Call this once all modules are loaded.
@@ -23,7 +23,7 @@ def settle() -> None:
     else that a busy member does.
     """
     faulthandler.enable()  # dump all thread stacks to stderr if the interpreter or a library crashes
-    sys.setswitchinterval(SWITCH_S)
+    sys.setswitchinterval((switch_interval_us or SWITCH_US) / 1e6)
     gc.collect()
     gc.freeze()
     gc.set_threshold(YOUNG_OBJECTS, OLD_COLLECTIONS, OLD_COLLECTIONS)

@@ -21,6 +21,7 @@ from transport_zmq.errors import CannotListen, InsecureBind, TransportError
 from . import process, signals, systemd
 from .errors import CANNOT_LISTEN, FAILED, STOPPED, UNUSABLE_DIRECTORY, WRONG_SETTINGS, SettingsError
 from .member import READY_POLL_S, MemberRuntime
+from .options import AUTO
 from .settings import Settings
 
 DISK_S = 5.0  # timeout for the final flush
@@ -68,7 +69,7 @@ class Service:
             raise
 
     def _served(self, member: MemberRuntime) -> int:
-        process.settle()
+        process.settle(self.settings.switch_interval_us)
         member.watch_loop()
         signals.listen(self._request_shutdown, member.reload_keys)
         watcher = gevent.spawn(self._report_when_ready, member)
@@ -100,7 +101,8 @@ class Service:
     def _report_when_ready(self, member: MemberRuntime) -> None:
         """Notify systemd and log a line once the member is ready to serve or, if it is joining, ready to be added."""
         reported = ""
-        while (why_not := member.state.why_not_ready()) and not member.state.waits_to_be_added:
+        needs_operator = self.settings.join != AUTO
+        while (why_not := member.state.why_not_ready()) and not (needs_operator and member.state.waits_to_be_added):
             if why_not != reported:
                 systemd.notify(f"not ready: {why_not}")
                 reported = why_not

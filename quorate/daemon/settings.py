@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from actors.errors import ReplayDiffers, SchemaDiffers
 from actors.paths import with_home
 from actors.storage.policy import SyncPolicy
 from raft.config import Config
@@ -18,9 +19,9 @@ from transport_zmq.security.secret import Secrets
 from transport_zmq.sockets.address import BOARD, Address, is_board
 
 from . import settings_file
-from .advice import for_embedded
+from .advice import for_auto, for_embedded
 from .errors import ConflictingSettings, InvalidSecretSetting, InvalidSetting, MissingSetting, variable
-from .options import BY_NAME, OPTIONS, Option, Unreadable, as_keywords
+from .options import AUTO, BY_NAME, OPTIONS, Option, Unreadable, as_keywords
 from .settings_file import IN_FILE
 
 DEFAULT = "default"
@@ -70,7 +71,8 @@ class Settings:
     peers: dict[str, str]
     witnesses: tuple[str, ...]
     witness: bool
-    join: bool
+    join: bool | str
+    remove_absent_after_ms: int
     advertise: str
     client_peers: dict[str, str]
     http_peers: dict[str, str]
@@ -99,6 +101,7 @@ class Settings:
     machine: str
     accept_changes: tuple[str, ...]
     stop_timeout_ms: int
+    switch_interval_us: int
     statsd: str | None
     statsd_tags: bool
     statsd_metrics: str
@@ -111,11 +114,21 @@ class Settings:
     files: frozenset[Path]  # files named in the settings, which are allowed in the data directory
     defaulted: frozenset[str] = field(default=frozenset(), compare=False)  # the options that nothing has set
     is_embedded: bool = False  # whether the member runs inside a host program
+    is_dev: bool = False  # whether it is in dev mode, without a peer port and with small log segments
     machine_class: Callable[[], Any] | None = None  # passed by a host program; takes precedence over `machine`
 
     def spelled(self, message: str) -> str:
         """Return a message that mentions flags, with an embedded member's keywords and remedies if it is one."""
+        message = for_auto(message) if self.join == AUTO else message
         return as_keywords(for_embedded(message)) if self.is_embedded else message
+
+    def add_remedy(self, error: BaseException | None) -> None:
+        """In dev mode, extend the message of an error that refuses an edit of the class."""
+        if self.is_dev and isinstance(error, SchemaDiffers | ReplayDiffers):
+            error.args = (
+                f"{error}. In dev mode, set QUORATE_ACCEPT_CHANGES=schema to drop the data that does not fit, or stop "
+                f"the program and delete {self.data_dir}",
+            )
 
     @property
     def session_limits(self) -> SessionLimits:
@@ -229,16 +242,22 @@ def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
         raise ConflictingSettings((has, lacks), problem)
     _check_boards(values, given)
     peers = values["peers"]
-    if peers and values["name"] not in peers:
+    if peers and values["name"] not in peers and not (values["join"] == AUTO and values["advertise"]):
         bound = f"a list that includes this member, as {values['name']}=HOST:PORT"
+        bound += "; to join without being listed, set advertise" if values["join"] == AUTO else ""
         raise InvalidSetting("peers", given["peers"].text, bound, given["peers"].source)
+    if 0 < values["remove_absent_after_ms"] < values["election_timeout_ms"]:
+        text, source = given["remove-absent-after-ms"]
+        bound = f"0, or at least the election timeout of {values['election_timeout_ms']} ms"
+        raise InvalidSetting("remove-absent-after-ms", text, bound, source)
     if "schema" in values["accept_changes"] and len(peers) > 1:
         raise ConflictingSettings(
             ("accept-changes", "peers"),
             f"accept-changes ({given['accept-changes'].source}) may include schema only in a cluster of one, but peers "
             f"({given['peers'].source}) lists {len(peers)} members; declare the change instead, as quorate check says",
         )
-    if values["witness"] and peers and not values["join"] and values["name"] not in values["witnesses"]:
+    may_bootstrap = values["name"] in peers and values["join"] is not True
+    if values["witness"] and may_bootstrap and values["name"] not in values["witnesses"]:
         raise ConflictingSettings(
             ("witness", "peers"),
             f"witness ({given['witness'].source}) is for joining an existing cluster, but peers "

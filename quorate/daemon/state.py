@@ -17,6 +17,7 @@ from transport_zmq.sockets.security import Security
 from transport_zmq.statistics import Statistics
 
 from .advice import REMOVED, on_refusal
+from .options import AUTO
 from .settings import Settings
 
 BLOCK_BYTES = 512  # unit of st_blocks on every file system
@@ -28,6 +29,7 @@ class State:
 
     Args:
         missing: returns a message that names the unreachable members and the remedy; empty if there are none.
+        joining: returns why the running node has not joined yet, if it is doing so.
         is_witness: whether the member has no state machine.
 
     Attributes:
@@ -40,35 +42,40 @@ class State:
         statistics: Statistics,
         transport: PeerTransport,
         missing: Callable[[], str],
+        supervisor: Supervisor,
+        joining: Callable[[], str] = str,
         is_witness: bool = False,
+        security: Security | None = None,
     ) -> None:
         self.ending = ""
-        self.security: Security | None = None
+        self.security = security
         self._settings = settings
         self._statistics = statistics
         self._transport = transport
         self._missing = missing
         self._is_witness = is_witness
-        self._actor: NodeActor | None = None
-        self._supervisor: Supervisor | None = None
+        self._supervisor = supervisor
+        self._joining = joining
         self._began_s = time.monotonic()
 
-    def begin(self, actor: NodeActor, supervisor: Supervisor) -> None:
-        """Attach the node whose state is reported, once that node has started."""
-        self._actor = actor
-        self._supervisor = supervisor
+    @property
+    def _actor(self) -> NodeActor | None:
+        return self._supervisor.node
 
     @property
     def is_alive(self) -> bool:
         """Whether the node is running. The call itself shows that the event loop is responsive."""
-        return self._supervisor is not None and (self._supervisor.running or bool(self.ending))
+        return self._supervisor.running or bool(self.ending)
 
     def why_not_ready(self) -> str:
         """Return a short reason why this member is not ready for clients; empty if it is ready."""
         if self.ending:
             return self.ending
-        if self._actor is None or self._supervisor is None or not self._supervisor.running:
+        if self._actor is None or not self._supervisor.running:
             return "the node is down"
+        is_removed = self._actor.is_removed and self._settings.join != AUTO
+        if reason := self._actor.yield_reason or ("" if is_removed else self._joining()):
+            return reason
         member = self._supervisor.status()
         if member.refused is not None:
             return self._settings.spelled(on_refusal(member.refused))
@@ -89,7 +96,7 @@ class State:
             return ""  # a witness serves only other members
         staleness_ms = self._actor.staleness_ms()
         is_stale = staleness_ms is None or staleness_ms > 2 * self._settings.election_timeout_ms
-        if is_stale or not self._actor.has_replayed:
+        if is_stale or not self._actor.has_replayed or self._actor.awaits_first_level:
             return f"it has not caught up with {status.leader}"
         return self._actor.why_machine_not_ready()
 
@@ -104,8 +111,7 @@ class State:
     @property
     def is_outside(self) -> bool:
         """Whether the node waits to be added to a cluster, was removed, or is refused by the others."""
-        is_refused = self._supervisor is not None and self._supervisor.status().refused is not None
-        return is_refused or self.waits_to_be_added
+        return self._supervisor.status().refused is not None or self.waits_to_be_added
 
     def _fingerprints(self) -> list[str]:
         secrets = None if self.security is None else self.security.secrets
@@ -113,7 +119,7 @@ class State:
 
     def facts(self) -> dict[str, Any]:
         """Return the daemon-specific fields of the member's status, as a JSON object."""
-        refused = None if self._supervisor is None else self._supervisor.status().refused
+        refused = self._supervisor.status().refused
         statistics = self._statistics
         why_not = self.why_not_ready()
         return {
@@ -131,6 +137,7 @@ class State:
             "disk_bytes": _bytes_in(self._settings.data_dir),
             "refused_by": None if refused is None else refused.by,
             "sessions": self.sessions(),
+            "schedules": self._schedules(),
             "staleness_ms": None if self._actor is None else self._actor.staleness_ms(),
             "sync": self._settings.sync.text,
             "encrypted": self.security is not None,
@@ -159,6 +166,12 @@ class State:
         members = () if self._actor is None else self._actor.configuration.members
         connected = self._transport.connected
         return {id: connected[id] for id in connected if id in members or not members}  # a joining node has none yet
+
+    def _schedules(self) -> list[dict[str, Any]]:
+        from .schedules import schedules_in
+
+        actor = self._actor
+        return schedules_in(actor.store) if actor and actor.store is not None and actor.applied_index else []
 
     def _snapshot_failure(self) -> str | None:
         failure = None if self._actor is None else self._actor.snapshot_failure

@@ -3,21 +3,38 @@
 from __future__ import annotations
 
 import traceback
+from collections.abc import Collection
+from dataclasses import replace
+from functools import lru_cache
 
+from starlette.middleware.cors import CORSMiddleware
+from starlette.requests import empty_receive
+from starlette.responses import PlainTextResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from actors.log import logger
+from quorate.daemon.host_names import HostNames, name_in
 from raft.errors import NoEffect
 
 from .clients import ClientPool
 from .limits import Limits
+from .pools import PIECE_BYTES, Memory, Pool
 from .problems import Problem, overloaded
 
 ADMIT = "admit"
-"""In a request's state: a function that marks its connection as authenticated, or returns False if there is no room."""
+"""In a request's state: a function that counts its connection for a token, or returns False if there is no room."""
 
+ABORT = "abort"
+"""In a request's state: a function that closes its connection at once."""
+
+IS_HEAD = "quorate.is_head"
+"""In the scope of a HEAD request, which the routes see as a GET."""
+
+PROBE_PATH = "/livez"
+CALL_PATH = "/v1/call/"
 STREAM_PATH = "/v1/watch"
 VALUE_PATH = "/v1/kv/"  # bodies sent here are values, which are never parsed
+PARSED_BYTES = 4  # per byte of JSON: one emoji makes every character of a string this wide
 
 _SEND_TOKEN = "send the header Authorization: Bearer TOKEN, with a token from `quorate token create`"
 
@@ -34,14 +51,16 @@ class Admission:
         self._clients = clients
         self._limits = limits
         self._requires_token = requires_token
-        self._streams = 0
-        self._body_bytes = 0
+        self._store_limits = replace(limits, json_values=limits.store_json_values)
+        self._streams = Pool(limits.streams)
+        self._memory = Memory(limits.all_body_bytes)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         headers = dict(scope["headers"])
         is_stream = scope["path"].startswith(STREAM_PATH)
         try:
-            pooled = await self._clients.acquire(self._token(headers), for_stream=is_stream)
+            token = self._token(headers)
+            pooled = await self._clients.acquire(token, for_stream=is_stream)
         except (Problem, NoEffect) as error:
             await Problem.of(error).response()(scope, receive, send)
             return
@@ -50,20 +69,22 @@ class Admission:
             await overloaded("the gateway cannot connect to the cluster; see its log").response()(scope, receive, send)
             return
         scope["state"]["client"] = pooled.client
-        self._streams += is_stream
+        if is_stream:
+            self._streams.add(token, 1)
         try:
-            if not scope["state"][ADMIT]():
+            if not scope["state"][ADMIT](token):
                 detail = f"the gateway has {self._limits.connections:,} connections already; close idle ones"
                 raise overloaded(detail, Connection="close")
-            if is_stream and self._streams > self._limits.streams:
+            if is_stream and not self._streams.has_room(token, 0):
                 raise overloaded(f"the gateway has {self._limits.streams:,} streams already; watch a prefix instead")
-            await self._serve(scope, headers, receive, send)
+            await self._serve(scope, token, headers, receive, send)
         except Problem as problem:
             await problem.response()(scope, receive, send)
         except Exception as error:  # the application has already sent an error response
             _log(error)
         finally:
-            self._streams -= is_stream
+            if is_stream:
+                self._streams.add(token, -1)
             self._clients.release(pooled)
 
     def _token(self, headers: dict[bytes, bytes]) -> bytes | None:
@@ -75,7 +96,9 @@ class Admission:
             raise Problem(401, "unauthenticated", _SEND_TOKEN)
         return token.strip()
 
-    async def _serve(self, scope: Scope, headers: dict[bytes, bytes], receive: Receive, send: Send) -> None:
+    async def _serve(
+        self, scope: Scope, token: bytes | None, headers: dict[bytes, bytes], receive: Receive, send: Send
+    ) -> None:
         """Receive the whole body, and only then call the application, so that a rejected request has no effect."""
         limits = self._limits
         if float(headers.get(b"content-length", 0)) > limits.body_bytes:  # `int` fails on 5,000 leading zeros
@@ -89,30 +112,63 @@ class Admission:
                     return
                 pieces.append(message["body"])
                 size += len(pieces[-1])
-                self._body_bytes += len(pieces[-1])
+                self._memory.add(token, len(pieces[-1]))
                 if size > limits.body_bytes:
                     raise self._too_large()
-                if size > limits.small_body_bytes and self._body_bytes > limits.all_body_bytes:
-                    raise overloaded(f"the gateway holds {limits.all_body_bytes:,} bytes of bodies already; try again")
+                if size > limits.small_body_bytes and not self._memory.has_room(token, 0):
+                    raise self._full()
                 if not message["more_body"]:
                     break
             body = b"".join(pieces)
             pieces.clear()
             if body and not scope["path"].startswith(VALUE_PATH):
-                self._check_json(body)
+                if size > limits.small_body_bytes:
+                    if not self._memory.has_room(token, parsed := PARSED_BYTES * size):
+                        raise self._full()
+                    self._memory.add(token, parsed)
+                    size += parsed
+                self._check_json(body, limits if scope["path"].startswith(CALL_PATH) else self._store_limits)
             unread: list[Message] = [{"type": "http.request", "body": body, "more_body": False}]
 
             async def receive_again() -> Message:
                 return unread.pop() if unread else await receive()
 
-            await self._app(scope, receive_again, send)
+            if scope["method"] == "HEAD":  # uvicorn drops the body
+                await self._app({**scope, "method": "GET", IS_HEAD: True}, receive_again, send)
+            elif scope["method"] in ("PUT", "DELETE"):  # their responses are small
+                await self._app(scope, receive_again, send)
+            else:
+                await self._app(scope, receive_again, self._counting(scope, token, send))
         finally:
-            self._body_bytes -= size
+            self._memory.add(token, -size)
 
-    def _check_json(self, body: bytes) -> None:
+    def _counting(self, scope: Scope, token: bytes | None, send: Send) -> Send:
+        """Return a `send` that counts a large response until it is read, and refuses a read that does not fit."""
+        is_refused = False
+
+        async def counting(message: Message) -> None:
+            nonlocal is_refused
+            if "headers" in message and scope["method"] == "GET":
+                size = int(dict(message["headers"]).get(b"content-length", 0))
+                is_refused = size > PIECE_BYTES and not self._memory.has_room(token, size)
+                if is_refused:
+                    await self._full().response()(scope, empty_receive, send)
+            if is_refused:
+                return
+            if len(message.get("body", b"")) > PIECE_BYTES:
+                await self._memory.send(token, message, send, scope["state"][ABORT])
+            else:
+                await send(message)
+
+        return counting
+
+    def _full(self) -> Problem:
+        return overloaded(f"the gateway holds {self._limits.all_body_bytes:,} bytes of bodies already; try again")
+
+    def _check_json(self, body: bytes, limits: Limits) -> None:
         if b"\0" in body[:4]:  # Python would parse UTF-16 and UTF-32, in which the limits cannot be checked
             raise Problem(400, "malformed-request", "the body must be JSON in UTF-8")
-        excess = self._limits.json_excess(body)
+        excess = limits.json_excess(body)
         if excess is not None:
             raise Problem(413, "too-large", excess)
 
@@ -124,3 +180,53 @@ def _log(error: Exception) -> None:
     """Log where an unexpected error was raised, but not its message, which could quote a value or a token."""
     frame = traceback.extract_tb(error.__traceback__)[-1]
     logger.error("a request failed with {} at {}:{}", type(error).__name__, frame.filename, frame.lineno)
+
+
+class OriginGuard:
+    """ASGI middleware that rejects requests from web pages of other origins, and requests for unknown host names.
+
+    A page on any site can make a browser post a form to the gateway; `Origin` gives that away. A page whose own name
+    has been pointed at the gateway (DNS rebinding) has the same origin, but `Host` gives it away.
+
+    Args:
+        hosts: the names to accept besides IP addresses and localhost.
+        origins: the origins whose pages may use the gateway. They get CORS headers.
+    """
+
+    def __init__(self, app: ASGIApp, hosts: Collection[str], origins: Collection[str]) -> None:
+        everything = ["*"]
+        self._app = app
+        self._app_with_cors = CORSMiddleware(
+            app,
+            allow_origins=list(origins),
+            allow_methods=everything,
+            allow_headers=everything,
+            expose_headers=everything,
+        )
+        # Others on the same network can answer for private names such as "printer.local".
+        self._knows = lru_cache(maxsize=16)(HostNames([*hosts, "localhost"], private=False).knows)
+        self._origins = frozenset(origins)
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        headers = dict(scope["headers"])
+        host = headers.get(b"host", b"").decode("latin-1")
+        app = self._app
+        if scope["path"] == PROBE_PATH:  # reveals nothing, and load balancers send host names of their own
+            app = PlainTextResponse("ok\n", headers={"Cache-Control": "no-store"})
+        elif not self._knows(host):
+            detail = f"the gateway does not serve the name {name_in(host)!r}; start it with --allow-host for that name"
+            app = Problem(403, "host-not-allowed", detail).response()
+        elif b"origin" in headers:
+            origin = headers[b"origin"].decode("latin-1")
+            if origin in self._origins:
+                app = self._app_with_cors
+            elif origin != f"{scope['scheme']}://{host}":
+                app = _foreign(f"pages from {origin!r}")
+        elif headers.get(b"sec-fetch-site") in (b"cross-site", b"same-site"):  # images and scripts have no `Origin`
+            app = _foreign("pages of other sites")
+        await app(scope, receive, send)
+
+
+def _foreign(pages: str) -> ASGIApp:
+    detail = f"{pages} may not use the gateway; start it with --allow-origin for each origin that may"
+    return Problem(403, "origin-not-allowed", detail).response()

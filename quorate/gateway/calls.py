@@ -6,8 +6,10 @@ that route with one typed operation for each call.
 
 from __future__ import annotations
 
+import asyncio
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Annotated, Any, Literal, NoReturn
 from urllib.parse import quote
 
@@ -27,8 +29,10 @@ from .routing import StrictRoute, Timeout, check_content_type
 
 PATH = "/v1/call/{name}"
 MAX_AGE_S = 1.0  # how long a description is reused for the calls that match it
+INLINE_BYTES = 4096  # translating a larger body could hold up the event loop
 
 _JSON = "application/json"
+_TRANSLATOR = ThreadPoolExecutor(1)  # one body at a time, because its objects take many times its size
 
 router = APIRouter(route_class=StrictRoute, tags=["calls"])
 
@@ -70,21 +74,23 @@ async def call(
     ] = None,
 ) -> Response:
     """Call a command or query. The gateway cannot reach the cluster at the moment, so it cannot list them."""
-    arguments, is_stale = await _arguments(request), consistency == STALE
+    arguments, is_stale = await request.body(), consistency == STALE
+    if arguments:
+        check_content_type(request)
     descriptions: Descriptions = request.app.state.descriptions
     try:
         machine = descriptions.recent(is_stale)
-        encoded = None if machine is None else _encoded_or_none(machine, name, arguments)
+        encoded = None if machine is None else await _encoded_or_none(machine, name, arguments)
         if machine is None or encoded is None:  # the machine may have been upgraded a moment ago
             machine = await descriptions.fetch(client, timeout, is_stale)
-            encoded = machine.request(name, arguments)
+            encoded = await _encoded(machine, name, arguments)
         if consistency and machine.calls[name]["is_command"]:
             raise invalid(f"{name} is a command, and consistency applies only to queries")
         try:
             result = await machine.send(client, name, encoded, timeout, consistency or LINEARIZABLE)
         except (UnknownCommand, NeedsVersion):  # a rollback may have removed an argument whose default was filled in
             machine = await descriptions.fetch(client, timeout, is_stale)
-            if isinstance(client, NumberedClient) or (again := machine.request(name, arguments)) == encoded:
+            if isinstance(client, NumberedClient) or (again := await _encoded(machine, name, arguments)) == encoded:
                 raise
             result = await machine.send(client, name, again, timeout, consistency or LINEARIZABLE)
     except WrongMachine as error:
@@ -96,13 +102,20 @@ async def call(
     return Response(json.dumps(result) + "\n", media_type=_JSON)
 
 
-async def _arguments(request: Request) -> Any:
-    body = await request.body()
-    if not body:
-        return {}
-    check_content_type(request)
+async def _encoded(machine: DescribedMachine, name: str, body: bytes) -> bytes:
+    def translate() -> bytes:
+        try:
+            return machine.request(name, _arguments(body))
+        except (Problem, NoEffect) as error:
+            error.__context__ = None  # the tracebacks would keep the parsed body
+            raise error.with_traceback(None) from None
+
+    return translate() if len(body) <= INLINE_BYTES else await asyncio.wrap_future(_TRANSLATOR.submit(translate))
+
+
+def _arguments(body: bytes) -> Any:
     try:
-        return json.loads(body, parse_constant=_reject_constant)
+        return json.loads(body or b"{}", parse_constant=_reject_constant)
     except (ValueError, RecursionError) as error:
         raise Problem(400, "malformed-request", f"the body is not valid JSON: {error}") from None
 
@@ -111,9 +124,9 @@ def _reject_constant(name: str) -> NoReturn:
     raise ValueError(f"{name} must be in quotes")
 
 
-def _encoded_or_none(machine: DescribedMachine, name: str, arguments: Any) -> bytes | None:
+async def _encoded_or_none(machine: DescribedMachine, name: str, arguments: bytes) -> bytes | None:
     try:
-        return machine.request(name, arguments)
+        return await _encoded(machine, name, arguments)
     except (UnknownCommand, WrongArgument):
         return None
 

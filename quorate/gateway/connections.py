@@ -10,18 +10,20 @@ import asyncio
 import math
 import socket
 import ssl
+from contextlib import suppress
 from http import HTTPStatus
-from typing import NoReturn
+from typing import Any, NoReturn
 
 import httptools
 from uvicorn import Config
-from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 from uvicorn.server import ServerState
 
 from actors.log import logger
 
-from .admission import ADMIT
+from .admission import ABORT, ADMIT
 from .limits import Limits
+from .pools import PIECE_BYTES, Pool
 from .problems import Problem
 
 LINGER_S = 2.0  # time for a client to read a rejection: closing with unread input would reset the connection
@@ -48,37 +50,49 @@ class Listener:
         self._state = state
         self.tls = tls
         self._new: dict[Connection, None] = {}  # oldest first
-        self._admitted: set[Connection] = set()
+        self._admitted: dict[Connection, bytes | None] = {}  # with the token of its first request
+        self._places = Pool(limits.connections)
 
     async def accept(self, listening: socket.socket) -> NoReturn:
         """Accept connections until cancelled."""
-        loop = asyncio.get_running_loop()
         while True:
             try:
-                accepted, _ = await loop.sock_accept(listening)
+                accepted, _ = await self._next(listening)
             except OSError as error:
                 logger.warning("cannot accept a connection: {}", error.strerror)
                 await asyncio.sleep(RETRY_S)
                 continue
-            if len(self._new) + len(self._admitted) >= self.limits.connections + self.limits.new_connections:
+            if (
+                self._new
+                and len(self._new) + len(self._admitted) >= self.limits.connections + self.limits.new_connections
+            ):
                 next(iter(self._new)).abort()
             connection = Connection(self, self._config, self._state)
             self._new[connection] = None
             connection.open(accepted, self.tls)
 
-    def admit(self, connection: Connection) -> bool:
+    async def _next(self, listening: socket.socket) -> tuple[socket.socket, object]:
+        """While there is room, accept at once: at one connection per turn of a busy loop, a burst delays all others."""
+        if len(self._new) < self.limits.new_connections // 2:
+            with suppress(BlockingIOError):
+                return listening.accept()
+        return await asyncio.get_running_loop().sock_accept(listening)
+
+    def admit(self, connection: Connection, token: bytes | None) -> bool:
         """Record that a connection has carried an authenticated request; return False if there is no room for it."""
         if connection in self._new:
-            if len(self._admitted) >= self.limits.connections:
+            if not self._places.has_room(token, 1):
                 return False
             del self._new[connection]
-            self._admitted.add(connection)
+            self._admitted[connection] = token
+            self._places.add(token, 1)
         return True
 
     def forget(self, connection: Connection) -> None:
         """Stop counting a connection."""
         self._new.pop(connection, None)
-        self._admitted.discard(connection)
+        if connection in self._admitted:
+            self._places.add(self._admitted.pop(connection), -1)
 
     def expire(self) -> None:
         """End the overdue connections. Call this every `SWEEP_S`, which is cheaper than timers for each request."""
@@ -97,6 +111,18 @@ class Listener:
             connection.abort()
 
 
+def _speak_http_1_0(cycle: RequestResponseCycle) -> None:
+    """Keep uvicorn from sending chunks and status 100, which HTTP/1.0 lacks. A stream ends with its connection."""
+    send = cycle.send
+
+    async def send_unframed(message: Any) -> None:
+        cycle.expected_content_length = len(message.get("body", b""))
+        await send(message)
+
+    cycle.chunked_encoding = cycle.waiting_for_100_continue = False
+    cycle.send = send_unframed  # type: ignore[method-assign]
+
+
 class _StopParsing(Exception):
     """Raised in a callback of the parser, to ignore the rest of the input."""
 
@@ -105,7 +131,7 @@ class Connection(HttpToolsProtocol):
     """One HTTP connection, which serves one request at a time."""
 
     def __init__(self, listener: Listener, config: Config, state: ServerState) -> None:
-        super().__init__(config, state, {ADMIT: lambda: listener.admit(self)})
+        super().__init__(config, state, {ADMIT: lambda token: listener.admit(self, token), ABORT: self.abort})
         self._listener = listener
         self._limits = listener.limits
         self._opening: asyncio.Task[object] | None = None
@@ -124,6 +150,7 @@ class Connection(HttpToolsProtocol):
             if task.cancelled() or task.exception() is not None:
                 self._listener.forget(self)
 
+        accepted.setblocking(False)
         accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         self._opening = self.loop.create_task(self.loop.connect_accepted_socket(lambda: self, accepted, ssl=tls))
         self._opening.add_done_callback(opened)
@@ -159,6 +186,10 @@ class Connection(HttpToolsProtocol):
             super().shutdown()
 
     # Events of the transport
+
+    def connection_made(self, transport: Any) -> None:
+        transport.set_write_buffer_limits(PIECE_BYTES // 4)  # with TLS, the default is 512 KiB
+        super().connection_made(transport)
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._listener.forget(self)
@@ -205,6 +236,8 @@ class Connection(HttpToolsProtocol):
         if self.parser.should_upgrade():
             return
         super().on_headers_complete()
+        if self.scope["http_version"] == "1.0":
+            _speak_http_1_0(self.cycle)
         self.headers = []  # trailers must not join the headers that have been checked
         self._due_s = self._listener.now_s + self._limits.body_s
         # Stay open until the body has arrived, or a client that is still sending would miss an early rejection.

@@ -9,18 +9,20 @@ from typing import Annotated, Any
 from fastapi import APIRouter, Header, Query, Request, Response
 from fastapi.routing import APIRoute
 
-from quorate.client.transactions import AsyncTransaction
+from quorate.client.store.transactions import AsyncTransaction
 from raft.machines.kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES
 from raft.machines.kv_ranges import after_prefix
 from raft.machines.kv_transactions import MAX_NUMBER
 
 from .callers import Caller, caller
 from .models import LeaseId, Ttl
+from .pools import Turn
 from .problems import Problem, documented, invalid
 from .routing import KeyInPath, StrictRoute, Timeout, path_bytes, timeout_of
 
 PATH = "/v1/kv/{key:rest}"
 MEDIA_TYPE = "application/octet-stream"
+READS = 32  # in flight for one caller
 
 # Anyone who can write a key chooses these bytes, so a browser must never run them in the gateway's origin.
 _INERT = {"X-Content-Type-Options": "nosniff", "Content-Security-Policy": "default-src 'none'; sandbox"}
@@ -28,7 +30,7 @@ _INERT = {"X-Content-Type-Options": "nosniff", "Content-Security-Policy": "defau
 _TAG = r'(?:W/)?"[!#-~]*"'
 _ONE_TAG = rf"^(?:\*|{_TAG})$"
 _TAGS = rf"^(?:\*|{_TAG}(?: *, *{_TAG})*)$"
-_REVISION_TAG = re.compile(r'"([1-9][0-9]{0,18})"')
+_REVISION_TAG = re.compile(r'(?:W/)?"([1-9][0-9]{0,18})"')  # a proxy that compresses weakens the tag
 
 _ETAG = {
     "ETag": {
@@ -119,22 +121,22 @@ router.add_api_route(
 @router.get(PATH, responses=_READ_RESPONSES)
 async def get_key(
     request: Request,
-    client: Caller,
-    timeout: Timeout,
     key: KeyInPath,
     if_match: Annotated[str | None, Header(alias="If-Match", json_schema_extra={"pattern": _TAGS})] = None,
     if_none_match: Annotated[str | None, Header(alias="If-None-Match", json_schema_extra={"pattern": _TAGS})] = None,
 ) -> Response:
     """Return the value of a key. The read is linearizable."""
     name = path_bytes(request)
+    client, timeout = await caller(request), await timeout_of(request)  # much faster than as dependencies
     required, excluded = _tags("If-Match", if_match), _tags("If-None-Match", if_none_match)
     end = name + b"\0" if len(name) < MAX_KEY_BYTES else after_prefix(name)
-    page = await client.range(name, end, limit=1, timeout=timeout)  # unlike `get`, this returns the revision
+    async with Turn(client, READS, timeout) as left_s:
+        page = await client.range(name, end, limit=1, timeout=left_s)  # unlike `get`, this returns the revision
     if not page.items:
         raise _not_found()
     (item,) = page.items
     tag = f'"{item.revision}"'
-    if required and not required & {"*", tag}:
+    if required and not required & {"*", tag, f"W/{tag}"}:
         raise _precondition_failed()
     headers = {"ETag": tag, "Cache-Control": "no-cache", **_INERT}
     if excluded & {"*", tag, f"W/{tag}"}:

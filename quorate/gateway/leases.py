@@ -8,8 +8,8 @@ from fastapi import APIRouter, Path, Query, Response
 from pydantic import BaseModel, Field
 
 from actors.errors import LeaseExpired
-from quorate.client.kv_json import as_key
-from quorate.client.kv_operations import lease_page
+from quorate.client.store.as_json import as_key
+from quorate.client.store.operations import lease_page
 from raft.machines.kv_transactions import MAX_NUMBER
 
 from .callers import Caller

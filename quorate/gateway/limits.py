@@ -9,6 +9,7 @@ from typing import Self
 
 FILES = 16_384  # descriptors that the default limits need: one per connection, and about 40 per client of the cluster
 
+_SPLIT_BYTES = 64 * 1024  # splitting a whole body at its quotes would take twenty times its size
 _STEPS = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")  # as signed bytes, 1 and -1
 _NOT_BRACKETS = bytes(set(range(256)) - set(b"[{]}"))
 
@@ -20,8 +21,9 @@ class Limits:
     Attributes:
         head_bytes: the size of a request's URL and headers together.
         body_bytes: the size of one body; the same as a cluster's largest command.
-        all_body_bytes: the size of the bodies of all requests in flight.
+        all_body_bytes: the size of the bodies of all requests in flight, and of all unread responses.
         small_body_bytes: bodies up to this size are exempt from that limit, so that uploads cannot crowd them out.
+        store_json_values: replaces `json_values` except in calls. Each value may become a validation error.
         connections: the connections that have carried an authenticated request.
         new_connections: the room for other connections, besides what `connections` leaves unused.
         streams: the open watches.
@@ -40,6 +42,7 @@ class Limits:
     small_body_bytes: int = 16 * 1024
     json_depth: int = 128
     json_values: int = 500_000
+    store_json_values: int = 5000
     connections: int = 4096
     new_connections: int = 1024
     streams: int = 1000
@@ -66,7 +69,11 @@ class Limits:
         unescaped = body.replace(b"\\\\", b"").replace(b'\\"', b"")
         if unescaped.count(b'"') > 4 * self.json_values:  # each value may be a string, and have a name
             return too_many
-        structure = b"".join(unescaped.split(b'"')[::2])
+        structure, in_string = bytearray(), 0
+        for at in range(0, len(unescaped), _SPLIT_BYTES):
+            parts = unescaped[at : at + _SPLIT_BYTES].split(b'"')
+            structure += b"".join(parts[in_string::2])
+            in_string = (in_string + len(parts) - 1) % 2
         steps = array("b", structure.translate(_STEPS, _NOT_BRACKETS))
         if structure.count(b",") + len(steps) // 2 > self.json_values:
             return too_many

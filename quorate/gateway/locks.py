@@ -1,4 +1,4 @@
-"""Locks, in the queue format of `quorate.recipes.wait_queue`, so that they exclude a `Lock` with the same name.
+"""Locks, on the queue of `quorate.recipes.wait_queue`, so that they exclude a `Lock` with the same name.
 
 A caller's queue entry is named after its lease. The gateway therefore keeps no state, and a request that is repeated,
 at any gateway, finds the entry that the first one wrote.
@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from operator import attrgetter
 from typing import Annotated, NotRequired, cast
 
 from fastapi import APIRouter, Path, Query, Request, Response
@@ -17,10 +16,10 @@ from pydantic import Field
 from actors.client.deadline import Deadline
 from actors.errors import Compacted, Unavailable
 from quorate.client.async_client import AsyncClient
-from quorate.client.held_keys import is_unchanged
-from quorate.client.kv_json import as_key
-from quorate.client.kv_types import Item
-from quorate.recipes.wait_queue import FALLBACK_POLL_S, is_place, place_of
+from quorate.client.store.as_json import as_key
+from quorate.client.store.held_keys import is_unchanged
+from quorate.client.store.types import Item
+from quorate.recipes.wait_queue import FALLBACK_POLL_S, StoredQueue, is_place, place_of
 from raft.errors import NoEffect, OutcomeUnknown, Overloaded, TooManyReads
 
 from .callers import Caller
@@ -94,7 +93,7 @@ async def acquire_lock(
 @router.get(PATH, response_description="The holder.", responses=documented(404))
 async def get_lock(request: Request, client: Caller, timeout: Timeout, name: NameInPath) -> LockHolder:
     """Return the holder of a lock."""
-    queue, _ = await _read_queue(client, _prefix(request), timeout)
+    queue, _ = await StoredQueue(client, _prefix(request)).read(lambda: timeout)
     if not queue:
         raise Problem(404, "lock-not-held", "nobody holds the lock")
     return _holder(queue[0])
@@ -139,7 +138,7 @@ class _Waiter:
     ) -> None:
         self._client = client
         self._timeout = timeout
-        self._prefix = prefix
+        self._queue = StoredQueue(client, prefix)
         self._entry = entry
         self._waiting = waiting
         self._disconnected = disconnected
@@ -148,7 +147,7 @@ class _Waiter:
         """Return once the entry holds the lock. Raises a `Problem` only if the entry is no longer in the queue."""
         entry = self._entry
         while True:
-            queue, revision = await _read_queue(self._client, self._prefix, self._timeout)
+            queue, revision = await self._queue.read(lambda: self._timeout)
             ahead = [other for other in queue if other.revision < entry.revision]
             # The pages of a long queue are not one snapshot, so the entry is checked after all of them.
             if not await self._is_queued(entry):
@@ -173,31 +172,34 @@ class _Waiter:
         return (await leaving.commit(self._timeout)).succeeded
 
     async def _wait_behind(self, predecessor: Item, revision: int) -> None:
-        """Return when the predecessor or this entry has changed, or the caller no longer waits.
-
-        Only the predecessor is watched, so that a release wakes one waiter rather than all.
-        """
-        watch = await self._client.watch(predecessor.key, from_revision=revision + 1, timeout=self._timeout)
-        self._disconnected.add_done_callback(close := lambda _: watch.close())
+        """Return when the predecessor or this entry has changed, or the caller no longer waits."""
+        watching = asyncio.create_task(self._watch(predecessor, revision))
         try:
             while True:
-                polled = self._entry
-                try:
-                    if await watch.next(min(CHECK_S, self._waiting.left_s)):
-                        return
-                except Compacted:
-                    return
-                except (Overloaded, TooManyReads):  # no member accepts another watch
-                    await asyncio.sleep(min(FALLBACK_POLL_S, self._waiting.left_s))
-                    polled = predecessor
-                if not self._is_wanted:
-                    return
-                with suppress(Unavailable):  # an outage need not end a long wait
-                    if not await self._is_queued(polled):
-                        return
+                pause_s = min(CHECK_S, self._waiting.left_s)
+                await asyncio.wait([watching, self._disconnected], timeout=pause_s, return_when=asyncio.FIRST_COMPLETED)
+                if watching.done():
+                    return watching.result()
+                if not self._is_wanted or await self._has_left(self._entry):
+                    return None
         finally:
-            self._disconnected.remove_done_callback(close)
-            watch.close()
+            watching.cancel()
+
+    async def _watch(self, predecessor: Item, revision: int) -> None:
+        while True:
+            try:
+                with suppress(Compacted):
+                    await self._queue.wait_for_changes([predecessor.key], revision, None)
+                return
+            except (Overloaded, TooManyReads, Unavailable):  # no member accepts another watch
+                await asyncio.sleep(FALLBACK_POLL_S)
+                if await self._has_left(predecessor):
+                    return
+
+    async def _has_left(self, entry: Item) -> bool:
+        with suppress(Unavailable):  # an outage need not end a long wait
+            return not await self._is_queued(entry)
+        return False
 
     async def _is_queued(self, entry: Item) -> bool:
         return await is_unchanged(self._client, entry.key, entry.revision, self._timeout)
@@ -214,13 +216,6 @@ def _holder(entry: Item) -> LockHolder:
 
 def _prefix(request: Request) -> bytes:
     return path_bytes(request, MAX_NAME_BYTES) + b"/"
-
-
-async def _read_queue(client: AsyncClient, prefix: bytes, timeout: float) -> tuple[list[Item], int]:
-    """Return a lock's entries, the holder first, and the revision after which to watch for changes."""
-    scan = await client.scan(prefix, timeout=timeout)
-    entries = [item async for item in scan if is_place(prefix, item)]
-    return sorted(entries, key=attrgetter("revision")), scan.revision
 
 
 async def _disconnect(request: Request) -> None:

@@ -1,4 +1,4 @@
-"""The JSON types that several routes share. Keys and values have the form of `quorate.client.kv_json`."""
+"""The JSON types that several routes share. Keys and values have the form of `quorate.client.store.as_json`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Annotated, Any, NotRequired
 from pydantic import BaseModel, ConfigDict, Field
 from typing_extensions import TypedDict  # pydantic rejects the standard one before Python 3.12
 
-from quorate.client.kv_json import key_in, value_in
+from quorate.client.store.as_json import key_in, value_in
 from raft.machines.kv_commands import MAX_KEY_BYTES
 from raft.machines.kv_transactions import MAX_NUMBER, MAX_TTL_MS, MIN_TTL_MS
 

@@ -8,14 +8,17 @@ from fastapi import APIRouter, Query, Request
 from pydantic import BaseModel, Field
 
 from actors.errors import CommandRefused
-from quorate.client.kv_json import as_item
-from quorate.client.kv_results import is_unsupported
+from quorate.client.store.as_json import as_item
+from quorate.client.store.results import is_unsupported
 from raft.machines.kv_commands import COUNTING_LEVEL, DELETE_RANGE, MAX_KEY_BYTES
 from raft.machines.kv_ranges import MAX_LIMIT, after_prefix, delete_between
 
 from .callers import Caller
 from .models import Item, Revision
+from .pools import Turn
 from .routing import StrictRoute, Timeout, query_bytes
+
+LISTINGS = 8  # in flight for one caller; as JSON, a page may have 12 MiB
 
 router = APIRouter(route_class=StrictRoute, tags=["keys"])
 
@@ -50,7 +53,8 @@ async def list_keys(
 ) -> KeyPage:
     """List the keys with a prefix. Each page is a linearizable read; later pages may reflect later writes."""
     first = query_bytes(request, "prefix")
-    page = await client.range(max(first, bytes.fromhex(cursor)), after_prefix(first), limit=limit, timeout=timeout)
+    async with Turn(client, LISTINGS, timeout) as left_s:
+        page = await client.range(max(first, bytes.fromhex(cursor)), after_prefix(first), limit=limit, timeout=left_s)
     return KeyPage(
         items=[cast(Item, as_item(item, keys_only=keys_only)) for item in page.items],
         revision=page.revision,

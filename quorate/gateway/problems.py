@@ -1,6 +1,7 @@
 """Errors as problem details (RFC 9457).
 
-Both the member `effect` and the status code say whether a failed request changed anything:
+The member `effect` says whether a failed request changed anything. The status follows it, but callers cannot rely on
+that, because a proxy may answer 503 for a request that it has passed on:
 
     4xx, 503   none      it is safe to send the request again
     502, 504   unknown   proxies use the same two codes when they lose a response
@@ -13,6 +14,7 @@ has the effect "unknown", and a 503 becomes a 504.
 from __future__ import annotations
 
 import json
+import traceback
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus
 from typing import Any, Literal
@@ -83,7 +85,7 @@ _MEANINGS = {
     431: "The URL and headers are too large.",
     500: "The command was applied, but there is no result. Do not repeat it.",
     502: "The gateway failed. The request may have taken effect.",
-    503: "The cluster or the gateway is unavailable or overloaded. The request had no effect.",
+    503: "The cluster or the gateway is unavailable or overloaded. Retry only if `effect` is `none`.",
     504: "The cluster did not confirm the request. It may have taken effect, or may still do so.",
 }
 COMMON_STATUSES = (400, 401, 403, 408, 409, 413, 422, 431, 500, 502, 503, 504)  # of every route
@@ -170,7 +172,13 @@ class _ProblemResponse(Response):
         self._problem = problem
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        await Response.__call__(self._problem.for_request(scope).response(), scope, receive, send)
+        response = self._problem.for_request(scope).response()
+        wants_events = b"text/event-stream" in dict(scope["headers"]).get(b"accept", b"")
+        if response.status_code == 503 and wants_events and scope["path"].startswith("/v1/watch"):
+            # An `EventSource` gives up for good on an error status, but reconnects when a stream ends.
+            event = f"retry: 1000\nevent: problem\ndata: {self._problem.json()}\n\n"
+            response = Response(event, 200, {"Cache-Control": "no-store", **self._problem.headers}, "text/event-stream")
+        await Response.__call__(response, scope, receive, send)
 
 
 def invalid(detail: str) -> Problem:
@@ -201,6 +209,7 @@ async def _on_disconnect(request: Request, error: ClientDisconnect) -> Response:
 
 
 async def _on_invalid_request(request: Request, error: RequestValidationError) -> Response:
+    traceback.clear_frames(error.__traceback__)  # they form a cycle, which would keep the body until a collection
     found: Sequence[Mapping[str, Any]] = error.errors()
     if found[0]["type"] == "json_invalid":
         detail = f"the body is not valid JSON: {found[0]['ctx']['error']} at character {found[0]['loc'][1]}"

@@ -15,6 +15,16 @@ from raft.machines.kv_commands import MAX_KEY_BYTES
 from . import numbering
 from .problems import Problem, invalid
 
+# Headers that change what a write means: their harmless values, and the problem to report for any other.
+_UNSUPPORTED: dict[bytes, tuple[tuple[bytes, ...], int, str, str]] = {
+    b"content-range": ((), 400, "malformed-request", "send the whole value"),
+    # Some Java clients put the character set here.
+    b"content-encoding": ((b"", b"identity", b"utf-8"), 415, "unsupported-media-type", "send the body uncompressed"),
+    b"transfer-encoding": ((b"chunked",), 400, "malformed-request", "use no coding but chunked"),
+    b"if-match": ((), 422, "invalid-request", "use the conditions of a transaction"),
+    b"if-none-match": ((), 422, "invalid-request", "use the conditions of a transaction"),
+}
+
 
 class _Rest(PathConvertor):
     regex = "(?s:.*)"  # unlike `path`, this matches line breaks, which a key may contain
@@ -45,8 +55,7 @@ class StrictRoute(APIRoute):
         async def check_and_handle(request: Request) -> Response:
             if request.scope["query_string"]:
                 _check_query(request, known)
-            if headers:
-                _check_headers(request, headers)
+            _check_headers(request, headers)
             if takes_json:
                 check_content_type(request)
             return await numbering.serve(request, handle)
@@ -63,10 +72,16 @@ def _check_query(request: Request, known: list[str]) -> None:
 
 
 def _check_headers(request: Request, known: list[bytes]) -> None:
-    names = [name for name, _ in request.scope["headers"]]
-    for name in known:
-        if names.count(name) > 1:
-            raise invalid(f"the header {name.decode()} is given more than once")
+    seen = set()
+    for name, value in request.scope["headers"]:
+        if name in known:
+            if name in seen:
+                raise invalid(f"the header {name.decode()} is given more than once")
+            seen.add(name)
+        elif name in _UNSUPPORTED and request.method not in ("GET", "HEAD"):
+            harmless, status, kind, remedy = _UNSUPPORTED[name]
+            if value.strip().lower() not in harmless:
+                raise Problem(status, kind, f"this route cannot honor the header {name.decode()}; {remedy}")
 
 
 def check_content_type(request: Request) -> None:

@@ -6,15 +6,20 @@ A request passes through `connections`, `origins` and `admission` before it reac
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import gc
 import logging
 import resource
 import signal
 import socket
+import ssl
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from types import FrameType
+from typing import NamedTuple, NoReturn
 
 import uvicorn
 import uvloop
@@ -23,22 +28,56 @@ from actors.log import logger
 from quorate.daemon.keys import WatchedFile
 from quorate.daemon.process import raise_open_file_limit
 from transport_zmq.errors import KeyFileError
+from transport_zmq.security.keys import read_secret
 from transport_zmq.sockets.address import Address, look_up
 from transport_zmq.sockets.binding import open_one
 
-from .admission import Admission
+from .admission import Admission, OriginGuard
 from .app import create_app
 from .clients import ClientPool, Connect
 from .connections import SWEEP_S, Connection, Listener
 from .limits import FILES, Limits
-from .origins import OriginGuard
-from .tls import Certificate
 
 BACKLOG = 4096
 GRACE_S = 2.0  # how long requests in flight may take after SIGTERM
 LAST_RESPONSES_S = 1.0  # then the time to report their outcomes as unknown
 TICKS_PER_SWEEP = round(10 * SWEEP_S)  # uvicorn ticks ten times a second
+SWITCH_S = 0.0005  # how long the loop waits, after each system call, for a thread that translates a large body
 YOUNG_OBJECTS = 20_000  # reference counting frees nearly all that a request allocates
+
+
+class Certificate(NamedTuple):
+    """The PEM files of a certificate chain and its private key."""
+
+    chain: Path
+    key: Path
+
+    def load(self) -> ssl.SSLContext:
+        """Return a server context for TLS 1.2 and later.
+
+        Raises:
+            KeyFileError: a file cannot be read or used, or other users can read the key.
+        """
+        try:
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(self.chain)
+        except ssl.SSLError:
+            raise KeyFileError(self.chain, "this is not a certificate in PEM format; check --tls-cert") from None
+        except OSError as error:
+            raise KeyFileError(self.chain, error.strerror or str(error)) from None
+        read_secret(self.key, 0)
+        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+        context.options |= ssl.OP_NO_RENEGOTIATION
+        try:
+            context.load_cert_chain(self.chain, self.key, password=self._refuse_passphrase)
+        except OSError as error:
+            reason = getattr(error, "reason", None) or "not a private key in PEM format"
+            why = reason.replace("_", " ").lower() if reason.isupper() else reason
+            raise KeyFileError(self.key, f"cannot use this key with {self.chain}: {why}; check --tls-key") from None
+        return context
+
+    def _refuse_passphrase(self) -> NoReturn:
+        """Keep OpenSSL from prompting on the terminal."""
+        raise KeyFileError(self.key, "this key is encrypted; remove its passphrase with `openssl pkey`")
 
 
 @dataclass(frozen=True)
@@ -68,7 +107,15 @@ def run(settings: Settings) -> None:
     """
     # uvicorn's messages have tracebacks, and one line for each bad request.
     logging.getLogger("uvicorn.error").disabled = True
+    _return_freed_memory()
     uvloop.run(_Server(settings, _affordable(Limits())).serve())
+
+
+def _return_freed_memory() -> None:
+    """Fix two thresholds of glibc, which otherwise raises them until freed bodies stay in the process."""
+    if mallopt := getattr(ctypes.CDLL(None), "mallopt", None):
+        mallopt(-3, 512 * 1024)  # M_MMAP_THRESHOLD
+        mallopt(-1, 8 * 1024 * 1024)  # M_TRIM_THRESHOLD
 
 
 def _affordable(limits: Limits) -> Limits:
@@ -113,6 +160,7 @@ class _Server(uvicorn.Server):
         self._accepting = asyncio.create_task(self._listener.accept(self._socket))
         if settings.certificate is not None:
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._reload, settings.certificate)
+        sys.setswitchinterval(SWITCH_S)
         gc.freeze()
         gc.set_threshold(YOUNG_OBJECTS)
         self.started = True

@@ -7,8 +7,8 @@ from typing import Annotated, Any, Literal, cast
 from fastapi import APIRouter
 from pydantic import BaseModel, Field
 
-from quorate.client.kv_json import as_item
-from quorate.client.transactions import AsyncTransaction
+from quorate.client.store.as_json import as_item
+from quorate.client.store.transactions import AsyncTransaction
 from raft.machines.kv_transactions import MAX_PARTS
 
 from .callers import Caller
@@ -125,9 +125,9 @@ Result = Annotated[PutResult | GetResult | DeleteResult, Field(discriminator="op
 class Transaction(Strict):
     """If all `conditions` hold, the operations in `then` run; if not, those in `otherwise`. At most 2 MiB in total."""
 
-    conditions: list[Condition] = Field(default_factory=list, max_length=MAX_PARTS)
-    then: list[Operation] = Field(default_factory=list, max_length=MAX_PARTS)
-    otherwise: list[Operation] = Field(default_factory=list, max_length=MAX_PARTS)
+    conditions: list[Condition] | None = Field(default_factory=list, max_length=MAX_PARTS)
+    then: list[Operation] | None = Field(default_factory=list, max_length=MAX_PARTS)
+    otherwise: list[Operation] | None = Field(default_factory=list, max_length=MAX_PARTS)
 
 
 class TransactionOutcome(BaseModel):
@@ -142,13 +142,13 @@ class TransactionOutcome(BaseModel):
 async def commit_transaction(client: Caller, timeout: Timeout, body: Transaction) -> TransactionOutcome:
     """Check conditions and apply operations, atomically."""
     transaction = client.txn()
-    for condition in body.conditions:
+    for condition in body.conditions or ():
         condition.add_to(transaction)
-    for operation in body.then:
+    for operation in body.then or ():
         operation.add_to(transaction)
-    for operation in body.otherwise:
+    for operation in body.otherwise or ():
         operation.add_to(transaction.otherwise())
     outcome = await transaction.commit(timeout)
     ran = body.then if outcome.succeeded else body.otherwise
-    results = [operation.report(result) for operation, result in zip(ran, outcome.results, strict=True)]
+    results = [operation.report(result) for operation, result in zip(ran or (), outcome.results, strict=True)]
     return TransactionOutcome(succeeded=outcome.succeeded, revision=outcome.revision, results=results)

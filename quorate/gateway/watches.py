@@ -9,10 +9,9 @@ response from the cluster, and if it falls behind the store's history, its strea
 
 from __future__ import annotations
 
-import json
 import math
 from collections.abc import AsyncIterator
-from typing import Annotated, Any, Literal, NotRequired
+from typing import Annotated, Any, Literal, NotRequired, cast
 
 from fastapi import APIRouter, Header, Query, Request, Response
 from fastapi.responses import StreamingResponse
@@ -21,14 +20,16 @@ from pydantic import Field
 from starlette.types import Receive, Scope, Send
 from typing_extensions import TypedDict
 
+from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
 from quorate.client.async_client import AsyncClient
-from quorate.client.kv_json import as_change
-from quorate.client.watches import AsyncWatch, Event
+from quorate.client.store.watches import AsyncWatch, Event
 from raft.errors import NoEffect
 from raft.machines.kv_commands import MAX_KEY_BYTES
 
+from .admission import IS_HEAD
 from .callers import Caller
+from .feeds import Feed, encode
 from .models import Int64, Key, Revision
 from .problems import Problem, ProblemDetails, documented
 from .routing import KeyInPath, StrictRoute, Timeout, path_bytes, query_bytes
@@ -36,6 +37,7 @@ from .routing import KeyInPath, StrictRoute, Timeout, path_bytes, query_bytes
 MEDIA_TYPE = "text/event-stream"
 HEARTBEAT_S = 10.0  # well below the idle timeouts of common proxies
 FIRST_ANSWER_S = 0.25  # how long the status line of a resumed watch waits for the cluster to report an error
+CHECK_S = 5.0  # how long a heartbeat waits for a sign that the cluster has a quorum
 MAX_DURATION_S = 24 * 3600
 
 
@@ -113,7 +115,7 @@ async def watch_key(
 ) -> Response:
     """Stream the changes to a key, in order and each once."""
     start = from_revision if last_event_id is None else last_event_id + 1
-    return await _open(client, timeout, path_bytes(request), None, start, previous, duration)
+    return await _open(request, client, timeout, path_bytes(request), None, start, previous, duration)
 
 
 @router.get("/v1/watch")
@@ -129,10 +131,11 @@ async def watch_prefix(
 ) -> Response:
     """Stream the changes to the keys with a prefix, in order and each once."""
     start = from_revision if last_event_id is None else last_event_id + 1
-    return await _open(client, timeout, None, query_bytes(request, "prefix"), start, previous, duration)
+    return await _open(request, client, timeout, None, query_bytes(request, "prefix"), start, previous, duration)
 
 
 async def _open(
+    request: Request,
     client: AsyncClient,
     timeout: float,
     key: bytes | None,
@@ -142,13 +145,14 @@ async def _open(
     duration: float | None,
 ) -> Response:
     watch = await client.watch(key, prefix=prefix, from_revision=start, previous=previous, timeout=timeout)
+    watch._waiter = cast(Waiter, Feed(client, watch._waiter))
     try:
         # An `EventSource` reconnects whenever a stream ends. Only an error status makes it give up.
         first = None if start is None else await watch.next(FIRST_ANSWER_S)
     except BaseException:
         watch.close()
         raise
-    return _EventStream(watch, _events(watch, first, previous, duration))
+    return _EventStream(watch, _events(client, watch, first, 0 if IS_HEAD in request.scope else duration))
 
 
 class _EventStream(StreamingResponse):
@@ -159,6 +163,13 @@ class _EventStream(StreamingResponse):
         super().__init__(events, headers=headers, media_type=MEDIA_TYPE)
         self._watch = watch
 
+    async def stream_response(self, send: Send) -> None:
+        await send({"type": "http.response.start", "status": self.status_code, "headers": self.raw_headers})
+        async for events in self.body_iterator:
+            await send({"type": "http.response.body", "body": events, "more_body": True})
+            del events  # Starlette would keep them until the next ones arrive
+        await send({"type": "http.response.body", "body": b""})
+
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         try:
             await super().__call__(scope, receive, send)
@@ -167,25 +178,30 @@ class _EventStream(StreamingResponse):
 
 
 async def _events(
-    watch: AsyncWatch, first: Event | None, previous: bool, duration: float | None
+    client: AsyncClient, watch: AsyncWatch, event: Event | None, duration: float | None
 ) -> AsyncIterator[bytes]:
     end = None if duration is None else Deadline(duration)
     # Without an id from the start, a reader that reconnects before its first change would miss those in between.
-    yield _progress(watch.revision if first is None else first.revision)
-    if first is not None:
-        yield _encode("change", as_change(first, previous=previous))
+    yield _progress(watch.revision if event is None else event.revision)
+    if event is not None:
+        yield cast(bytes, event.value)
     try:
         while left_s := math.inf if end is None else end.left_s:
+            del event  # a waiting stream must not keep what it has sent
             event = await watch.next(min(HEARTBEAT_S, left_s))
-            yield _progress(watch.revision) if event is None else _encode("change", as_change(event, previous=previous))
+            yield await _heartbeat(client, watch) if event is None else cast(bytes, event.value)
     except NoEffect as error:
         yield format_sse_event(event="problem", data_str=Problem.of(error).json())
 
 
+async def _heartbeat(client: AsyncClient, watch: AsyncWatch) -> bytes:
+    """Report progress only if the cluster answers. A comment keeps the connection open during an outage."""
+    try:
+        await client._revision(CHECK_S)
+    except NoEffect:  # if the cause is permanent, the watch raises it too
+        return b": the cluster is unavailable\n\n"
+    return _progress(watch.revision)
+
+
 def _progress(next_revision: int) -> bytes:
-    return _encode("progress", {"revision": next_revision - 1})
-
-
-def _encode(name: str, data: dict[str, Any]) -> bytes:
-    # `json.dumps` emits only ASCII. Some readers also split lines at U+2028 or U+0085, which a value could contain.
-    return format_sse_event(event=name, id=str(data["revision"]), data_str=json.dumps(data))
+    return encode("progress", {"revision": next_revision - 1})

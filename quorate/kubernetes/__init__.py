@@ -1,1 +1,1 @@
-"""The hook and the controller of the Helm chart (ADR 52). Internal: only the chart of the same version runs this."""
+"""The hook and the controller of the Helm chart (ADR 0011). Internal: only the chart of the same version runs this."""

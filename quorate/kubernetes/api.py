@@ -40,6 +40,8 @@ class Kubernetes:
         self._namespace = namespace
         self._labels = dict(labels)
         context = ssl.create_default_context(cafile=str(ACCOUNT / "ca.crt"))
+        # Python 3.13 turns this on, which rejects the CAs of clusters that gave theirs no key usage extension.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         self._opener = urllib.request.build_opener(urllib.request.HTTPSHandler(context=context))
 
     def get(self, kind: str, name: str) -> Object | None:

@@ -32,9 +32,11 @@ def prepare(release: Release, kubernetes: Kubernetes, environment: Mapping[str, 
     live = Live(release, kubernetes)
     checks.check_settings(release, live, environment)
     if live.state.get("restore") == "true" and live.stateful_set is None and not release.restores:
-        raise Rejected(
-            f"a restore has not finished. Uninstall the release, delete the claim data-{release.name}-0, and install "
-            "it again"
+        delete = f"kubectl --namespace {release.namespace} delete"
+        selector = ",".join(f"{label}={value}" for label, value in release.labels.items())
+        raise Rejected(  # Helm leaves the failed job behind, and its pod holds the claim
+            f"a restore has not finished. Uninstall the release, run `{delete} job --selector {selector}` and "
+            f"`{delete} pvc data-{release.name}-0`, and install it again"
         )
     end_s = time.monotonic() + REMOVALS_S
     scales_down = False

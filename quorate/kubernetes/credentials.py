@@ -22,7 +22,7 @@ from .api import Kubernetes, Object
 from .membership import Nodes
 from .release import CLIENT_PORT, Live, Rejected, Release
 
-OFF, KEYS, ACCEPT, SECRET = "off", "keys", "accept", "secret"
+OFF, AWAITED, KEYS, ACCEPT, SECRET = "off", "awaited", "keys", "accept", "secret"
 # Raft trusts its members, so the admin role lets them do nothing that they could not do without it.
 MEMBER_ROLES = "peer,admin"
 CLIENT_KEY = "client.key"
@@ -32,7 +32,8 @@ class Credentials:
     """Loads the members' secret or keys, and creates the secret if the cluster has never had one.
 
     Attributes:
-        stage: OFF, KEYS, ACCEPT (members present their keys, but accept the secret) or SECRET.
+        stage: OFF, AWAITED (the user's Secret does not exist yet), KEYS, ACCEPT (members present their keys, but
+            accept the secret) or SECRET.
     """
 
     def __init__(self, release: Release, live: Live, kubernetes: Kubernetes) -> None:
@@ -43,6 +44,9 @@ class Credentials:
         if not release.encrypted:
             return
         _check_clients(release.clients)
+        if release.existing_secret and not (live.stateful_set or live.pods or self._secret_object()):
+            self.stage = AWAITED  # a parent chart creates it only after the hook
+            return
         keys_name = release.existing_secret or f"{release.name}-keys"
         for file, text in _entries(kubernetes.get("Secret", keys_name)).items():
             if file.endswith(".key") and release.ordinal(member := file.removesuffix(".key")) >= 0:
@@ -68,6 +72,8 @@ class Credentials:
 
     def for_members(self, nodes: Nodes) -> dict[str, str | None]:
         """Return the entries of NAME-cluster that tell pods how to authenticate."""
+        if self.stage == AWAITED:  # pods mount the allow-list, so none starts until the controller has published it
+            return {"encryption": self._live.state.get("encryption"), "secrets": None, "allowed": None}
         has_keys = self.stage in (KEYS, ACCEPT)
         fingerprints = [] if self._secrets is None else self._secrets.fingerprints
         current = self._live.state.get("secrets", "").split()
@@ -87,6 +93,8 @@ class Credentials:
 
     def publish_for_clients(self, nodes: Nodes) -> None:
         """Update the ConfigMap and the Secret NAME-client."""
+        if self.stage == AWAITED:
+            return
         release, kubernetes, is_on = self._release, self._kubernetes, self.stage != OFF
         name = f"{release.name}-client"
         variables = {

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
+from actors.ports import Clock
 from raft.members.tenure import Tenure
 
 from .leadership import BaseJobs, BaseLost, Job, TenureWatch, name_of
@@ -40,10 +41,17 @@ class AsyncLead:
 class AsyncJobs(BaseJobs):
     """Runs each job as a task on the event loop that started the member."""
 
+    cancellation = (asyncio.CancelledError,)
     _supervisor: asyncio.Task[None] | None = None
 
-    def add(self, job: Job) -> None:
-        self._add(job, is_async=True)
+    @property
+    def is_willing(self) -> bool:
+        supervisor = self._supervisor  # it ends with its loop, and a forked child may have none
+        return super().is_willing and supervisor is not None and not supervisor.done()
+
+    def open(self, clock: Clock, now_s: Callable[[], float]) -> None:
+        self._supervisor = None
+        super().open(clock, now_s)
 
     def start(self) -> None:
         """Begin to run the jobs, once the member accepts calls."""
@@ -74,7 +82,7 @@ class AsyncJobs(BaseJobs):
         for task in self._running:
             task.cancel()
 
-    async def _attempt(self, job: Job, lead: AsyncLead) -> BaseException | None:
+    async def attempt(self, job: Job, lead: AsyncLead) -> BaseException | None:
         task = asyncio.current_task()
         assert task is not None
         try:

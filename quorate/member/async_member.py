@@ -2,23 +2,22 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar, overload
 
-from actors.runtime import background
+from actors.client.deadline import Deadline
 from quorate.client.admin import AsyncClusterAdmin
-from quorate.client.asyncio_loop import AsyncioLoop
-from quorate.client.client_core import EndpointStatus
-from quorate.client.kv_calls import AsyncKeyValueCalls
+from quorate.client.core import EndpointStatus
+from quorate.client.store.calls import AsyncKeyValueCalls
+from transport_zmq.errors import WrongLoop
 
+from .async_changes import TaskChanges
+from .async_dispatch import AsyncMemberDispatcher, HostLoop, in_background
 from .async_leadership import AsyncJobs, AsyncLead
 from .base import BaseMember, M, M_co, checked_timeout
-from .changes import TaskChanges
-from .dispatch import async_member_dispatcher
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
@@ -41,6 +40,8 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
     """
 
     _changes: TaskChanges
+    _jobs: AsyncJobs
+    _dispatcher: AsyncMemberDispatcher
 
     @overload
     def __init__(
@@ -73,11 +74,11 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
         registry: CollectorRegistry | None = None,
         **settings: Any,
     ) -> None:
-        BaseMember.__init__(self, machine, wait_ready, start_timeout, registry, settings)
-        self._loop = self._gate.caller_loop = _HostLoop()
-        AsyncKeyValueCalls.__init__(self, self._gate, self._loop)
-        self._changes = TaskChanges(self._lifecycle, _in_background)
-        self._jobs: AsyncJobs = AsyncJobs(self._lifecycle.settings)
+        BaseMember.__init__(
+            self, machine, wait_ready, start_timeout, registry, settings, AsyncJobs, TaskChanges(in_background)
+        )
+        self._loop = HostLoop(self._start_tasks)
+        AsyncKeyValueCalls.__init__(self, AsyncMemberDispatcher(self._lifecycle, self._loop), self._loop)
 
     @cached_property
     def calls(self) -> AsyncCalls:
@@ -91,7 +92,7 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
     @cached_property
     def cluster(self) -> AsyncClusterAdmin:
         """Administration: membership, leadership and backups."""
-        return AsyncClusterAdmin(self._gate)
+        return AsyncClusterAdmin(self._dispatcher)
 
     async def status(self, timeout: float = 5.0, *, cluster: bool = False) -> list[EndpointStatus]:
         """Return the status of this member, or with `cluster=True` of every member. See `Client.status`."""
@@ -124,19 +125,15 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
     async def start(self) -> None:
         """Start the member, as entering it does. See `Member.start`."""
         with self._lifecycle.starting():
-            self._gate.inner = None
-            self._loop.bind()
+            (self._loop.check_runs_here if self._lifecycle.is_open else self._loop.bind)()
             began_s = time.monotonic()
             if not self._lifecycle.settings.listen.is_literal:
-                await _in_background(partial(self._lifecycle.wait_for_name, self._start_timeout))
+                await in_background(partial(self._lifecycle.wait_for_name, self._start_timeout))
             try:
-                await _in_background(self._launch, finishes=True)
-                runtime = self._lifecycle.running()
-                self._gate.inner = async_member_dispatcher(runtime, self._machine, self._loop)
-                self._changes.start()
-                self._jobs.start()
-                if self._waits_for_ready:
-                    await _in_background(partial(self._lifecycle.wait_ready, self._start_timeout, began_s))
+                if not self._lifecycle.is_open:
+                    await in_background(self._lifecycle.start, must_finish=True)
+                    self._start_tasks()
+                await in_background(partial(self._finish_start, began_s))
             except BaseException:
                 await self.close()
                 raise
@@ -144,7 +141,13 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
     async def wait_until_ready(self, timeout: float | None = None) -> None:
         """Wait until the member is `ready`; raise `MemberNotReady` after `timeout` seconds."""
         self._lifecycle.running()
-        await _in_background(partial(self._lifecycle.wait_ready, checked_timeout("timeout", timeout)))
+        await in_background(partial(self._lifecycle.wait_ready, checked_timeout("timeout", timeout)))
+
+    async def leave(self, timeout: float = 10.0) -> None:
+        """Remove this member from its cluster, then close it. See `Member.leave`."""
+        self._lifecycle.running()
+        await in_background(partial(self._lifecycle.leave, Deadline(timeout)))
+        await self.close()
 
     async def close(self) -> None:
         """Cancel the leader-only jobs, hand over leadership, and release the data and the ports. See `Member.close`."""
@@ -153,44 +156,15 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
             return
         async with AsyncExitStack() as steps:  # in reverse order, and even if the wait for the jobs is cancelled
             steps.push_async_callback(self._loop.run_blocking, self._lifecycle.stop)
-            steps.callback(self._gate.close)
+            steps.callback(self._dispatcher.close)
             steps.push_async_callback(self._changes.stop)
             await self._jobs.stop()
 
+    def _on_inherited(self) -> None:
+        with suppress(WrongLoop):  # they wait until it is used on a loop
+            self._loop.check_runs_here()
 
-class _HostLoop(AsyncioLoop):
-    """The event loop that starts the member. Recipes may take hold of this object before that loop exists."""
-
-    def __init__(self) -> None:
-        pass
-
-    def bind(self) -> None:
-        """Adopt the running loop."""
-        super().__init__()
-
-
-async def _in_background(function: Callable[[], object], *, finishes: bool = False) -> None:
-    """Run a function on the background thread. Cancelling kills it or, with `finishes`, waits for it to return."""
-    loop = asyncio.get_running_loop()
-    outcome: asyncio.Future[Exception | None] = loop.create_future()
-
-    def run() -> None:
-        error = None
-        try:
-            function()
-        except Exception as raised:
-            error = raised
-        with suppress(RuntimeError):  # the loop is closed
-            loop.call_soon_threadsafe(outcome.set_result, error)
-
-    kill = background.spawn(run)
-    try:
-        error = await asyncio.shield(outcome)
-    except asyncio.CancelledError:
-        if finishes:
-            await asyncio.shield(outcome)
-        else:
-            kill()
-        raise
-    if error is not None:
-        raise error
+    def _start_tasks(self) -> None:
+        self._lifecycle.started()
+        self._changes.start()
+        self._jobs.start()

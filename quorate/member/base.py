@@ -3,72 +3,51 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cached_property
-from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, TypeVar
 
 from actors.client.deadline import Deadline
-from quorate.client.client_core import EndpointStatus
-from quorate.client.dispatch import Core, Dispatcher, Runner
-from quorate.typed.machine import Machine
+from actors.runtime.timers import SystemWall
+from actors.text import hiding_secrets
+from quorate.client.core import EndpointStatus
+from quorate.client.store.calls import AsyncKeyValueCalls
+from quorate.daemon.settings import Settings
 from raft.errors import InvalidConfig
 
 from .changes import Changes, Subscription
-from .errors import MemberFailed, MemberNotStarted
+from .dispatch import MemberDispatcher
+from .errors import MemberFailed
 from .leadership import BaseJobs
 from .lifecycle import Lifecycle
-from .local import LocalState, LocalStore, local_query, local_reads
+from .local import LocalState, LocalStore, is_typed, local_query, local_reads
 from .settings import settings_from
 
 if TYPE_CHECKING:
+    from zoneinfo import ZoneInfo
+
     import typing_extensions  # type checkers bundle it
     from prometheus_client import CollectorRegistry
+
+    from quorate.typed.machine import Machine
+
+    from .timetables import Cron, Every
 
     # The typed machine, or Any for a member without one. `typing` has defaults only from Python 3.13 on.
     M_co = typing_extensions.TypeVar("M_co", covariant=True, default=Any)
 else:
     M_co = TypeVar("M_co", covariant=True)
 
-M = TypeVar("M", bound=Machine)
+M = TypeVar("M", bound="Machine")
+Missed = Literal["one", "all", "none"]
 Callback = TypeVar("Callback", bound=Callable[[Any], object])
-
-
-class MemberGate(Dispatcher[Core]):
-    """Passes calls to the running member's dispatcher, or raises why there is none.
-
-    Proxies and recipes hold on to this object, so they can be created before the member starts, and outlive a restart.
-    """
-
-    is_thread_safe = True
-
-    def __init__(self, lifecycle: Lifecycle) -> None:
-        self.inner: Dispatcher[Core] | None = None
-        self._lifecycle = lifecycle
-
-    @property
-    def core(self) -> Core:
-        return (self.inner or self.started()).core
-
-    def here(self) -> Runner[Core]:
-        return self.started().here()
-
-    def close(self) -> None:
-        if self.inner is not None:
-            self.inner.close()
-
-    def started(self) -> Dispatcher[Core]:
-        """Return the running member's dispatcher."""
-        self._lifecycle.running()
-        if self.inner is None:
-            raise MemberNotStarted(self._lifecycle.settings.name)
-        return self.inner
 
 
 class BaseMember(Generic[M_co]):
     """The settings and the state of an embedded member. Subclasses add the calls, and start and close it."""
 
-    _changes: Changes
-    _jobs: BaseJobs
+    _dispatcher: MemberDispatcher
 
+    @hiding_secrets()
     def __init__(
         self,
         machine: Callable[[], Any] | None,
@@ -76,15 +55,18 @@ class BaseMember(Generic[M_co]):
         start_timeout: float | None,
         registry: CollectorRegistry | None,
         settings: dict[str, Any],
+        new_jobs: Callable[[Settings], BaseJobs],
+        changes: Changes,
     ) -> None:
         if registry is not None and not (hasattr(registry, "register") and hasattr(registry, "unregister")):
             raise InvalidConfig("registry", registry, "a CollectorRegistry, such as prometheus_client.REGISTRY")
         self._machine = machine
         self._waits_for_ready = wait_ready
         self._start_timeout = checked_timeout("start_timeout", start_timeout)
-        self._lifecycle = Lifecycle(settings_from(machine, settings), registry)
-        self._gate = MemberGate(self._lifecycle)
-        self._state = LocalState(self._lifecycle)
+        settled = settings_from(machine, settings)
+        self._jobs, self._changes = new_jobs(settled), changes
+        self._lifecycle = Lifecycle(settled, registry, self._jobs, changes, self._on_inherited)
+        self._state = LocalState(self._lifecycle.running)
 
     @property
     def name(self) -> str:
@@ -104,7 +86,8 @@ class BaseMember(Generic[M_co]):
     @property
     def failure(self) -> MemberFailed | None:
         """The error that stopped the member, or None. A failed member stays down until it is closed and started."""
-        return self._lifecycle.failure
+        process = self._lifecycle.current()
+        return None if process is None else process.failure
 
     @cached_property
     def local(self) -> M_co:
@@ -130,7 +113,8 @@ class BaseMember(Generic[M_co]):
 
         It keeps growing while the member is cut off, stalled or down. See `StaleRead` for its precision.
         """
-        return self._state.staleness_s
+        process = self._lifecycle.current()
+        return None if process is None else process.staleness_s
 
     def on_change(self, query: Any, /, *args: Any, **kwargs: Any) -> Callable[[Callback], Callback]:
         """Return a decorator that has a function called with a local query's answer, whenever that answer changes.
@@ -151,10 +135,51 @@ class BaseMember(Generic[M_co]):
         request = found.encode(*args, **kwargs)
 
         def subscribe(callback: Callback) -> Callback:
+            self._lifecycle.current()
             self._changes.add(Subscription(found, request, callback))
             return callback
 
         return subscribe
+
+    def cron(
+        self, expression: str, timezone: str | ZoneInfo = "UTC", *, name: str | None = None, missed: Missed = "one"
+    ) -> Callable[[Callback], Callback]:
+        """Return a decorator that has one process of the cluster call a function at the times of a cron expression.
+
+            @member.cron("0 9 * * 1-5", timezone="Europe/Berlin")
+            def report(tick): ...
+
+        The function gets a `Tick`, and runs as a `while_leader` job does. Each tick runs at least once: it runs again
+        only if its process failed or lost the leadership before the end was recorded. An exception is logged.
+
+        Args:
+            expression: minute, hour, day of the month, month and day of the week.
+            name: identifies the schedule across deploys; by default, the function's name.
+            missed: which of the ticks that came during an outage or a long run are made up: the latest "one", "all" or
+                "none".
+
+        Raises:
+            InvalidConfig: an argument or the function is unfit, or another schedule has that name.
+        """
+        from .timetables import Cron
+
+        return partial(self._schedule, Cron(expression, timezone), name, missed)
+
+    def every(
+        self, seconds: float, *, name: str | None = None, missed: Missed = "one"
+    ) -> Callable[[Callback], Callback]:
+        """Like `cron`, at each multiple of an interval since 1970: `@member.every(seconds=30)`."""
+        from .timetables import Every
+
+        return partial(self._schedule, Every(seconds), name, missed)
+
+    def _schedule(self, timetable: Cron | Every, name: str | None, missed: str, function: Callback) -> Callback:
+        from .schedule import Schedule
+
+        self._lifecycle.current()
+        calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
+        self._jobs.add(Schedule(function, timetable, name, missed, self._jobs, calls, SystemWall().wall_ms))
+        return function
 
     @property
     def is_leader(self) -> bool:
@@ -162,27 +187,32 @@ class BaseMember(Generic[M_co]):
 
         This never blocks. It is a hint, not a lock: another member may have been elected in the meantime.
         """
-        return self._jobs.is_leader and self._lifecycle.is_open
+        return self._lifecycle.current() is not None and self._jobs.is_leader and self._lifecycle.is_open
 
     def __repr__(self) -> str:
-        return f"{type(self).__name__}({self.name}, {'ready' if self.ready else 'not ready'})"
+        return (
+            f"{type(self).__name__}({self.name}, {'ready' if self._lifecycle.is_here and self.ready else 'not ready'})"
+        )
 
     def __getstate__(self) -> NoReturn:
-        raise TypeError("cannot pickle a member, which runs in one process; give other processes a Client")
+        raise TypeError("cannot pickle a member; import and start it in the other process, or give that one a Client")
 
     async def _status(self, timeout: float, cluster: bool) -> list[EndpointStatus]:
-        found = await self._gate.call(
-            lambda core, deadline: core.ask_each("status", None, deadline, cluster), timeout, is_read=True
-        )
-        return [EndpointStatus(each.endpoint, each.value, each.problem) for each in found]
+        return await self._dispatcher.call(lambda core, deadline: core.status(deadline, cluster), timeout, is_read=True)
 
-    def _launch(self) -> None:
-        """Start the member's parts. Runs on the background thread."""
-        self._lifecycle.start()
-        self._jobs.attach(self._lifecycle.running())
+    def _on_inherited(self) -> None:
+        """Start the callbacks and the jobs of a forked child."""
+        raise NotImplementedError
+
+    def _finish_start(self, began_s: float) -> None:
+        """Wait for as much as `start` promises. Runs on the background thread."""
+        if self._waits_for_ready:
+            self._lifecycle.wait_ready(self._start_timeout, began_s)
+        else:
+            self._lifecycle.wait_started(self._lifecycle.settings.stop_timeout_ms / 1000)
 
     def _typed_machine(self) -> type[Machine]:
-        if not (isinstance(self._machine, type) and issubclass(self._machine, Machine)):
+        if not is_typed(self._machine):
             raise AttributeError(
                 "only a member whose machine is a subclass of Machine has `calls`; use put and get for the store, "
                 "or propose and read for another state machine"

@@ -7,11 +7,10 @@ meanwhile are coalesced, and a slow query or function delays only its own subscr
 
 from __future__ import annotations
 
-import asyncio
 import inspect
 import threading
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -19,6 +18,7 @@ from gevent.event import Event
 
 from actors.log import logger
 from actors.runtime import background
+from actors.runtime.forks import this_process
 from actors.runtime.gevent_actor import describe
 from raft.errors import ReadFailed, UsageError
 
@@ -26,10 +26,9 @@ from .errors import MemberClosed, MemberFailed
 
 if TYPE_CHECKING:
     from actors.supervision.node import NodeActor
-    from quorate.daemon.member import MemberRuntime
 
-    from .lifecycle import Lifecycle
     from .local import LocalQuery
+    from .sharing.process import Process
 
 MIN_PAUSE_S = 0.01
 MAX_PAUSE_S = 5.0
@@ -37,7 +36,7 @@ PAUSE_RATIO = 4  # pause this many times as long as the query ran, which leaves 
 RETRY_S = 1.0  # after the state was unavailable
 STOP_S = 5.0  # how long closing the member waits for running callbacks
 
-_UNCHANGED = object()
+UNCHANGED = object()
 
 
 class Subscription:
@@ -61,21 +60,23 @@ class Subscription:
         logger.error("the on_change callback {} has failed: {}", self.name, describe(error))
 
 
-class _Signal:
+class ChangeSignal:
     """Tells subscriptions that the state may have changed, during one run of a member. Lives on the member's loop."""
 
-    def __init__(self, runtime: MemberRuntime) -> None:
+    def __init__(self, process: Process) -> None:
         self.is_over = False
-        self._runtime = runtime
+        self._process = process
         self._version: int | None = None  # None until the member has caught up, so that a replay goes unnoticed
         self._changed = Event()
         self._ended = Event()
-        runtime.after_turn.append(self._after_turn)
+        process.moved.add(lambda: self.end() if process.is_over else self._notify())
 
     def wait(self, seen: int | None, pause_s: float) -> int | None:
         """Pause, then wait for a version of the state other than `seen`, or for the run to end; return the version."""
         self._ended.wait(pause_s)
+        self._look()
         while not self.is_over and self._version in (None, seen):
+            self._process.node.signals.batch.add(self._look)
             self._changed.wait()
         return self._version
 
@@ -84,14 +85,11 @@ class _Signal:
         self._ended.set()
         self._notify()
 
-    def _after_turn(self) -> None:
-        actor = self._runtime.actor
-        if actor is None:
-            self.end()
-            return
-        has_caught_up = self._version is not None or (actor.has_replayed and actor.staleness_ms() is not None)
-        if has_caught_up and actor.state_lock.version != self._version:
-            self._version = actor.state_lock.version
+    def _look(self) -> None:
+        node = self._process.node
+        if node.has_replayed and node.current_ms is not None and node.applied_index not in (0, self._version):
+            self._version = node.applied_index
+            node.signals.batch.discard(self._look)
             self._notify()
 
     def _notify(self) -> None:
@@ -100,15 +98,15 @@ class _Signal:
             changed.set()
 
 
-class _Follower:
+class Follower:
     """The progress of one subscription during one run of a member."""
 
-    def __init__(self, subscription: Subscription, signal: _Signal) -> None:
+    def __init__(self, subscription: Subscription, signal: ChangeSignal) -> None:
         self._subscription = subscription
         self._signal = signal
         self._seen: int | None = None
         self._pause_s = 0.0
-        self._answer: object = _UNCHANGED
+        self._answer: object = UNCHANGED
         self._problem = ""
 
     def wait(self) -> None:
@@ -116,17 +114,18 @@ class _Follower:
         self._seen = self._signal.wait(self._seen, self._pause_s)
 
     def poll(self) -> Any:
-        """Run the query, and return its result, or `_UNCHANGED`."""
+        """Run the query, and return its result, or `UNCHANGED`."""
         if self._signal.is_over:
-            return _UNCHANGED
+            return UNCHANGED
         query = self._subscription.query
         self._pause_s = MIN_PAUSE_S
         try:
             node = query.state.node()
             answer = node.state_lock.read(self._timed, node, self._subscription.request)
-            result = _UNCHANGED if answer == self._answer else query.decode(node, answer)
+            result = UNCHANGED if answer == self._answer else query.decode(node, answer)
         except (MemberClosed, MemberFailed):
-            return _UNCHANGED
+            self._seen, self._pause_s = None, RETRY_S  # an outdated process may recover
+            return UNCHANGED
         except Exception as error:
             if isinstance(error, ReadFailed):
                 self._seen, self._pause_s = None, RETRY_S
@@ -134,7 +133,7 @@ class _Follower:
             if problem != self._problem:
                 logger.error("the query of the on_change callback {} has failed: {}", self._subscription.name, problem)
             self._problem = problem
-            return _UNCHANGED
+            return UNCHANGED
         self._answer, self._problem = answer, ""
         return result
 
@@ -149,11 +148,11 @@ class _Follower:
 class Changes:
     """A member's subscriptions, which outlive its restarts. Subclasses run them."""
 
-    def __init__(self, lifecycle: Lifecycle) -> None:
+    def __init__(self) -> None:
         self._subscriptions: list[Subscription] = []
-        self._signal: _Signal | None = None
+        self._signal: ChangeSignal | None = None
         self._running: dict[Subscription, Any] | None = None  # each one's thread or task; None unless started
-        lifecycle.on_start.append(self._attach)
+        self._process = this_process()
 
     def add(self, subscription: Subscription) -> None:
         """Add a subscription, and start it if the member is running."""
@@ -165,8 +164,13 @@ class Changes:
         self._running = {}
         self._launch_new()
 
-    def _attach(self, runtime: MemberRuntime) -> None:
-        self._signal = _Signal(runtime)
+    def open(self, process: Process) -> None:
+        """Prepare for a new start. Runs on the background thread."""
+        self._signal, self._running = ChangeSignal(process), None
+        if self._process is not this_process():
+            self._process = this_process()
+            for subscription in self._subscriptions:
+                subscription.runner = None
 
     def _launch_new(self) -> None:
         raise NotImplementedError
@@ -195,7 +199,7 @@ class ThreadChanges(Changes):
             with suppress(RuntimeError):  # the callback itself closes the member, or its thread is about to start
                 thread.join(max(0.0, until_s - time.monotonic()))
                 if thread.is_alive():
-                    _report_late(subscription)
+                    report_late(subscription)
 
     def _launch_new(self) -> None:
         running, signal = self._running, self._signal
@@ -206,8 +210,8 @@ class ThreadChanges(Changes):
             if running.setdefault(each, thread) is thread:  # atomic, since any thread may add a subscription
                 thread.start()
 
-    def _run(self, subscription: Subscription, signal: _Signal) -> None:
-        follower = _Follower(subscription, signal)
+    def _run(self, subscription: Subscription, signal: ChangeSignal) -> None:
+        follower = Follower(subscription, signal)
         previous, subscription.runner = subscription.runner, threading.current_thread()
         if previous is not None:
             previous.join()
@@ -215,72 +219,13 @@ class ThreadChanges(Changes):
             while not signal.is_over:
                 background.call(follower.wait)
                 result = follower.poll()
-                if result is not _UNCHANGED:
+                if result is not UNCHANGED:
                     try:
                         subscription.callback(result)
                     except BaseException as error:  # `SystemExit` or `gevent.Timeout` would end the subscription
                         subscription.report(error)
 
 
-class TaskChanges(Changes):
-    """Runs each subscription in a task, on the event loop that starts the member.
-
-    Args:
-        in_background: runs a function on the background thread.
-    """
-
-    _loop: asyncio.AbstractEventLoop
-
-    def __init__(self, lifecycle: Lifecycle, in_background: Callable[[Callable[[], object]], Awaitable[None]]) -> None:
-        super().__init__(lifecycle)
-        self._in_background = in_background
-
-    def start(self) -> None:
-        self._loop = asyncio.get_running_loop()
-        super().start()
-
-    async def stop(self) -> None:
-        """Cancel all subscriptions, and wait for them to finish."""
-        running = {each: task for each, task in self._end().items() if task is not asyncio.current_task()}
-        for task in running.values():
-            task.cancel()
-        if running:
-            await asyncio.wait(running.values(), timeout=STOP_S)
-        for subscription, task in running.items():
-            if not task.done():
-                _report_late(subscription)
-
-    def _launch_new(self) -> None:
-        if self._running is not None:
-            self._loop.call_soon_threadsafe(self._create_tasks)
-
-    def _create_tasks(self) -> None:
-        if self._running is None or self._signal is None:
-            return
-        for each in self._subscriptions:
-            if each not in self._running:
-                self._running[each] = asyncio.create_task(self._run(each, self._signal), name=f"quorate {each.name}")
-
-    async def _run(self, subscription: Subscription, signal: _Signal) -> None:
-        follower = _Follower(subscription, signal)
-        task = asyncio.current_task()
-        assert task is not None
-        if subscription.runner is not None and subscription.runner.get_loop() is task.get_loop():
-            await asyncio.wait([subscription.runner])
-        subscription.runner = task
-        while not signal.is_over:
-            await self._in_background(follower.wait)
-            result = await asyncio.to_thread(follower.poll)  # the query may be slow, or wait for a restore
-            if result is not _UNCHANGED:
-                try:
-                    outcome = subscription.callback(result)
-                    if inspect.isawaitable(outcome):
-                        await outcome
-                except (Exception, asyncio.CancelledError) as error:
-                    if task.cancelling():
-                        raise
-                    subscription.report(error)
-
-
-def _report_late(subscription: Subscription) -> None:
+def report_late(subscription: Subscription) -> None:
+    """Log a callback that has outlasted `close`."""
     logger.warning("the on_change callback {} is still running {:g} s after close", subscription.name, STOP_S)

@@ -2,25 +2,21 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from pathlib import Path
+from typing import Any
 
+from actors.storage.real_disk import DirectoryInUse
 from raft.errors import FatalError, NoEffect, UsageError
 from transport_zmq.errors import ClientClosed
 
-if TYPE_CHECKING:
-    from quorate.daemon.member import MemberRuntime
-
 
 class MemberNotStarted(UsageError):
-    """The member does not run in this process: it was never started, or it was started before a fork."""
+    """The member has not been started, neither in this process nor before it was forked."""
 
     def __init__(self, name: str, is_forked: bool = False) -> None:
         super().__init__(
-            f"member {name} runs in the parent of this forked process; start it after the fork, or connect to it "
-            "with a Client"
-            if is_forked
-            else f"member {name} has not been started; use it inside `with member` or `async with member`, "
-            "or pass member.lifespan to the web framework"
+            f"member {name} has not been started{' in this forked process' * is_forked}; call member.start(), use it "
+            "inside `with member` or `async with member`, or pass member.lifespan to the web framework"
         )
 
 
@@ -46,12 +42,16 @@ class MemberNotReady(NoEffect):
 class MemberFailed(FatalError):
     """The member has stopped because its disk or its state machine failed. `__cause__` is the original exception."""
 
-    def __init__(self, name: str, reason: str) -> None:
+    def __init__(self, name: str, reason: str, cause: BaseException | None = None) -> None:
         super().__init__(f"member {name} has failed: {reason}")
+        self.__cause__ = cause
 
     @classmethod
-    def of(cls, runtime: MemberRuntime) -> MemberFailed:
+    def of(cls, runtime: Any) -> MemberFailed:
         """Return the error for a runtime that has failed."""
-        error = cls(runtime.settings.name, runtime.why_failed())
-        error.__cause__ = runtime.failure
-        return error
+        return cls(runtime.settings.name, runtime.why_failed(), runtime.failure)
+
+
+def in_use(directory: Path, user: str) -> Exception:
+    """Return the error for a directory that cannot be shared with its user."""
+    return DirectoryInUse.received(f"{directory} is in use by {user}", {"directory": directory})

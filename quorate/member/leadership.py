@@ -19,15 +19,14 @@ from typing import TYPE_CHECKING, Any
 from actors.log import MUTED, NAME, logger
 from actors.ports import Clock
 from actors.runtime import background
+from actors.runtime.forks import this_process
 from actors.runtime.gevent_actor import describe
 from actors.runtime.loop import run
-from actors.runtime.native_threads import new_lock
 from actors.runtime.timers import MonotonicClock
 from raft.errors import InvalidConfig
 from raft.members.tenure import Tenure
 
 if TYPE_CHECKING:
-    from quorate.daemon.member import MemberRuntime
     from quorate.daemon.settings import Settings
 
 MIN_BACKOFF_S = 0.1
@@ -44,25 +43,38 @@ class TenureWatch:
         self.is_closed = False
         self.now_s = now_s
         self._clock = clock
+        self._process = this_process()
         self._tenure: Tenure | None = None
+        self._granted: Tenure | None = None
         self._waiters: dict[Callable[[], object], bool] = {}
 
-    def follow(self, runtime: MemberRuntime, jobs: list[Job]) -> None:
-        """Publish the node's tenure. Runs on the background thread, after each batch and when the node goes down."""
-        actor, before = runtime.actor, self._tenure
-        self._tenure = None if actor is None or self.is_closed else actor.update_tenure(bool(jobs))
-        if self._tenure is not before:
-            if before is not None:
-                before.end()
+    def publish(self, tenure: Tenure | None, is_granted: bool) -> None:
+        """Set the member's tenure, and whether its jobs run in this process. Runs on the background thread."""
+        before, granted = (self._tenure, self._granted), tenure if is_granted else None
+        self._tenure, self._granted = tenure, granted
+        if before != (tenure, granted):
+            for old, new in zip(before, (tenure, granted), strict=True):
+                if old is not None and old is not new:
+                    old.end()
             self.notify()
+
+    def granted(self) -> Tenure | None:
+        """Like `current`, if this process may run jobs in it."""
+        tenure = self._granted
+        return tenure if tenure is not None and self.holds(tenure) else None
 
     def current(self) -> Tenure | None:
         """Return the tenure that holds at this moment, if any."""
         tenure = self._tenure
         return tenure if tenure is not None and self.holds(tenure) else None
 
+    @property
+    def is_inherited(self) -> bool:
+        """Whether the caller is in a forked child. Jobs that are greenlets live on there."""
+        return self._process is not this_process()
+
     def holds(self, tenure: Tenure) -> bool:
-        return not self.is_closed and tenure.holds(self._clock.now_ms())
+        return not self.is_closed and not self.is_inherited and tenure.holds(self._clock.now_ms())
 
     def close(self) -> None:
         self.is_closed = True
@@ -148,13 +160,28 @@ class Lead:
         return f"Lead(token={self.token}, lost={self.lost.is_set()})"
 
 
+class Routine:
+    """A job of the library's own. It is one coroutine for threads and tasks alike, and handles its own errors."""
+
+    name: str
+
+    async def run(self, lead: Any) -> None:
+        raise NotImplementedError
+
+    def __repr__(self) -> str:
+        return self.name
+
+
 class BaseJobs:
     """A member's leader-only jobs, and their supervisor. Subclasses supply the threads or tasks."""
+
+    cancellation: tuple[type[BaseException], ...] = ()  # what `_cancel` raises in a job
+    _is_async = True
 
     def __init__(self, settings: Settings) -> None:
         self._member = settings.name
         self._stop_timeout_s = settings.stop_timeout_ms / 1000
-        self._jobs: list[Job] = []
+        self._jobs: list[Any] = []
         self._running: dict[Any, Job] = {}  # by thread or task; a job that ignores `stop` stays here
         self._watch = TenureWatch(MonotonicClock(), time.monotonic)
         self._watch.close()
@@ -163,26 +190,61 @@ class BaseJobs:
     def is_leader(self) -> bool:
         return self._watch.current() is not None
 
-    def attach(self, runtime: MemberRuntime) -> None:
-        """Follow the tenures of a runtime that has just started. Runs on the background thread."""
-        self._watch = TenureWatch(runtime.clock, runtime.loop.now_s)
-        follow = partial(self._watch.follow, runtime, self._jobs)
-        runtime.after_turn.append(follow)
-        follow()
+    @property
+    def has_tenure(self) -> bool:
+        """Whether jobs may run in this process now."""
+        return self._watch.granted() is not None
 
-    def _add(self, job: Any, is_async: bool) -> None:
+    @property
+    def is_willing(self) -> bool:
+        return bool(self._jobs) and not self._watch.is_closed
+
+    @property
+    def is_busy(self) -> bool:
+        return bool(self._running)
+
+    @property
+    def is_closed(self) -> bool:
+        return self._watch.is_closed
+
+    def open(self, clock: Clock, now_s: Callable[[], float]) -> None:
+        """Prepare for the tenures of a new start. Runs on the background thread."""
+        if self._watch.is_inherited:
+            self._running = {}
+        self._watch = TenureWatch(clock, now_s)
+
+    def publish(self, tenure: Tenure | None, is_granted: bool) -> None:
+        """See `TenureWatch.publish`."""
+        self._watch.publish(tenure, is_granted)
+
+    def stop_at_exit(self, timeout_s: float) -> None:
+        """End the tenure as the interpreter exits, and let the jobs return if they still can."""
+        self._watch.close()
+
+    @property
+    def routines(self) -> list[Routine]:
+        return [job for job in self._jobs if isinstance(job, Routine)]
+
+    def check(self, job: Any, what: str, argument: str) -> None:
+        """Raise `InvalidConfig` unless `attempt` can call this function."""
+        is_async = self._is_async
         call = job if inspect.isroutine(job) or isinstance(job, partial) else type(job).__call__
         is_generator = inspect.isgeneratorfunction(call) or inspect.isasyncgenfunction(call)
         if not callable(job) or is_generator or inspect.iscoroutinefunction(call) != is_async:
             kind = "an `async def` function" if is_async else "a plain function (AsyncMember runs `async def` jobs)"
-            raise InvalidConfig("while_leader", job, f"{kind} without `yield`")
+            raise InvalidConfig(what, job, f"{kind} without `yield`")
         try:
             with suppress(ValueError):  # it has no signature
                 inspect.signature(job).bind(None)
         except TypeError:
-            raise InvalidConfig("while_leader", job, "a function that takes one argument, the lead") from None
+            raise InvalidConfig(what, job, f"a function that takes one argument, the {argument}") from None
+
+    def add(self, job: Job | Routine) -> None:
+        if not isinstance(job, Routine):
+            self.check(job, "while_leader", "lead")
         self._jobs.append(job)
-        self._watch.notify()
+        if not self._watch.is_inherited:
+            self._watch.notify()
 
     async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
         """Wait until the condition holds; return False on timeout."""
@@ -192,7 +254,7 @@ class BaseJobs:
         """Start `_run` concurrently, enter it in `_running`, and call `_finished` when it ends."""
         raise NotImplementedError
 
-    async def _attempt(self, job: Job, lead: Any) -> BaseException | None:
+    async def attempt(self, job: Job, lead: Any) -> BaseException | None:
         """Call a job once, and return what it has raised."""
         raise NotImplementedError
 
@@ -204,7 +266,7 @@ class BaseJobs:
 
     async def _supervise(self, watch: TenureWatch) -> None:
         while await self._wait(watch, partial(self._can_begin, watch)) and not watch.is_closed:
-            if tenure := watch.current():
+            if tenure := watch.granted():
                 await self._run_all(watch, self._lead(watch, tenure))
                 if not await self._wait(watch, lambda: watch.is_closed or self._is_idle(), self._stop_timeout_s):
                     self._warn_of_stragglers()
@@ -220,26 +282,36 @@ class BaseJobs:
         finally:
             self._cancel()
 
-    async def _run(self, job: Job, watch: TenureWatch, lead: Any) -> None:
+    async def _run(self, job: Job | Routine, watch: TenureWatch, lead: Any) -> None:
         """Run a job until it returns or its tenure ends, with exponential backoff after failures."""
+        if isinstance(job, Routine):
+            await job.run(lead)
+            return
         delay_s = 0.0
         while not lead.lost:
             started_s = watch.now_s()
-            error = await self._attempt(job, lead)
+            error = await self.attempt(job, lead)
             if error is None:
                 return
             was_stable = watch.now_s() - started_s > MAX_BACKOFF_S
             delay_s = MIN_BACKOFF_S if was_stable else min(max(2 * delay_s, MIN_BACKOFF_S), MAX_BACKOFF_S)
             sequel = "its tenure has ended" if lead.lost else f"restarting it in {delay_s:g} s"
-            if not MUTED.get():
-                details = self._member, name_of(job), describe(error), sequel
-                logging.getLogger(NAME).error("member %s: the job %s raised %s; %s", *details, exc_info=error)
+            self.report(job, error, sequel)
             del error  # its traceback keeps the job's variables alive
-            await self._wait(watch, lead.lost.is_set, delay_s)
+            await self.pause(lead, delay_s)
+
+    async def pause(self, lead: Any, seconds: float) -> None:
+        """Sleep, unless the tenure ends."""
+        await self._wait(self._watch, lead.lost.is_set, seconds)
+
+    def report(self, job: Job | Routine, error: BaseException, sequel: str) -> None:
+        if not MUTED.get():
+            details = self._member, name_of(job), describe(error), sequel
+            logging.getLogger(NAME).error("member %s: the job %s raised %s; %s", *details, exc_info=error)
 
     def _can_begin(self, watch: TenureWatch) -> bool:
         """Whether the supervisor has work: jobs to start, or its own exit."""
-        return watch.is_closed or bool(self._jobs and not self._running and watch.current())
+        return watch.is_closed or bool(self._jobs and not self._running and watch.granted())
 
     def _has_news(self, lost: BaseLost, started: int) -> bool:
         return lost.is_set() or len(self._jobs) > started
@@ -265,18 +337,19 @@ class BaseJobs:
 class Jobs(BaseJobs):
     """Runs each job in a thread of its own, which is a greenlet if gevent has patched `threading`."""
 
+    _is_async = False
+
     def __init__(self, settings: Settings) -> None:
         super().__init__(settings)
-        self._lock = new_lock()
-        self._unsupervised: TenureWatch | None = None  # a member without jobs needs no thread
+        self._unsupervised: list[TenureWatch] = []  # a member without jobs needs no thread
 
-    def add(self, job: Job) -> None:
-        self._add(job, is_async=False)
+    def add(self, job: Job | Routine) -> None:
+        super().add(job)
         self._ensure_supervisor()
 
     def start(self) -> None:
         """Begin to run the jobs, once the member accepts calls."""
-        self._unsupervised = self._watch
+        self._unsupervised = [self._watch]
         self._ensure_supervisor()
 
     def stop(self) -> None:
@@ -286,12 +359,15 @@ class Jobs(BaseJobs):
         if not self._watch.wait(self._is_idle, self._stop_timeout_s):
             self._warn_of_stragglers()
 
+    def stop_at_exit(self, timeout_s: float) -> None:
+        super().stop_at_exit(timeout_s)
+        self._watch.wait(self._is_idle, timeout_s)
+
     def _ensure_supervisor(self) -> None:
-        if not self._jobs:
+        if not self._jobs or self._watch.is_inherited:
             return
-        with self._lock:
-            watch, self._unsupervised = self._unsupervised, None
-        if watch is not None:
+        with suppress(IndexError):
+            watch = self._unsupervised.pop()  # atomic, since any thread may add a job
             threading.Thread(target=lambda: run(self._supervise(watch)), name="quorate jobs", daemon=True).start()
 
     async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
@@ -303,12 +379,14 @@ class Jobs(BaseJobs):
                 run(self._run(job, watch, lead))
             finally:
                 self._finished(thread)
+            if watch.is_inherited:
+                threading.Event().wait()  # `threading` has forgotten this greenlet, and would print an error at its end
 
         thread = threading.Thread(target=work, name=name_of(job), daemon=True)
         self._running[thread] = job
         thread.start()
 
-    async def _attempt(self, job: Job, lead: Lead) -> BaseException | None:
+    async def attempt(self, job: Job, lead: Lead) -> BaseException | None:
         try:
             job(lead)
         except BaseException as error:  # including SystemExit and gevent.Timeout
@@ -316,6 +394,6 @@ class Jobs(BaseJobs):
         return None
 
 
-def name_of(job: Job) -> str:
+def name_of(job: Job | Routine) -> str:
     """Return the name of a job, for the log and for its thread or task."""
     return getattr(job, "__qualname__", None) or repr(job)

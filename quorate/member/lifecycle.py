@@ -1,115 +1,139 @@
-"""Runs a `MemberRuntime` on the background thread, and tells the host's threads what state it is in."""
+"""Starts and stops a member on the background thread, and tells the host's threads what state it is in."""
 
 from __future__ import annotations
 
 import math
+import os
+import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Any
 
 import gevent
-from gevent.event import Event
 
+from actors import log_queue
 from actors.client.deadline import Deadline
 from actors.errors import AlreadyRunning
 from actors.log import logger
 from actors.runtime import background
-from actors.runtime.affinity import this_process
+from actors.runtime.forks import this_process
 from actors.runtime.loop import run
 from actors.runtime.native_threads import new_lock
-from actors.storage.real_disk import DirectoryInUse
 from quorate.daemon.member import READY_POLL_S, MemberRuntime
 from quorate.daemon.settings import Settings
 from raft.errors import QuorateError
 from transport_zmq.errors import CannotListen
 from transport_zmq.sockets.address import resolve
 
-from .errors import MemberClosed, MemberFailed, MemberNotReady, MemberNotStarted
-from .joining import Joining, ProgressFile
-from .listening import explain_listen_error, warn_if_only_loopback
-from .settings import in_python_terms
+from .changes import Changes
+from .errors import MemberClosed, MemberNotReady, MemberNotStarted
+from .launcher import RealLauncher
+from .leadership import BaseJobs
+from .sharing.owner import IDLE_POLL_S as IDLE_POLL_S  # it was here in 0.2
+from .sharing.process import Process
+from .sharing.unix import UnixRendezvous
 
-IDLE_POLL_S = 1.0  # how often a ready member checks that it still is; each check costs as much as a heartbeat
 RESOLVE_POLL_S = 0.25
 FLUSH_S = 5.0  # how long `stop` waits for the disk, on top of `stop_timeout_ms`
+ATTACH_S = 1.0  # how long a forked child's first use waits for the owner's first report
+EXIT_JOBS_S = 1.0  # how long the interpreter's exit waits for jobs,
+EXIT_S = 2.0  # and then for the handover
+ATTACH_POLL_S = 0.005
 
-_IN_USE = (
-    "{} is in use by another member. Only one process can run a member, so start a single worker, or see "
-    '"Several workers as clients of one member" in docs/member.md'
-)
+_abandoned: list[object] = []  # inherited from parent processes, and so never to be garbage-collected
 
 
 class Lifecycle:
-    """Starts, monitors and stops one member. After `stop` it can start again.
+    """Starts, monitors and stops one member. After `stop` it can start again, and in a forked child it does by itself.
 
-    `wait_for_name`, `start` and `wait_ready` run on the background thread. Any thread may use the rest.
+    `wait_for_name`, `start`, `wait_started` and `wait_ready` run on the background thread. Any thread may use the rest.
+
+    Args:
+        on_inherited: called in the thread of a forked child that has just started the member again.
 
     Attributes:
-        runtime: the member's parts since the last `start`; None before the first.
-        on_start: called on the background thread with each new runtime, before other threads can see it.
+        process: this process's part in the member since the last `start`; None before the first.
+        core_by_pid: its core, which a call finds faster here than through `started`.
     """
 
-    def __init__(self, settings: Settings, registry: Any = None) -> None:
+    def __init__(
+        self, settings: Settings, registry: Any, jobs: BaseJobs, changes: Changes, on_inherited: Callable[[], object]
+    ) -> None:
         self.settings = settings
-        self.runtime: MemberRuntime | None = None
-        self.on_start: list[Callable[[MemberRuntime], None]] = []
-        self._registry = registry
-        self._process: object = None  # the process that started the member
+        self.process: Process | None = None
+        self.core_by_pid: dict[int, Any] = {}
+        self._registry, self._jobs, self._changes, self._on_inherited = registry, jobs, changes, on_inherited
+        self._home: object = None  # the process that started the member
         self._is_open = False  # from `start` to `stop`, even if the node fails in between
+        self._is_implicit = False  # whether it has attached by itself, so that the program may still call `start`
         self._is_cancelled = False  # since `starting`
-        self._starting = new_lock()
-        self._over: Event | None = None
-        self._joining: Joining
+        self._starting: dict[object, Any] = {}  # a lock for each process
+        self._launcher: RealLauncher | None = None
         self._monitor: Any = None  # the greenlet that runs `_run`
-        self._readiness = (-math.inf, "")  # when it was last checked, and why the member was not ready
 
-    def running(self) -> MemberRuntime:
-        """Return the runtime; raise `MemberNotStarted`, `MemberClosed` or `MemberFailed` unless it is running here."""
-        runtime = self.runtime
-        if runtime is None or self._process is not this_process():
-            raise MemberNotStarted(self.settings.name, is_forked=runtime is not None)
-        if runtime.failure is not None:
-            raise MemberFailed.of(runtime)
-        if not self._is_open:
-            raise MemberClosed(self.settings.name)
-        return runtime
+    @property
+    def runtime(self) -> MemberRuntime | None:
+        """The member's parts, when this process last ran it."""
+        return None if self._launcher is None else self._launcher.runtime
+
+    def started(self) -> Process:
+        """Return `process`, or raise `MemberNotStarted`. In a forked child, this first attaches to the member."""
+        if self._home is not this_process():
+            if not self._is_open:
+                raise MemberNotStarted(self.settings.name, is_forked=self.process is not None)
+            started_here: list[object] = []
+            try:
+                background.call(partial(self._inherit, started_here), must_finish=True)
+            finally:  # even if a timeout or a signal has interrupted the wait
+                if started_here:
+                    self._on_inherited()
+        assert self.process is not None
+        return self.process
+
+    def running(self) -> Process:
+        """Like `started`, but also raise `MemberClosed` or `MemberFailed`."""
+        process = self.process if self._home is this_process() and self.process else self.started()
+        process.core.check_open()
+        return process
+
+    def current(self) -> Process | None:
+        """Like `started`, but return None instead of raising."""
+        try:
+            return self.started()
+        except QuorateError:
+            return None
+
+    @property
+    def is_here(self) -> bool:
+        return self._home is this_process()
 
     @property
     def is_open(self) -> bool:
         """Whether this process has started the member and not stopped it yet."""
-        return self._is_open and self._process is this_process()
-
-    @property
-    def failure(self) -> MemberFailed | None:
-        runtime = self.runtime
-        return None if runtime is None or runtime.failure is None else MemberFailed.of(runtime)
+        return self._is_open and self.is_here
 
     def why_not_ready(self) -> str:
-        """Return why the member is not ready, or "". Never waits for the background thread."""
+        """Return why the member is not ready, or "". Only a forked child's first use waits for anything."""
         try:
-            actor = self.running().actor
+            return self.running().why_not_ready()
         except QuorateError as error:
             return str(error)
-        checked_s, reason = self._readiness
-        if time.monotonic() - checked_s > IDLE_POLL_S + 2 * self.settings.election_timeout_ms / 1000:
-            return "its thread has not run for two election timeouts"
-        if not reason and (actor is None or actor.leader is None):  # too urgent to wait for the next check
-            return "no leader is known"
-        return reason
 
     @contextmanager
     def starting(self) -> Iterator[None]:
         """Reserve the right to call `start`; raise `AlreadyRunning` if the member is starting, running or stopping."""
-        is_in_use = self._process is this_process() and (self._is_open or bool(self._monitor))
-        if is_in_use or not self._starting.acquire(blocking=False):
+        lock = self._starting.setdefault(this_process(), new_lock())
+        is_in_use = self.is_here and (not self._is_implicit if self._is_open else bool(self._monitor))
+        if is_in_use or not lock.acquire(blocking=False):
             name = self.settings.name
             raise AlreadyRunning.received(f"member {name} has already been started; close it first", {"node": name})
-        self._is_cancelled = False
+        self._is_cancelled = self._is_implicit = False
         try:
             yield
         finally:
-            self._starting.release()
+            lock.release()
 
     def wait_for_name(self, timeout_s: float | None) -> None:
         """Wait until the member's host name resolves, as a new pod's does after a moment; else raise `CannotListen`."""
@@ -127,32 +151,62 @@ class Lifecycle:
         raise CannotListen.on_name(str(own), own.host)
 
     def cancel_start(self) -> None:
-        """Make `wait_for_name` raise `MemberClosed`."""
+        """Make `wait_for_name` raise `MemberClosed`, and keep a forked child from attaching."""
         self._is_cancelled = True
+        if not self.is_here:
+            self._is_open = False
 
-    def start(self) -> None:
-        """Open the directory and the ports, and start the node."""
-        over = Event()
-        runtime = self._launch(lambda error: over.set())
-        for attach in self.on_start:
-            attach(runtime)
-        self._joining = Joining(runtime, ProgressFile(self.settings.data_dir))
-        self._check(runtime)
-        self._process, self._is_open, self._over, self.runtime = this_process(), True, over, runtime
-        self._monitor = gevent.spawn(self._run, runtime, over)
+    def start(self, is_implicit: bool = False) -> None:
+        """Run the member, or begin to attach to the process that does."""
+        settings, parent = self.settings, self.process if self._is_open else None
+        if not self.is_here:
+            _abandoned.extend(dict(vars(each)) for each in (self, self._jobs, self._changes) if self.process)
+        launcher = RealLauncher(settings, self._registry)
+        machine = launcher.new_machine()
+        edition = launcher.edition(machine) if parent is None else parent.edition  # a fork is no deploy
+        rendezvous = UnixRendezvous(settings.data_dir)
+        try:
+            self._jobs.open(launcher.clock, launcher.loop.now_s)
+            has_caught_up = parent is not None and (parent.has_caught_up or parent.node.has_replayed)
+            process = Process(settings, edition, machine, self._jobs, launcher, rendezvous, has_caught_up)
+            self._changes.open(process)
+            if not is_implicit:  # otherwise an error becomes the member's failure
+                process.join()
+        except BaseException:
+            rendezvous.close()
+            raise
+        launcher.is_takeover = True
+        if settings.switch_interval_us:
+            sys.setswitchinterval(settings.switch_interval_us / 1e6)
+        self._is_implicit = is_implicit
+        self.core_by_pid.clear()
+        self.core_by_pid[os.getpid()] = process.core
+        self._monitor = gevent.spawn(self._run, process, rendezvous)
+        self.process, self._launcher, self._home, self._is_open = process, launcher, this_process(), True
+
+    def wait_started(self, timeout_s: float | None) -> None:
+        """Wait until this process runs the member or is attached to it; raise what has prevented that."""
+        process, until_s = self.started(), math.inf if timeout_s is None else time.monotonic() + timeout_s
+        while not (process.has_started or process.is_over) and time.monotonic() < until_s:
+            gevent.sleep(ATTACH_POLL_S)
+        if not process.has_started and (failure := process.failure):
+            raise failure.__cause__ or failure
 
     def wait_ready(self, timeout_s: float | None, began_s: float | None = None) -> None:
         """Wait until the member is ready; raise `MemberNotReady` on timeout, and otherwise as `running` does."""
         deadline = None if timeout_s is None else Deadline(timeout_s, began_s)
+        self.wait_started(None if deadline is None else deadline.left_s)
         while reason := self._check(self.running()):
             if deadline is not None and not deadline.left_s:
                 raise MemberNotReady(self.settings.name, deadline.timeout_s, reason)
             gevent.sleep(READY_POLL_S)
 
+    def leave(self, deadline: Deadline) -> None:
+        """Remove the member from its cluster; see `Member.leave`."""
+        run(self.running().leave(deadline))
+
     def stop(self) -> None:
-        """Hand over leadership, stop the node and release everything. Idempotent; does nothing in a forked child."""
-        if self._process is not this_process():
-            return
+        """Hand the member over or detach from it, and release everything. Idempotent."""
         self._is_open = False
         timeout_s = self.settings.stop_timeout_ms / 1000 + FLUSH_S
         try:
@@ -163,41 +217,47 @@ class Lifecycle:
                 self.settings.name,
                 timeout_s,
             )
+        if not background.is_here():
+            log_queue.flush()
 
     def _stop(self) -> None:
-        assert self._over is not None
-        self._over.set()
+        self.started().end()
         self._monitor.join()
 
-    def _launch(self, on_down: Callable[[BaseException | None], None]) -> MemberRuntime:
-        warn_if_only_loopback(self.settings)
+    def _inherit(self, started_here: list[object]) -> None:
+        """Start again in a forked child, unless another of its threads has done so."""
+        if not self.is_here:
+            self.start(is_implicit=True)
+            started_here.append(self.process)
+        with suppress(Exception):  # it is the member's `failure`
+            self.wait_started(ATTACH_S)
+
+    def _run(self, process: Process, rendezvous: UnixRendezvous) -> None:
+        background.at_exit.append(self._exit)
         try:
-            with in_python_terms():
-                return MemberRuntime.launch(self.settings, on_down, has_metrics=self._registry is not None)
-        except DirectoryInUse as error:
-            raise DirectoryInUse.received(_IN_USE.format(error.directory), vars(error)) from None
-        except CannotListen as error:
-            raise explain_listen_error(error, self.settings) from None
+            run(process.run())
+        finally:
+            rendezvous.close()
+            with suppress(ValueError):
+                background.at_exit.remove(self._exit)
 
-    def _run(self, runtime: MemberRuntime, over: Event) -> None:
-        """Keep the readiness current until the member is stopped or fails, then shut it down."""
-        with ExitStack() as stack:
-            stack.callback(runtime.close)  # also after a failure: closed ports make the others fail over at once
-            stack.callback(gevent.spawn(lambda: run(self._joining.run())).kill)
-            runtime.watch_loop()
-            if self._registry is not None:
-                from .metrics import published  # imports prometheus_client
+    def _exit(self) -> None:
+        """Hand over as the interpreter exits. The core stays open, so daemon threads wait instead of raising."""
 
-                stack.enter_context(published(self._registry, runtime))
-            while not over.wait(READY_POLL_S if self._check(runtime) else IDLE_POLL_S):
-                pass
-            runtime.shut_down()
-        if runtime.failure is not None:
-            logger.error("{}", MemberFailed.of(runtime))
+        def stop() -> None:
+            assert self._launcher is not None
+            self._launcher.exit_s = EXIT_S / 2
+            core = self.started().core
+            core.links.end_session(None if core.session is None else core.session.leave())
+            self._stop()
 
-    def _check(self, runtime: MemberRuntime) -> str:
-        reason = runtime.state.why_not_ready()
-        if self._joining.problem and runtime.actor is not None and not runtime.actor.is_removed:
-            reason = self._joining.problem
-        self._readiness = (time.monotonic(), reason)
-        return reason
+        if self.is_open:
+            log_queue.discard(is_final=True)  # the host has closed its handlers
+            with suppress(background.Late, KeyboardInterrupt, SystemExit):
+                self._jobs.stop_at_exit(EXIT_JOBS_S)
+                background.call(stop, EXIT_S)
+
+    def _check(self, process: Process) -> str:
+        if process.owner is not None:
+            process.owner.check()
+        return process.why_not_ready()

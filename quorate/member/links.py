@@ -1,4 +1,4 @@
-"""How an embedded member's calls reach the cluster: through its own node, or over the peer connections (ADR 67)."""
+"""How an embedded member's calls reach the cluster: through its own node, or over the peer connections (ADR 0021)."""
 
 from __future__ import annotations
 
@@ -11,19 +11,24 @@ from typing import TYPE_CHECKING, Any
 from pykka import ActorDeadError
 
 from actors.client.deadline import Deadline
-from actors.errors import Unavailable
+from actors.errors import NotAppliedHere, Unavailable
 from actors.runtime.loop import PendingResult, TimedOut
-from quorate.client.links import Links
-from quorate.client.node_connection import ANSWER_S, CHECK_INTERVAL_S, About, NodeConnection
-from quorate.daemon.forwarding import Forwarding
+from quorate.client.connections.node import CHECK_INTERVAL_S, About, NodeConnection
+from quorate.client.connections.remote import RemoteLinks
+from quorate.client.links import ANSWER_S
+from quorate.client.read_attempts import report_overdue
+from quorate.daemon.forwarding import Forwarding, MemberConnections
 from raft.changes import REMOVED
-from raft.driver.requests import ChangeMembership, Propose, ProposeAll, TransferLeadership
-from raft.errors import NotLeader, OutcomeUnknown, RaftError
-from raft.machines.session_commands import CLOSING_LEVEL
+from raft.driver.requests import ChangeMembership, Propose, ProposeAll, Read, ReadAll, TransferLeadership
+from raft.errors import NotLeader, OutcomeUnknown, RaftError, ReadFailed
+from raft.machines.session_commands import CLOSING_LEVEL, StoreBytes
 from transport_zmq.errors import ClientClosed
-from transport_zmq.server.translation import BATCHABLE_COMMAND
+from transport_zmq.server.translation import BATCHABLE_COMMAND, UNCHECKED_BYTES
 from transport_zmq.sockets.alarm import Alarm
+from transport_zmq.wire.client_answers import error_in, of_error
 from transport_zmq.wire.client_codec import HELLO
+
+from .errors import MemberClosed
 
 if TYPE_CHECKING:
     from actors.supervision.supervisor import Request
@@ -31,28 +36,53 @@ if TYPE_CHECKING:
 POLL_S = 0.1  # how often a refused request is retried while the leader stays the same, but may have become reachable
 
 _FOR_LEADER = (Propose, ChangeMembership, TransferLeadership)
-_DATA = attrgetter("data")
+_DATA, _QUERY = attrgetter("data"), attrgetter("query")
 
 
-class MemberLinks(Links):
+class MemberLinks(RemoteLinks):
     """An embedded member's links. They live on the background thread, like the member.
 
     Writes go to the leader that the node follows. Reads and watches are served by this replica if it can serve them.
+
+    Attributes:
+        is_closing: whether new calls are refused, while those already queued are still sent.
+        has_failed: whether `failure` returns an error.
     """
 
-    def __init__(self, forwarding: Forwarding) -> None:
-        super().__init__(forwarding.network.loop)
+    is_closing = has_failed = False
+
+    def __init__(self, forwarding: MemberConnections, machine: Any, failure: Callable[[], Exception | None]) -> None:
+        super().__init__(forwarding.network.loop, machine)
+        self._failure = failure
         self._forwarding = forwarding
-        assert forwarding.actor is not None, "the node has started"
-        actor = self._actor = forwarding.actor
         self._own = forwarding.member
-        self._has_state = actor.session_limits is not None  # a witness has none
-        self._leader = actor.leader
-        self._closed = False
         self._batches: deque[_Batch] = deque()  # in the node's mailbox or log, oldest first
         self._unapplied: deque[tuple[int, float, Callable[[bool], object]]] = deque()  # see `when_applied`
-        self._alarm = Alarm(CHECK_INTERVAL_S, self._expire, forwarding.network.loop)
+        self._alarm = Alarm(CHECK_INTERVAL_S, self._expire, self.loop)
         self._now_s = self.loop.now_s
+        self.move(forwarding)
+
+    def move(self, forwarding: MemberConnections) -> None:
+        """Continue through this process's own node, or through that of another process."""
+        assert forwarding.actor is not None, "the node has started"
+        forwarding.answered_index = max(forwarding.answered_index, self._forwarding.answered_index)
+        self._forwarding, self._actor, self._leader = forwarding, forwarding.actor, forwarding.actor.leader
+        self._port = forwarding.port if isinstance(forwarding, Forwarding) else None
+        self._actor.signals.role.add(self._follow_node)
+        self._actor.signals.down.add(self._note_failure)
+        if self._unapplied:
+            self._actor.signals.batch.add(self._follow_node)
+        self._wake()
+
+    def _note_failure(self) -> None:
+        self.has_failed = self._failure() is not None
+
+    def check_open(self) -> None:
+        if self.is_closing or self.closed or self.has_failed:
+            raise self.why_closed()
+
+    def why_closed(self) -> Exception:
+        return self._failure() or MemberClosed(self._own)
 
     def members(self) -> tuple[str, ...]:
         """Return this member's id, then those of the others that have a state machine or lead."""
@@ -64,20 +94,18 @@ class MemberLinks(Links):
         return self._actor.leader
 
     def first_reader(self) -> str | None:
-        return self._own if self._has_state else self._actor.leader
+        return self._own if self._actor.has_state else self._actor.leader
 
     def submit(self, member: str, request: Request) -> PendingResult:
         future = self.loop.future()
-        if self._closed or self._forwarding.is_closed:
+        if self.closed:
             future.answer(ClientClosed(), None)
             return future
         message = request(future.answer)
         is_other_follower = member not in (self._own, self._actor.leader)
         if self._actor.is_removed and _only_removes(message, self._own):
             future.answer(None, None)  # the leader does not answer a former member
-        elif (
-            isinstance(message, _FOR_LEADER) and is_other_follower and self._forwarding.transport.connected.get(member)
-        ):
+        elif isinstance(message, _FOR_LEADER) and is_other_follower and self._forwarding.is_connected(member):
             future.answer(NotLeader(self._actor.leader), None)  # no need to ask it
         else:
             self._forwarding.connection(member).ask(message)
@@ -85,31 +113,33 @@ class MemberLinks(Links):
 
     def start(self, messages: Sequence[Any]) -> bool:
         is_write = type(messages[0]) is Propose
-        member = self._actor.leader if is_write else self.first_reader()
-        if member is None or self._closed:
+        member = self._leader if is_write else self.first_reader()
+        if member is None or self.closed:
             return False
-        if is_write and member == self._own and self._forwarding.port.tracing is None:
-            commands = list(map(_DATA, messages))
-            if all(map(BATCHABLE_COMMAND.fullmatch, commands)):  # all others need the client port's checks
-                return self._propose(commands, _Batch(messages, self._now_s() + ANSWER_S))
+        # Requests for this node skip the client protocol, unless they need the client port's checks or its copying.
+        if member == self._own and (port := self._port) is not None:
+            batch = _Batch(messages, is_write, self._now_s() + ANSWER_S)
+            requests = list(map(_DATA if is_write else _QUERY, messages))
+            if is_write and port.tracing is None and all(map(BATCHABLE_COMMAND.fullmatch, requests)):
+                return self._tell(ProposeAll(requests, batch.reply), batch)
+            if not is_write and all(map(_is_small_and_immutable, requests)):
+                return self._tell(
+                    ReadAll(requests, messages[0].consistency, batch.reply, port.translator.encode), batch
+                )
         return self._forwarding.connection(member).start(messages)
 
-    def leave(self, session: int) -> None:
-        leader = self._actor.leader
-        if leader is not None and self._actor.feature_level >= CLOSING_LEVEL:
-            self._forwarding.connection(leader).leave(session)
-
-    def ask_each(self, kind: int, argument: str | None, cluster: bool) -> list[tuple[NodeConnection, PendingResult]]:
-        members = dict.fromkeys([self._own, *self._actor.configuration.members]) if cluster else [self._own]
-        return [self._ask_local(member, kind, argument) for member in members]
+    def connections(self, all_members: bool) -> list[NodeConnection]:
+        members = dict.fromkeys([self._own, *self._actor.configuration.members]) if all_members else [self._own]
+        return list(map(self._forwarding.connection, members))
 
     async def about(self, deadline: Deadline) -> About:
-        while not self._closed:
-            if self._has_state:
-                return About.of(self._forwarding.port.hello())
+        while not self.closed:
+            if (own := self._forwarding.hello()).get("machine"):
+                return About.of(own)
             for member in self.members()[1:]:
                 with suppress(RaftError, TimedOut):
-                    about = About.of(await self.loop.outcome(self._ask_local(member, HELLO, None)[1], deadline.left_s))
+                    hello = self._ask_local(self._forwarding.connection(member), HELLO, None)
+                    about = About.of(await self.loop.outcome(hello, deadline.left_s))
                     if about.machine is not None:
                         return about
             if not deadline.left_s:
@@ -123,60 +153,73 @@ class MemberLinks(Links):
     async def wait(self, seen: int, timeout: float) -> bool:
         return await super().wait(seen, min(timeout, POLL_S))
 
-    @property
-    def is_caught_up(self) -> bool:
-        """Whether this replica has applied every command that another member has answered."""
-        return self._actor.has_applied(self._forwarding.answered_index) or not self._has_state
+    def is_behind(self) -> bool:
+        return self._actor.has_state and not self._actor.has_applied(self._forwarding.answered_index)
 
-    def when_applied(self, timeout_s: float, callback: Callable[[bool], object]) -> None:
-        """Call back with True once this replica has applied all commands answered so far, or with False on timeout."""
-        if self._closed:
+    def when_applied(self, deadline: Deadline, done: Callable[[Exception | None], object]) -> None:
+        def callback(is_applied: bool) -> None:
+            when = "before it was closed" if self.closed else f"within {deadline.timeout_s:g} s"
+            done(None if is_applied else NotAppliedHere(self._own, when))
+
+        if not self.is_behind():
+            done(None)
+        elif self.closed:
             callback(False)
         else:
-            self._unapplied.append((self._forwarding.answered_index, self._now_s() + timeout_s, callback))
+            self._unapplied.append((self._forwarding.answered_index, self._now_s() + deadline.left_s, callback))
+            self._actor.signals.batch.add(self._follow_node)
             self._alarm.set()
 
-    def after_turn(self) -> None:
-        """Follow the node after each of its batches."""
+    def _follow_node(self) -> None:
+        """Follow the node when its leader changes, and after each batch while a caller waits for this replica."""
         actor, unapplied = self._actor, self._unapplied
         while unapplied and actor.has_applied(unapplied[0][0]):
             unapplied.popleft()[2](True)
+        if not self._unapplied:
+            actor.signals.batch.discard(self._follow_node)
         if actor.leader != self._leader:
             self._leader = actor.leader
             self._wake()
 
-    def close(self) -> None:
-        self._closed = True
+    def end_session(self, session: int | None) -> None:
+        leader = self._actor.leader
+        if session is not None and leader is not None and self._actor.feature_level >= CLOSING_LEVEL:
+            self._forwarding.connection(leader).leave(session)
+
+    def close(self, session: int | None = None) -> None:
+        self.end_session(session)
+        self.closed = True
         self._alarm.cancel()
         self._forwarding.disconnect()
         while self._batches:
-            self._batches.popleft().fail(OutcomeUnknown("the member was closed meanwhile"))
+            self._batches.popleft().fail("the member was closed meanwhile")
         while self._unapplied:
             self._unapplied.popleft()[2](False)
         self._wake()
 
-    def _ask_local(self, member: str, kind: int, argument: str | None) -> tuple[NodeConnection, PendingResult]:
-        connection, future = self._forwarding.connection(member), self.loop.future()
-        connection.ask_local(kind, argument, future.answer)
-        return connection, future
-
-    def _propose(self, commands: list[bytes], batch: _Batch) -> bool:
+    def _tell(self, message: ProposeAll | ReadAll, batch: _Batch) -> bool:
         try:
-            self._actor.tell_all([ProposeAll(commands, batch.reply)])
+            self._actor.tell_all([message])
         except ActorDeadError:
             return False
         batches = self._batches
+        if not batches:  # otherwise it is running
+            self._alarm.set()
         while batches and not batches[0].left:
             batches.popleft()
         batches.append(batch)
-        self._alarm.set()
         return True
 
     def _expire(self) -> None:
-        """Time out overdue commands. One timer serves them all."""
+        """Time out overdue requests. One timer serves them all."""
         now_s, batches = self._now_s(), self._batches
         while batches and (not batches[0].left or batches[0].due_s < now_s):
-            batches.popleft().fail(OutcomeUnknown(f"{self._own} did not answer in time"))
+            batch = batches.popleft()
+            if not batch.is_write and batch.is_still_awaited(self._own):
+                batch.due_s = now_s + ANSWER_S
+                batches.append(batch)
+            else:
+                batch.fail(f"{self._own} did not answer in time")
         late = [each for each in self._unapplied if each[1] < now_s]
         if late:
             self._unapplied = deque(each for each in self._unapplied if each[1] >= now_s)
@@ -186,27 +229,34 @@ class MemberLinks(Links):
             self._alarm.set()
 
 
+def _is_small_and_immutable(query: Any) -> bool:
+    return query is None or (type(query) in (bytes, StoreBytes) and len(query) <= UNCHECKED_BYTES)
+
+
 def _only_removes(message: object, member: str) -> bool:
     changes = message.changes if isinstance(message, ChangeMembership) else ()
     return [(change.member, change.part) for change in changes] == [(member, REMOVED)]
 
 
 class _Batch:
-    """Proposals that entered the node's mailbox as one message. Each gets exactly one reply, even after a timeout."""
+    """Requests that entered the node's mailbox as one message. Each gets one final reply, even after a timeout."""
 
-    __slots__ = ("due_s", "left", "messages")
+    __slots__ = ("due_s", "is_write", "left", "messages")
 
-    def __init__(self, messages: Sequence[Propose], due_s: float) -> None:
-        self.messages: list[Propose | None] = list(messages)  # None once answered
+    def __init__(self, messages: Sequence[Propose | Read], is_write: bool, due_s: float) -> None:
+        self.messages: list[Propose | Read | None] = list(messages)  # None once answered
         self.left = len(messages)
+        self.is_write = is_write
         self.due_s = due_s
 
     def reply(
         self, error: Exception | None, results: Sequence[Any] | None, start: int = 0, stop: int | None = None
     ) -> None:
-        """Implement `ProposeAll.reply`."""
+        """Implement `ProposeAll.reply` and `ReadAll.reply`."""
         if not self.left:
             return
+        if error is not None and not self.is_write:
+            error = error_in(of_error(0, error))  # a machine's exception must look the same from every member
         messages = self.messages[start:stop]
         nothing = [None] * len(messages)
         self.messages[start:stop] = nothing
@@ -215,7 +265,12 @@ class _Batch:
             if message is not None:
                 message.reply(error, result)
 
-    def fail(self, error: Exception) -> None:
-        """Answer the remaining proposals with an error."""
-        self.reply(error, None)
+    def is_still_awaited(self, member: str) -> bool:
+        """Report the remaining reads as overdue, and keep those whose callers still want the answer."""
+        self.messages = [each if each and report_overdue(each.reply, member) else None for each in self.messages]
+        return any(self.messages)
+
+    def fail(self, reason: str) -> None:
+        """Answer the remaining requests with an error."""
+        self.reply(OutcomeUnknown(reason) if self.is_write else ReadFailed(reason), None)
         self.left = 0

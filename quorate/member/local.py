@@ -6,70 +6,66 @@ copy, exactly as from a client, so it never holds a reference into the state.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import sys
+from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any, TypeGuard
 
 from actors.arguments import as_bytes
-from actors.errors import NodeStopped, NotReadable
-from quorate.typed.machine import Machine
-from raft.errors import MemberRemoved, ReadFailed, UsageError
+from actors.client.deadline import Deadline
+from actors.errors import NotReadable
+from actors.runtime import background
+from actors.runtime.loop import run
+from actors.supervision.state_lock import READER_WAIT_S, StateLock
+from quorate.client.dispatch.background import BLOCKED, LATE_S
+from raft.errors import ReadFailed, UsageError
 from raft.machines import kv_commands, result_codec
 from raft.machines.kv import KeyValue
+from raft.machines.session_commands import StoreBytes
 
 if TYPE_CHECKING:
     from actors.supervision.node import NodeActor
-    from quorate.daemon.member import MemberRuntime
+    from quorate.typed.machine import Machine
     from quorate.typed.requests import Declared
 
-    from .lifecycle import Lifecycle
-
-NOT_REPLAYED = (
-    "member {} has not caught up since it started, so its state may be older than before; it needs a majority of the "
-    "members once"
-)
+    from .sharing.process import Process
 
 
 class LocalState:
-    """Gives the host's threads access to a member's state machine, and tracks how stale it is."""
+    """Gives the host's threads access to a member's state machine.
 
-    def __init__(self, lifecycle: Lifecycle) -> None:
-        self._lifecycle = lifecycle
-        self._current_s: float | None = None  # when the state was last known to be up to date
-        lifecycle.on_start.append(self._attach)
+    Args:
+        running: returns this process's part in the member, or raises why it has none.
+    """
 
-    def _attach(self, runtime: MemberRuntime) -> None:
-        self._current_s = None
-        self._now_s: Callable[[], float] = runtime.loop.now_s
-        runtime.after_turn.append(partial(self._after_turn, runtime))
+    def __init__(self, running: Callable[[], Process]) -> None:
+        self._running = running
 
-    @property
-    def staleness_s(self) -> float | None:
-        # Computed by the caller, so that it keeps growing while the member's thread is stalled or its node is down.
-        current_s = self._current_s
-        return None if current_s is None else self._now_s() - current_s
+    def node(self) -> Any:
+        """Return the node whose state machine may be read, or what stands in for it; else raise why there is none."""
+        process = self._running()
+        return process.replica() or _in_background(process.find_replica) or _OwnersState(process)
 
-    def node(self) -> NodeActor:
-        """Return the node whose state machine may be read, or raise why there is none."""
-        actor = self._lifecycle.running().actor
-        name = self._lifecycle.settings.name
-        if actor is None:
-            raise NodeStopped(name)
-        if actor.machine is None:
-            raise UsageError(f"member {name} is a witness, which has no state to read; query the cluster instead")
-        if actor.is_removed:
-            raise MemberRemoved
-        if not actor.has_replayed:
-            raise ReadFailed(NOT_REPLAYED.format(name))
-        return actor
 
-    def _after_turn(self, runtime: MemberRuntime) -> None:
-        actor = runtime.actor
-        if actor is not None and actor.machine is not None:
-            now_s = self._now_s()  # read first, so that a pause in between overstates the staleness
-            staleness_ms = actor.staleness_ms()
-            if staleness_ms is not None:
-                self._current_s = now_s - staleness_ms / 1000
+class _OwnersState:
+    """Stands in for the node in an attached process that has no copy: each query asks the owner."""
+
+    def __init__(self, process: Process) -> None:
+        def read(query: Any) -> Any:
+            return _in_background(partial(process.read_at_owner, query))
+
+        has = {name: getattr(process.machine, name, None) for name in ("encode_result", "decode_result", "read")}
+        self.machine = SimpleNamespace(**{name: read if name == "read" else each for name, each in has.items() if each})
+        self.store = SimpleNamespace(read=lambda query: read(StoreBytes(query)))
+        self.state_lock = StateLock()
+
+
+def _in_background(function: Callable[[Deadline], Coroutine[Any, Any, Any]]) -> Any:
+    try:
+        return background.call(lambda: run(function(Deadline(READER_WAIT_S))), READER_WAIT_S + LATE_S)
+    except background.Late:
+        raise ReadFailed(BLOCKED) from None
 
 
 class LocalQuery:
@@ -100,6 +96,11 @@ class _TypedQuery(LocalQuery):
     def __init__(self, state: LocalState, declared: Declared) -> None:
         super().__init__(state)
         self._declared = declared
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        request = self._declared.encode(args, kwargs)  # directly: each further call shows in a read's time
+        node = self.state.node()
+        return self._declared.answer(node.state_lock.read(self.answer, node, request))
 
     def encode(self, /, *args: Any, **kwargs: Any) -> bytes:
         return self._declared.encode(args, kwargs)
@@ -178,11 +179,17 @@ class _LocalQueries:
         raise AttributeError(f"{machine.__name__} has no query {name!r}{hint}")
 
 
+def is_typed(machine: object) -> TypeGuard[type[Machine]]:
+    """Whether this is a subclass of `Machine`. A program that has none need not load that package."""
+    module = sys.modules.get("quorate.typed.machine")
+    return isinstance(machine, type) and issubclass(machine, getattr(module, "Machine", ()))
+
+
 def local_reads(state: LocalState, machine: Callable[[], Any] | None) -> Any:
     """Return `member.local` for a member with this machine."""
     if machine is None or (isinstance(machine, type) and issubclass(machine, KeyValue)):
         return LocalStore(state)
-    if isinstance(machine, type) and issubclass(machine, Machine):
+    if is_typed(machine):
         return _LocalQueries(state, machine)
     return _LocalMachine(state)
 

@@ -6,22 +6,20 @@ import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Self, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Self, TypeVar, overload
 
-import gevent
-
+from actors.client.deadline import Deadline
 from actors.runtime import background
 from actors.runtime.loop import run
 from quorate.client.admin import ClusterAdmin
-from quorate.client.client_core import EndpointStatus
-from quorate.client.kv_calls import KeyValueCalls
+from quorate.client.core import EndpointStatus
 from quorate.client.pipeline import Pipeline
+from quorate.client.store.calls import KeyValueCalls
 
 from .base import BaseMember, M, M_co, checked_timeout
 from .changes import ThreadChanges
-from .dispatch import MemberDispatcher, member_dispatcher
+from .dispatch import MemberDispatcher
 from .leadership import Jobs, Lead
-from .pipeline import MemberPipeline
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
@@ -40,8 +38,11 @@ class Member(BaseMember[M_co], KeyValueCalls):
     it is entered, and runs on a background thread. It has the key-value calls of `Client`, and every recipe accepts it
     as its client. Any thread may use it.
 
-    Calls raise `MemberNotStarted` before the start and in a forked child, `MemberClosed` after `close`, and
-    `MemberFailed` once the member's disk or state machine has failed.
+    Processes that have the same name and directory share one member, as do forked children: one of them runs it, and
+    another takes over when that one exits.
+
+    Calls raise `MemberNotStarted` before the start, `MemberClosed` after `close`, and `MemberFailed` once the member's
+    disk or state machine has failed.
 
     Args:
         machine: the state machine's class, the same on all members; None for the key-value store alone.
@@ -51,13 +52,14 @@ class Member(BaseMember[M_co], KeyValueCalls):
         settings: the options of `quorate serve`, such as `name`, `peers` and `data_dir`. Those that are omitted come
             from `QUORATE_` variables, then from the TOML file that `config` names. Unlike a daemon, a member listens at
             its own address in `peers`, has no client or HTTP port unless `client_listen` or `http` is set, and has an
-            election timeout of 2 seconds.
+            election timeout of 2 seconds. `dev=True` alone gives a cluster of one for development.
 
     Raises:
         InvalidConfig: a setting is unknown, missing or invalid.
     """
 
     _changes: ThreadChanges
+    _jobs: Jobs
 
     @overload
     def __init__(
@@ -90,10 +92,9 @@ class Member(BaseMember[M_co], KeyValueCalls):
         registry: CollectorRegistry | None = None,
         **settings: Any,
     ) -> None:
-        BaseMember.__init__(self, machine, wait_ready, start_timeout, registry, settings)
-        KeyValueCalls.__init__(self, self._gate)
-        self._changes = ThreadChanges(self._lifecycle)
-        self._jobs: Jobs = Jobs(self._lifecycle.settings)
+        BaseMember.__init__(self, machine, wait_ready, start_timeout, registry, settings, Jobs, ThreadChanges())
+        self._dispatcher = MemberDispatcher(self._lifecycle)
+        KeyValueCalls.__init__(self, self._dispatcher)
 
     @cached_property
     def calls(self) -> M_co:
@@ -104,11 +105,11 @@ class Member(BaseMember[M_co], KeyValueCalls):
     @cached_property
     def cluster(self) -> ClusterAdmin:
         """Administration: membership, leadership and backups."""
-        return ClusterAdmin(self._gate)
+        return ClusterAdmin(self._dispatcher)
 
     def pipeline(self) -> Pipeline:
         """Return a pipeline, which sends requests without waiting for each response. See `Client.pipeline`."""
-        return MemberPipeline(self, cast(MemberDispatcher, self._gate.started()))
+        return Pipeline(self, self._dispatcher)
 
     def status(self, timeout: float = 5.0, *, cluster: bool = False) -> list[EndpointStatus]:
         """Return the status of this member, or with `cluster=True` of every member. See `Client.status`."""
@@ -128,6 +129,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
         Raises:
             InvalidConfig: the job is an `async def` function, or does not take one argument.
         """
+        self._lifecycle.current()
         self._jobs.add(job)
         return job
 
@@ -143,7 +145,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
 
         Raises:
             MemberNotReady: the member was not ready within `start_timeout`. The message says why.
-            DirectoryInUse: another process runs a member on the data directory.
+            DirectoryInUse: a daemon, a member with another name, or another member of this process has the directory.
             CannotListen: a port is in use, its address is not this machine's, or its name did not resolve in time.
             InsecureBind: other machines could reach a port, and nothing is encrypted.
             VolumeUnusable: the data directory cannot be written. The message says how much space it needs.
@@ -151,18 +153,14 @@ class Member(BaseMember[M_co], KeyValueCalls):
             AlreadyRunning: the member has been started and not closed.
         """
         with self._lifecycle.starting():
-            self._gate.inner = None
             began_s = time.monotonic()
             if not self._lifecycle.settings.listen.is_literal:
                 background.call(partial(self._lifecycle.wait_for_name, self._start_timeout))
             try:
-                _call_to_the_end(self._launch)
-                runtime = self._lifecycle.running()
-                self._gate.inner = member_dispatcher(runtime, self._machine)
-                self._changes.start()
-                self._jobs.start()
-                if self._waits_for_ready:
-                    background.call(partial(self._lifecycle.wait_ready, self._start_timeout, began_s))
+                if not self._lifecycle.is_open:
+                    background.call(self._lifecycle.start, must_finish=True)
+                    self._start_threads()
+                background.call(partial(self._finish_start, began_s))
             except BaseException:
                 self.close()
                 raise
@@ -172,41 +170,37 @@ class Member(BaseMember[M_co], KeyValueCalls):
         self._lifecycle.running()
         background.call(partial(self._lifecycle.wait_ready, checked_timeout("timeout", timeout)))
 
+    def leave(self, timeout: float = 10.0) -> None:
+        """Remove this member from its cluster, then close it. Call this before a replica goes away for good.
+
+        The data directory is kept. If the member is started again with `join="auto"`, it joins again.
+
+        Raises:
+            LastVoter, WitnessMajority, InvalidChange: the cluster could not continue without this member, or it has not
+                joined one. It keeps running.
+            OutcomeUnknown: no leader confirmed the removal in time. The member still runs, so you can try again.
+        """
+        self._lifecycle.running()
+        background.call(partial(self._lifecycle.leave, Deadline(timeout)))
+        self.close()
+
     def close(self) -> None:
         """Stop the leader-only jobs, hand over leadership, sync the data, and release the ports and the directory.
 
-        Writes in flight raise `OutcomeUnknown`. Any thread may call this, more than once. In a forked child it does
-        nothing. A closed member can be started again.
+        Writes in flight raise `OutcomeUnknown`. Any thread may call this, more than once. Other processes that share
+        the member carry on. A closed member can be started again.
         """
         self._lifecycle.cancel_start()
         if not self._lifecycle.is_open:
             return
         with ExitStack() as steps:  # in reverse order, and even if the wait for the jobs is interrupted
             steps.callback(self._lifecycle.stop)
-            steps.callback(self._gate.close)
+            steps.callback(self._dispatcher.close)
             steps.callback(self._changes.stop)
             self._jobs.stop()
 
+    def _start_threads(self) -> None:
+        self._changes.start()
+        self._jobs.start()
 
-def _call_to_the_end(function: Callable[[], object]) -> None:
-    """Like `background.call`, but an interrupted caller waits for the function, so that it can undo its work."""
-    greenlets: list[Any] = []
-    errors: list[BaseException] = []
-
-    def work() -> None:
-        try:
-            function()
-        except BaseException as error:  # gevent would print it
-            errors.append(error)
-
-    def begin() -> None:
-        greenlets.append(gevent.spawn(work))
-        gevent.joinall(greenlets)
-
-    try:
-        background.call(begin)
-    except BaseException:
-        background.call(lambda: gevent.joinall(greenlets))
-        raise
-    if errors:
-        raise errors.pop()
+    _on_inherited = _start_threads

@@ -11,7 +11,7 @@ from prometheus_client.core import Metric as Family
 from actors.metrics.prometheus import families
 from actors.metrics.registry import Reading, Registry
 from actors.runtime import background
-from actors.runtime.affinity import this_process
+from actors.runtime.forks import this_process
 from quorate.daemon.member import MemberRuntime
 
 COLLECT_S = 2.0  # after this, a scrape goes ahead without the members' metrics

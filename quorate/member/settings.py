@@ -16,6 +16,8 @@ from quorate.daemon.settings import DEFAULT, SECRET, Given, Settings, gather, se
 from quorate.daemon.settings_file import ARRAYS, LISTS
 from raft.errors import InvalidConfig
 
+from . import dev
+
 DEFAULTS = {
     "client-listen": OFF,
     "http": OFF,
@@ -24,11 +26,13 @@ DEFAULTS = {
 }
 HEARTBEAT_INTERVAL_MS = "150"  # goes with that timeout; heartbeats are most of an idle member's CPU time
 _KEYWORD = "keyword"
-_KEYWORDS = sorted({"config", SECRET, *(option.attribute for option in OPTIONS)} - {"machine", "log_format"})
+_KEYWORDS = sorted({"config", "dev", SECRET, *(option.attribute for option in OPTIONS)} - {"machine", "log_format"})
 _OWN_KEYWORDS = ("wait_ready", "start_timeout", "registry")  # of `Member` itself; listed only for suggestions
 
 
-def settings_from(machine: Callable[[], Any] | None, keywords: Mapping[str, Any]) -> Settings:
+def settings_from(
+    machine: Callable[[], Any] | None, keywords: Mapping[str, Any], environment: Mapping[str, str] | None = None
+) -> Settings:
     """Return the settings from the keywords, else the environment, else the `config` file, else the defaults.
 
     A keyword whose value is None counts as omitted.
@@ -44,7 +48,7 @@ def settings_from(machine: Callable[[], Any] | None, keywords: Mapping[str, Any]
             for keyword, value in keywords.items()
             if value is not None
         }
-        given = gather(texts, os.environ)
+        given = gather(texts, os.environ if environment is None else environment)
         for name, (text, source) in given.items():
             if name in texts:
                 given[name] = Given(text, _KEYWORD)
@@ -53,7 +57,8 @@ def settings_from(machine: Callable[[], Any] | None, keywords: Mapping[str, Any]
         if given["election-timeout-ms"].source == given["heartbeat-interval-ms"].source == DEFAULT:
             given["heartbeat-interval-ms"] = Given(HEARTBEAT_INTERVAL_MS, DEFAULT)
         _check_machine(machine, given["machine"])
-        settings = settle(given)
+        selector = dev.selected_by(texts.get("dev"))
+        settings = dev.finish(settle(given | dev.options(given, machine, selector))) if selector else settle(given)
         if given["listen"].source == DEFAULT:
             settings = replace(settings, listen=BY_NAME["listen"].read(_own_address(settings)))
         return replace(settings, machine_class=machine, is_embedded=True, **_absolute_paths(settings))
@@ -104,7 +109,7 @@ def _as_text(name: str, value: object) -> str:
     if name in LISTS and isinstance(value, Mapping):
         return ",".join(f"{id}={address}" for id, address in value.items())
     if name in ARRAYS and isinstance(value, list | tuple | set | frozenset):
-        return ",".join(str(item) for item in value)
+        return ",".join(sorted(map(str, value)) if isinstance(value, set | frozenset) else map(str, value))
     bound = "a string or a list" if name in ARRAYS else "a string, a number, a bool or a path"
     raise InvalidSetting(name, type(value), "a string, a list or a dict" if name in LISTS else bound, _KEYWORD)
 

@@ -6,9 +6,9 @@ import secrets
 
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
-from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
-from quorate.client.kv_types import Item
-from quorate.client.lease_keepalive import LeaseKeepalive
+from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
+from quorate.client.store.lease_keepalive import LeaseKeepalive
+from quorate.client.store.types import Item
 from raft.errors import InvalidConfig
 
 from .clients import awaitable, coroutines_of

@@ -10,7 +10,7 @@ from functools import partial
 from gevent import getcurrent
 
 from actors.client.deadline import Deadline
-from actors.runtime.affinity import this_process
+from actors.runtime.forks import this_process
 from actors.runtime.loop import Loop
 from actors.runtime.native_threads import MAX_WAIT_S
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
+from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
 from raft.errors import InvalidConfig
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
 from actors.errors import Unavailable
-from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
-from quorate.client.kv_types import Item
+from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
+from quorate.client.store.types import Item
 from raft.errors import InvalidConfig
 
 from .clients import awaitable, coroutines_of

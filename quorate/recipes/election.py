@@ -8,13 +8,13 @@ from functools import partial
 
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
-from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
+from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
 
 from .callers import this_task, this_thread
 from .holders import AsyncQueueHolder, QueueHolder
-from .prefix_cache import PrefixCache, items_under
+from .prefix_cache import PrefixCache, seconds_of
 from .timeouts import deadlines
-from .wait_queue import TTL_S, is_place
+from .wait_queue import STEM, TTL_S, StoredQueue, is_place
 
 
 @dataclass(frozen=True)
@@ -122,10 +122,8 @@ class AsyncElection(AsyncQueueHolder):
 
 
 async def _leader(calls: AsyncKeyValueCalls, prefix: bytes, timeout: float) -> Leader | None:
-    items, _ = await items_under(calls, prefix, Deadline(timeout))
-    places = [item for item in items if is_place(prefix, item)]
-    first = min(places, key=lambda item: item.revision, default=None)
-    return None if first is None else Leader(first.value, first.revision)
+    entries, _ = await StoredQueue(calls, prefix).read(partial(seconds_of, Deadline(timeout)))
+    return Leader(entries[0].value, entries[0].revision) if entries else None
 
 
 async def _leaders(
@@ -133,7 +131,7 @@ async def _leaders(
 ) -> AsyncGenerator[Leader | None, None]:
     waiting, requests = deadlines(timeout)
     reported: Leader | str | None = "nothing"
-    async with await PrefixCache(calls, prefix, partial(is_place, prefix)).open(requests) as cache:
+    async with await PrefixCache(calls, prefix, partial(is_place, prefix), STEM).open(requests) as cache:
         while True:
             leader = _first(cache)
             if leader != reported:

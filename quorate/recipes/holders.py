@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
-from quorate.client.transactions import AsyncTransaction, Transaction
+from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
+from quorate.client.store.transactions import AsyncTransaction, Transaction
 
 from .clients import awaitable, coroutines_of
 from .wait_queue import WaitQueue

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Self
 
 from actors.arguments import as_bytes
-from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
+from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
 from raft.errors import InvalidConfig
 
 from .callers import this_task, this_thread

@@ -9,11 +9,11 @@ from typing import Self
 
 from actors.client.deadline import Deadline
 from actors.errors import Unavailable
-from quorate.client.kv_calls import AsyncKeyValueCalls
-from quorate.client.kv_types import Item
-from quorate.client.mirrors import AsyncMirror
-from quorate.client.scans import Pager
-from quorate.client.watches import Event
+from quorate.client.store.calls import AsyncKeyValueCalls
+from quorate.client.store.mirrors import AsyncMirror
+from quorate.client.store.scans import Pager
+from quorate.client.store.types import Item
+from quorate.client.store.watches import Event
 
 CALL_S = 5.0  # the timeout of a single call when the caller waits without a limit
 
@@ -24,18 +24,22 @@ class PrefixCache:
     """Reads a recipe's keys once, then applies every change in order.
 
     Users may store their own keys under the same prefix; `is_own` tells them apart by their lease. Watch events carry
-    no lease, so a new key with a matching name is included until `confirm` has checked it.
+    no lease, so a new key with a matching name is included until `confirm` has checked it. Only the names that begin
+    with `stem` are read.
     """
 
-    def __init__(self, calls: AsyncKeyValueCalls, prefix: bytes, is_own: Callable[[Item], bool]) -> None:
+    def __init__(
+        self, calls: AsyncKeyValueCalls, prefix: bytes, is_own: Callable[[Item], bool], stem: bytes = b""
+    ) -> None:
         self.revisions: dict[bytes, int] = {}
         self.values: dict[bytes, bytes] = {}
         self._calls = calls
         self._prefix = prefix
+        self._stem = stem
         self._is_own = is_own
         self._unconfirmed: set[bytes] = set()
         self._listed: dict[tuple[bytes, int], bool] = {}  # by key and revision: whether the item is the recipe's
-        self._mirror = AsyncMirror(calls, prefix, on_item=self._classify)
+        self._mirror = AsyncMirror(calls, prefix + stem, on_item=self._classify)
 
     async def open(self, deadline: Deadline | None) -> Self:
         """Read all keys and start watching them. Without a deadline, each request may take `CALL_S`."""
@@ -64,7 +68,7 @@ class PrefixCache:
         """
         while self._unconfirmed:
             try:
-                items, _ = await items_under(self._calls, self._prefix, deadline)
+                items, _ = await items_under(self._calls, self._prefix + self._stem, partial(seconds_of, deadline))
             except Unavailable:
                 if deadline is not None:
                     raise
@@ -104,12 +108,12 @@ class PrefixCache:
         self.close()
 
 
-async def items_under(calls: AsyncKeyValueCalls, prefix: bytes, deadline: Deadline | None) -> tuple[list[Item], int]:
+async def items_under(calls: AsyncKeyValueCalls, prefix: bytes, timeout: Callable[[], float]) -> tuple[list[Item], int]:
     """Return all keys with a prefix, and a revision; a watch from the next revision on reports every later change."""
     pager = Pager(calls, prefix)
     items: list[Item] = []
     while not pager.done:
-        items += (await pager.read(seconds_of(deadline))).items
+        items += (await pager.read(timeout())).items
     return items, pager.revision
 
 

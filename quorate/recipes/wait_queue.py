@@ -9,29 +9,39 @@ The key is named after its lease, which distinguishes it from users' keys under 
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass
 from functools import partial
+from operator import attrgetter
 from typing import NamedTuple
+from weakref import WeakValueDictionary
 
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
 from actors.errors import Compacted, LeaseExpired, Unavailable
 from actors.log import logger
-from quorate.client.held_keys import is_unchanged
-from quorate.client.kv_calls import AsyncKeyValueCalls
-from quorate.client.kv_types import Item
-from quorate.client.lease_keepalive import LeaseKeepalive, now_s
+from actors.runtime import background
+from actors.runtime.forks import this_process
+from actors.runtime.loop import Event, Loop
+from quorate.client.store.calls import AsyncKeyValueCalls
+from quorate.client.store.held_keys import is_unchanged
+from quorate.client.store.lease_keepalive import LeaseKeepalive, now_s
+from quorate.client.store.types import Item
 from raft.errors import OutcomeUnknown, Overloaded, TooManyReads
 
 from .callers import Callers
 from .errors import NotHeld, PlaceLost
-from .front_waiter import FrontWaiter, Seen
 from .prefix_cache import items_under, seconds_of
 from .timeouts import deadlines
 
 TTL_S = 10.0  # the default time to live of a lease
+STEM = b"00"  # every entry's name begins so: lease ids stay below 2**56, since a restore's floor is below 2**52
 NEAR = 16  # number of preceding lease ids that `_read_nearby` covers
 NEWCOMER_S = 5.0  # a client that has waited longer stays in the queue even if no member accepts its watch
 FALLBACK_POLL_S = 1.0  # the polling interval of a client whose watch was refused
+
+_OnLoss = Callable[[Callable[[], None]], AbstractContextManager[object]]
 
 
 class _Hold(NamedTuple):
@@ -41,15 +51,50 @@ class _Hold(NamedTuple):
     token: int
 
 
-class WaitQueue:
+class StoredQueue:
+    """A queue as the store holds it. It keeps no state, so the gateway can use it for its callers' leases."""
+
+    def __init__(self, calls: AsyncKeyValueCalls, prefix: bytes, permits: int = 1) -> None:
+        self.prefix = prefix
+        self._calls = calls
+        self._permits = permits
+
+    async def read(self, timeout: Callable[[], float]) -> tuple[list[Item], int]:
+        """Return the entries in order, and the revision after which to watch. `timeout()` limits each page."""
+        items, revision = await items_under(self._calls, self.prefix + STEM, timeout)
+        entries = [item for item in items if is_place(self.prefix, item)]
+        return sorted(entries, key=attrgetter("revision")), revision
+
+    async def wait_for_changes(
+        self, ahead: list[bytes], revision: int, deadline: Deadline | None, on_loss: _OnLoss = nullcontext
+    ) -> set[bytes] | None:
+        """Wait until enough of the keys ahead, read at `revision`, have changed that a permit may be free.
+
+        Return the keys that were deleted; None on timeout, or once `on_loss` calls its argument.
+        """
+        key, prefix = (ahead[-1], None) if self._permits == 1 else (None, self.prefix + STEM)
+        enough = 1 if self._permits == 1 else len(ahead) - self._permits + 1
+        changed: dict[bytes, bool] = {}  # for each changed key, whether it was deleted
+        async with await self._calls.watch(
+            key, prefix=prefix, from_revision=revision + 1, timeout=seconds_of(deadline)
+        ) as watch:
+            with on_loss(watch.close):
+                while len(changed) < enough:
+                    event = await watch.next(None if deadline is None else deadline.left_s)
+                    if event is None:
+                        return None
+                    if event.key in ahead:
+                        changed[event.key] = event.value is None
+        return {key for key, is_gone in changed.items() if is_gone}
+
+
+class WaitQueue(StoredQueue):
     """One client's reusable entry in a queue, whose first `permits` entries are the holders."""
 
     def __init__(self, calls: AsyncKeyValueCalls, name: bytes | str, ttl: float, permits: int) -> None:
         self.name = as_bytes("name", name)
-        self.prefix = self.name + b"/"
-        self._calls = calls
+        super().__init__(calls, self.name + b"/", permits)
         self._ttl = ttl
-        self._permits = permits
         self._keepalive: LeaseKeepalive | None = None
         self._hold: _Hold | None = None  # copy it before use: another thread may release at any moment
         self._token = 0
@@ -203,7 +248,7 @@ class WaitQueue:
             if waiting is not None and not waiting.left_s:
                 return False
             try:
-                gone = await self._wait_for_changes(ahead, seen.revision, waiting)
+                gone = await self.wait_for_changes(ahead, seen.revision, waiting, self.keepalive.on_loss)
             except Compacted:
                 seen = None  # the history was compacted during a long wait: reread the queue
             except (Overloaded, TooManyReads):
@@ -230,30 +275,8 @@ class WaitQueue:
         return seen if seen.ahead_of(self._token) else None
 
     async def _read_all(self, deadline: Deadline | None) -> Seen:
-        items, revision = await items_under(self._calls, self.prefix, deadline)
-        return Seen({item.key: item.revision for item in items if is_place(self.prefix, item)}, revision)
-
-    async def _wait_for_changes(
-        self, ahead: list[bytes], revision: int, deadline: Deadline | None
-    ) -> set[bytes] | None:
-        """Wait until enough of the keys ahead, read at `revision`, have changed that a permit may be free.
-
-        Return the keys that were deleted; None on timeout, or if this client's own entry is lost.
-        """
-        key, prefix = (ahead[-1], None) if self._permits == 1 else (None, self.prefix)
-        enough = 1 if self._permits == 1 else len(ahead) - self._permits + 1
-        changed: dict[bytes, bool] = {}  # for each changed key, whether it was deleted
-        async with await self._calls.watch(
-            key, prefix=prefix, from_revision=revision + 1, timeout=seconds_of(deadline)
-        ) as watch:
-            with self.keepalive.on_loss(watch.close):
-                while len(changed) < enough:
-                    event = await watch.next(None if deadline is None else deadline.left_s)
-                    if event is None:
-                        return None
-                    if event.key in ahead:
-                        changed[event.key] = event.value is None
-        return {key for key, is_gone in changed.items() if is_gone}
+        items, revision = await self.read(partial(seconds_of, deadline))
+        return Seen({item.key: item.revision for item in items}, revision)
 
 
 def place_of(prefix: bytes, lease: int) -> bytes:
@@ -264,3 +287,66 @@ def place_of(prefix: bytes, lease: int) -> bytes:
 def is_place(prefix: bytes, item: Item) -> bool:
     """Whether an item is a queue entry rather than a user's key."""
     return item.lease != 0 and item.key == place_of(prefix, item.lease)
+
+
+# One watch for each queue, shared by all of a client's waiters.
+#
+# The queue is first come, first served, so only a client's earliest waiter watches the store; the other waiters wait
+# for that one, and inherit its snapshot of the queue.
+
+
+@dataclass(frozen=True)
+class Seen:
+    """A snapshot of a queue at `revision`: the position of each key, without those known to be deleted."""
+
+    places: dict[bytes, int]
+    revision: int
+
+    def ahead_of(self, place: int) -> list[bytes]:
+        """Return the keys ahead of a queue position, in order."""
+        return [key for _, key in sorted((other, key) for key, other in self.places.items() if other < place)]
+
+    def without(self, gone: set[bytes]) -> Seen:
+        return Seen({key: place for key, place in self.places.items() if key not in gone}, self.revision)
+
+
+class FrontWaiter:
+    """Coordinates one client's waiters in one queue.
+
+    Attributes:
+        seen: the previous holder's snapshot of the queue; used only if there is a single permit.
+    """
+
+    def __init__(self, loop: Loop) -> None:
+        self.seen: Seen | None = None
+        self._loop = loop
+        self._waiting: dict[int, Event] = {}  # by queue position
+
+    @staticmethod
+    def of(calls: AsyncKeyValueCalls, prefix: bytes) -> FrontWaiter:
+        """Return the instance for this client, queue, thread and process.
+
+        A forked child needs its own, because its parent's waiters would never leave the inherited copy.
+        """
+        return _shared.setdefault((calls, prefix, background.is_here(), this_process()), FrontWaiter(calls.loop))
+
+    async def become(self, place: int, deadline: Deadline | None) -> bool:
+        """Wait until all earlier waiters have left; return False on timeout. Always call `leave` afterwards."""
+        event = self._waiting[place] = self._loop.event()
+        return min(self._waiting) == place or await self._loop.wait(
+            event, None if deadline is None else deadline.left_s
+        )
+
+    def wake(self, place: int) -> None:
+        """End a waiter's `become` early, because it has lost its entry."""
+        if place in self._waiting:
+            self._waiting[place].set()
+
+    def leave(self, place: int) -> None:
+        """Stop waiting, and let the next waiter take over the watch."""
+        self._waiting.pop(place, None)
+        if self._waiting:
+            self._waiting[min(self._waiting)].set()
+
+
+_shared: WeakValueDictionary[tuple[AsyncKeyValueCalls, bytes, bool, object], FrontWaiter] = WeakValueDictionary()

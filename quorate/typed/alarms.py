@@ -7,17 +7,13 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from heapq import heapify, heappop, heappush
-from typing import TYPE_CHECKING, Any, NamedTuple
-
-from raft.features import SCHEMA_LEVEL
+from typing import Any, NamedTuple
 
 from .containers import PLAIN, Natural
 from .encoding import VALUE_2, Encoding, Misfit
+from .in_force import SchemaInForce
 from .packing import pack_state, unpacker
 from .scalars import Choice
-
-if TYPE_CHECKING:
-    from .machine import Machine
 
 TYPED = "()"  # ends the method's name in an alarm whose one argument holds all arguments, encoded by their annotations
 
@@ -44,24 +40,11 @@ class Packed:
     data: bytes = field(compare=False)
 
 
-def alarm_of(machine: Machine, method: Any, args: tuple[Any, ...]) -> Alarm:
-    """Return the identity of a call; raise `TypeError` if other members could not make it."""
-    name = getattr(method, "__name__", "")
-    if getattr(method, "__self__", None) is not machine or not callable(getattr(type(machine), name, None)):
-        raise TypeError(f"{method!r} is not a method of this machine, so other members could not call it")
-    if machine._inside.level < SCHEMA_LEVEL and not PLAIN.issuperset(map(type, args)):
-        raise TypeError(
-            f"below feature level 6, an alarm's arguments must be None, bool, int, float, str or bytes: {name}"
-        )
-    return encode_call(machine, name, args)
-
-
-def encode_call(machine: Machine, name: str, args: tuple[Any, ...]) -> Alarm:
+def encode_call(schema: SchemaInForce, name: str, args: tuple[Any, ...]) -> Alarm:
     """Return the identity of a call under the schema in force."""
-    stored = machine._typed.stored_name(name)
+    stored = schema.own.stored_name(name)
     if PLAIN.issuperset(map(type, args)):
         return Alarm(stored, args)
-    schema = machine._inside.schema
     schema.view.check_records(name, len(args))
     encodings = _BY_MARKS if schema.schema is None else _BY_SCHEMA
     typed = list(zip(schema.view.kinds_of_alarm(name, len(args)), args, strict=True))
@@ -76,28 +59,28 @@ def encode_call(machine: Machine, name: str, args: tuple[Any, ...]) -> Alarm:
     return Alarm(stored + TYPED, (Packed(pack_state(key), pack_state(data)),))
 
 
-def encode_again(machine: Machine, saved: Alarm, name: str, args: tuple[Any, ...]) -> Alarm:
+def encode_again(schema: SchemaInForce, saved: Alarm, name: str, args: tuple[Any, ...]) -> Alarm:
     """Return the identity of a saved alarm. One that the class could no longer set keeps its bytes, and still fires."""
     try:
-        return encode_call(machine, name, args)
+        return encode_call(schema, name, args)
     except TypeError:
         return Alarm(saved.method, (Packed(saved.args[0], saved.args[0]),))
 
 
-def signatures(machine: Machine, methods: set[str]) -> dict[str, list[Any]]:
+def signatures(schema: SchemaInForce, methods: set[str]) -> dict[str, list[Any]]:
     """Describe the parameters of alarms for a snapshot: name, type, and whether values are stored as they are."""
     return {
         method: [
             [name, text, bool(kind.types) or isinstance(kind, Natural | Choice)]
-            for name, (text, kind) in machine._typed.signature(method_of(machine, Alarm(method, ()))).items()
+            for name, (text, kind) in schema.own.signature(method_of(schema, Alarm(method, ()))).items()
         ]
         for method in sorted(methods)
     }
 
 
-def check_meaning(machine: Machine, saved: Alarm, before: list[Any]) -> None:
+def check_meaning(schema: SchemaInForce, saved: Alarm, before: list[Any]) -> None:
     """Raise `TypeError` or `Misfit` if an alarm's arguments meant something else to the class that saved it."""
-    now = machine._typed.signature(method_of(machine, saved))
+    now = schema.own.signature(method_of(schema, saved))
     is_typed = saved.method.endswith(TYPED)
     values = next(unpacker(saved.args)) if is_typed else saved.args
     for value, (old_name, old_type, is_plain), (name, (text, kind)) in zip(values, before, now.items(), strict=False):
@@ -108,20 +91,20 @@ def check_meaning(machine: Machine, saved: Alarm, before: list[Any]) -> None:
             kind.encode(value, VALUE_2)
 
 
-def method_of(machine: Machine, alarm: Alarm) -> str:
+def method_of(schema: SchemaInForce, alarm: Alarm) -> str:
     """Return the name that an alarm's method has now: a command may have been renamed."""
     stored = alarm.method.removesuffix(TYPED)
-    declared = machine._typed.commands.declared.get(stored.encode())
+    declared = schema.own.commands.declared.get(stored.encode())
     return stored if declared is None else declared.name
 
 
-def call_of(machine: Machine, alarm: Alarm, encoding: Encoding = VALUE_2) -> tuple[str, tuple[Any, ...]]:
+def call_of(schema: SchemaInForce, alarm: Alarm, encoding: Encoding = VALUE_2) -> tuple[str, tuple[Any, ...]]:
     """Return the name of an alarm's method, and its arguments."""
-    name = method_of(machine, alarm)
+    name = method_of(schema, alarm)
     if not alarm.method.endswith(TYPED):
         return name, alarm.args
     encoded = next(unpacker(_saved(alarm)))
-    kinds = machine._inside.schema.view.kinds_of_alarm(name, len(encoded))
+    kinds = schema.view.kinds_of_alarm(name, len(encoded))
     return name, tuple([kind.read(each, encoding) for kind, each in zip(kinds, encoded, strict=True)])
 
 

@@ -8,7 +8,7 @@ from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, ParamSpec, Self, TypeVar
 
 from actors.runtime.loop import run
-from quorate.client.kv_calls import KeyValueCalls
+from quorate.client.store.calls import KeyValueCalls
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from raft.errors import InvalidConfig
 from raft.machines.kv import KeyValue, Result
@@ -17,7 +17,7 @@ from .errors import NeedsVersion, UnknownCommand
 
 if TYPE_CHECKING:
     from .declarations import Command, Consistency
-    from .machine import Machine
+    from .replica import Replicated
     from .requests import Declared
 
 P = ParamSpec("P")
@@ -62,7 +62,7 @@ class _Calls:
     _query: ClassVar[type[_Method]]
 
     def __init__(
-        self, machine: type[Machine], client: Any, is_own: bool = False, options: _Options | None = None
+        self, machine: type[Replicated], client: Any, is_own: bool = False, options: _Options | None = None
     ) -> None:
         self._machine = machine
         self._client = client
@@ -290,7 +290,7 @@ class SimulatedCalls(Calls):
     _command, _query = _SimulatedCommand, _SimulatedQuery  # type: ignore[assignment]
 
 
-def calls_on(machine: type[Machine], client: Any) -> Any:
+def calls_on(machine: type[Replicated], client: Any) -> Any:
     """Return the proxy that matches the client: blocking, asyncio or simulated."""
     if not hasattr(client, "propose"):
         return SimulatedCalls(machine, client)

@@ -10,8 +10,10 @@ from collections import abc, defaultdict
 from collections.abc import Callable, Iterable
 from contextlib import nullcontext, suppress
 from itertools import chain
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
+from weakref import WeakSet
 
+from actors.runtime.forks import on_fork
 from actors.runtime.native_threads import original
 
 from .answers import UNFIT
@@ -20,9 +22,7 @@ from .kinds import Composite, Kind, reachable
 from .packing import pack
 from .records import Field, Named
 
-if TYPE_CHECKING:
-    from .machine import Machine
-
+_Query = Callable[[Any], bytes]  # runs on a machine, and returns the encoded answer
 _Sizes = list[tuple[list[Any], list[int]]]  # batches of defaultdicts, and their lengths before the query
 _UNFIT = pack(UNFIT)
 
@@ -40,18 +40,20 @@ class DefaultDicts:
         self._holders = {kind for kind in kinds if own and not own.isdisjoint(reachable([kind]))}
         self._fields = [(field.attribute, field.kind) for field in fields if field.kind in self._holders]
         self.lock: Any = original("_thread", "RLock")() if own else nullcontext()
+        if own:
+            _locking.add(self)
 
-    def answer(self, machine: Machine, query: bytes) -> bytes:
+    def answer(self, machine: object, query: _Query) -> bytes:
         """Run a query, and return its encoded answer."""
         if not self._fields:
-            return machine._inside.answer(machine, machine._typed.queries, query)
+            return query(machine)
         with self.lock:
             # Most queries look up a few keys, and should not pay for finding every nested defaultdict.
             with suppress(_NeedsDict):
                 return self._undone(self._by_key, machine, query)
             return self._undone(self._whole, machine, query)
 
-    def _undone(self, run: Callable[[Machine, bytes, _Sizes], bytes], machine: Machine, query: bytes) -> bytes:
+    def _undone(self, run: Callable[[object, _Query, _Sizes], bytes], machine: object, query: _Query) -> bytes:
         sizes: _Sizes = []
         try:
             answer = run(machine, query, sizes)
@@ -61,11 +63,11 @@ class DefaultDicts:
             raise
         return answer
 
-    def _whole(self, machine: Machine, query: bytes, sizes: _Sizes) -> bytes:
+    def _whole(self, machine: object, query: _Query, sizes: _Sizes) -> bytes:
         self._measure([(kind, [getattr(machine, name)]) for name, kind in self._fields], sizes)
-        return machine._inside.answer(machine, machine._typed.queries, query)
+        return query(machine)
 
-    def _by_key(self, machine: Machine, query: bytes, sizes: _Sizes) -> bytes:
+    def _by_key(self, machine: object, query: _Query, sizes: _Sizes) -> bytes:
         """Run a query on a stand-in for the machine, which measures an item of a dict when the query asks for it."""
         stand_in, views = object.__new__(type(machine)), []
         vars(stand_in).update(vars(machine))
@@ -78,7 +80,7 @@ class DefaultDicts:
             else:
                 self._measure([(kind, [value])], sizes)
         try:
-            answer = machine._inside.answer(stand_in, machine._typed.queries, query)
+            answer = query(stand_in)
         except TypeError:  # perhaps an operator that a view lacks
             if not views:
                 raise
@@ -105,6 +107,15 @@ class DefaultDicts:
             for at, inner in enumerate(kind.inner if values else ()):
                 if inner in self._holders:
                     pending.append((inner, list(_contents(kind, at, values))))
+
+
+def _begin_in_child() -> None:
+    for each in _locking:
+        each.lock = original("_thread", "RLock")()  # another thread may have held it at the fork
+
+
+_locking: WeakSet[DefaultDicts] = WeakSet()
+on_fork(_begin_in_child)
 
 
 def _contents(kind: Kind, at: int, values: list[Any]) -> Iterable[Any]:

@@ -23,27 +23,23 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from enum import Flag
-from functools import lru_cache, partial, reduce
+from functools import partial, reduce
 from itertools import count
 from operator import or_
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from .addresses import Address, Urls
 from .bounds import Bounds, applicable
 from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
 from .encoding import REQUEST_2, Misfit
 from .kinds import Kind, reachable
 from .packing import pack_state
 from .records import Field, Models, Named, TypedDicts
-from .scalars import Choice, Converted, Member, Plain
+from .requests import Declared
+from .scalars import Address, Choice, Converted, Member, Plain, Urls
 from .type_names import written
-
-if TYPE_CHECKING:
-    from .requests import Declared
-    from .specification import Specification
 
 DESCRIBE = b"describe"
 """The query that a typed machine answers with its description. It names no version, so release 0.1 rejects it."""
@@ -56,14 +52,10 @@ FORMAT = 1
 Type = dict[str, Any]
 
 
-@lru_cache(maxsize=16)
-def description_of(specification: Specification, version: int, is_upgrading: bool) -> bytes:
+def description_of(machine: Any, declared: Iterable[Declared], version: int, is_upgrading: bool) -> bytes:
     """Return the answer to `DESCRIBE`. While `is_upgrading` from 0.1, an exception in a command stops members."""
     describer = Describer(version)
-    machine = specification.machine
-    calls = {
-        each.stored_name: describer.call(each) for each in specification.calls.values() if each.mark.since <= version
-    }
+    calls = {each.stored_name: describer.call(each) for each in declared if each.mark.since <= version}
     return pack_state(
         {
             "format": FORMAT,
@@ -79,11 +71,11 @@ def description_of(specification: Specification, version: int, is_upgrading: boo
     )
 
 
-def state_description_of(specification: Specification) -> bytes:
+def state_description_of(version: int, state: Iterable[Field], alarm_kinds: dict[tuple[str, int], list[Kind]]) -> bytes:
     """Return the answer to `DESCRIBE_STATE`. It covers the newest version, whose fields a snapshot may already hold."""
-    describer = Describer(specification.machine.version)
-    fields = [describer.state_field(each) for each in specification.fields.values()]
-    alarms = [[name, list(map(describer.type, kinds))] for (name, _), kinds in specification.alarm_kinds.items()]
+    describer = Describer(version)
+    fields = [describer.state_field(each) for each in state]
+    alarms = [[name, list(map(describer.type, kinds))] for (name, _), kinds in alarm_kinds.items()]
     return pack_state({"format": FORMAT, "fields": fields, "alarms": alarms, "records": describer.records})
 
 

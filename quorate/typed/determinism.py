@@ -15,12 +15,9 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from datetime import date
 from functools import partial
 from types import BuiltinFunctionType, FrameType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from actors.log import logger
-
-if TYPE_CHECKING:
-    from .machine import Machine
 
 WATCHED_CALLS = 5  # of each command or alarm
 MAX_EVENTS = 20_000  # calls and returns in one watched call; about 10 ms
@@ -50,22 +47,22 @@ class Watchdog:
         self._calls: Counter[str] = Counter()
         self._reported: set[str] = set()
 
-    def watching(self, machine: Machine, name: str) -> AbstractContextManager[None]:
+    def watching(self, machine: str, name: str, is_silent: bool) -> AbstractContextManager[None]:
         """Watch a call. It gets no extra frame, so a `RecursionError` comes at the same depth in every call."""
-        if name in self.done or machine._inside.failures.is_silent or sys.getprofile() is not None:
+        if name in self.done or is_silent or sys.getprofile() is not None:
             return nullcontext()
         self._calls[name] += 1
         if self._calls[name] >= WATCHED_CALLS:
             self.done.add(name)
         return _Watch(sys._getframe(1), partial(self._warn, machine, name))
 
-    def _warn(self, machine: Machine, name: str, location: str, source: str) -> None:
+    def _warn(self, machine: str, name: str, location: str, source: str) -> None:
         if location not in self._reported:
             self._reported.add(location)
             logger.warning(
                 "{}.{} calls {} at {}, which gives another value on each member and at each replay, so replicas may "
                 "diverge; use self.now(), self.uuid() or self.random(), or take the value as an argument",
-                machine.name,
+                machine,
                 name,
                 source,
                 location,

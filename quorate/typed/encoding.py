@@ -7,17 +7,14 @@ clients send.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import Any, Protocol
 
+from actors.runtime.forks import lockless_property
 from raft.errors import PortableError
 
 from .type_names import canonical
-
-if TYPE_CHECKING:
-    from .references import Objects, Rows
-    from .removed import RemovedFields
 
 LEVEL = 5
 
@@ -26,6 +23,49 @@ LEVEL = 5
 MAX_DEPTH_1 = 16
 MAX_ARGUMENT_DEPTH = 50
 MAX_STATE_DEPTH = 100
+
+
+class RemovedFields:
+    """Checks, during one restore, the snapshot fields that the class no longer has.
+
+    Args:
+        oldest: the oldest machine version that the class supports.
+        version: the version that was active when the snapshot was taken; 0 if the snapshot may omit fields of that
+            version.
+        since: the version that added each snapshot field, if above 1.
+        has_schema: whether the snapshot has a schema, which has already allowed the class to lack these fields.
+
+    Attributes:
+        dropped: the fields whose data was dropped. Record fields begin with a dot.
+    """
+
+    def __init__(self, oldest: int, version: int, since: Mapping[str, int], has_schema: bool = False) -> None:
+        self._has_schema = has_schema
+        self.dropped: set[str] = set()
+        self._oldest = oldest
+        self._version = version
+        self._since = since
+
+    def check(self, name: str, plain: object, missing: Mapping[str, int]) -> None:
+        """Check that a field can be dropped. `missing` maps the fields that the snapshot lacks to their versions.
+
+        Raises:
+            Unacceptable: the field holds data that a supported version still uses, or it appears to have been renamed.
+        """
+        if self._has_schema or plain is None or plain == []:
+            return
+        problem = f"has data in the field {name.lstrip('.')}, which the class lacks"
+        since = self._since.get(name, 1)
+        if self._oldest <= since:
+            raise Unacceptable(
+                f"{problem}; keep the field, move its data in migrate(), and remove it when oldest is above {since}"
+            )
+        for other, added in missing.items():
+            if added <= self._version:
+                raise Unacceptable(
+                    f"{problem}, and no field {other}; keep the old name, or mark the new field with Since"
+                )
+        self.dropped.add(name)
 
 
 class Misfit(PortableError):
@@ -83,6 +123,16 @@ class UnknownValue(Misfit):
         return f"{what}{self.where} is {self.value}, which this program does not know"
 
 
+class SharedObjects(Protocol):
+    """The table of shared objects in a snapshot that is being written; see `references.Rows`."""
+
+    shared: dict[int, Any]
+
+    def link(self, value: Any, kind: Any, encoding: Encoding) -> object: ...
+
+    def added(self, encoding: Encoding) -> list[Any]: ...
+
+
 @dataclass(frozen=True)
 class Encoding:
     """The options and state used while serializing or deserializing a value.
@@ -98,7 +148,8 @@ class Encoding:
         is_strict: whether to reject an instance of a subclass, such as a `StrEnum` member where a str belongs.
         is_lean: whether to omit every field that equals its default.
         has_unset: whether a pydantic model lists the fields that were not set explicitly.
-        rows, objects: the shared objects of the snapshot being written or read, respectively.
+        rows: the shared objects of the snapshot being written.
+        follow: returns the shared object for a link and its kind, in the snapshot being read.
         removed: checks snapshot fields that the class no longer has.
         choices: the alternatives chosen so far by recursive unions within one value.
         depth: the current nesting depth, counted only in types that allow unbounded nesting.
@@ -113,18 +164,18 @@ class Encoding:
     is_strict: bool = False
     is_lean: bool = False
     has_unset: bool = True
-    rows: Rows | None = None
-    objects: Objects | None = None
+    rows: SharedObjects | None = None
+    follow: Callable[[Any, Any, Encoding], Any] | None = None
     removed: RemovedFields | None = None
     choices: dict[object, object] | None = None
     depth: int = 0
 
-    @cached_property
+    @lockless_property
     def is_bounded(self) -> bool:
         """Whether to reject values that are expensive to process; true for requests, except in encoding 1."""
         return self.is_request and not self.is_first
 
-    @cached_property
+    @lockless_property
     def strict(self) -> Encoding:
         """This encoding with `is_strict` set."""
         return replace(self, is_strict=True)
@@ -141,7 +192,7 @@ class Encoding:
             raise Misfit(f"nested at most {self.max_depth} deep", value)
         raise Unacceptable(f"must be nested at most {self.max_depth} deep, and must not contain itself")
 
-    @cached_property
+    @lockless_property
     def _deeper(self) -> Encoding:
         return replace(self, depth=self.depth + 1)
 

@@ -1,21 +1,20 @@
-"""Exceptions in commands and alarms: which ones fail only that call, and how they are reported."""
+"""Commands and alarms that fail or are unknown: which ones fail only that call, and how they are reported."""
 
 from __future__ import annotations
 
 import errno
-from typing import TYPE_CHECKING
 
 from actors.log import logger
 from actors.logging.stack import raised_at
 from actors.text import text_of
 from raft.features import SCHEMA_LEVEL
 
-if TYPE_CHECKING:
-    from .machine import Machine
-
 MAX_LOGGED = 100
 
 _ENVIRONMENTAL = (MemoryError, OSError, ImportError, RecursionError, SystemError)
+
+MAX_NAMES = 100  # limits logging, since clients can invent names
+MAX_NAME_LENGTH = 100
 
 
 def is_environmental(error: Exception) -> bool:
@@ -51,7 +50,7 @@ class Failures:
         self.is_silent = False
         self._logged: set[tuple[str, str]] = set()
 
-    def add(self, machine: Machine, call: str, error: Exception) -> None:
+    def add(self, machine: str, call: str, error: Exception) -> None:
         self.count += 1
         trace = error.__traceback__
         while trace and trace.tb_next and trace.tb_frame.f_globals.get("__package__") == __package__:
@@ -65,6 +64,38 @@ class Failures:
             "the {} of {} failed and may have had partial effect: {}; this traceback is logged once; a fix that "
             "changes the outcome needs a new version of the machine, or replicas that replay the entry will diverge",
             call,
-            machine.name,
+            machine,
             self.last,
+        )
+
+
+# Logs commands that this class does not know, even though they claim to need only the active version.
+#
+# Another member may know such a command if someone changed its class without bumping the version. The replicas then
+# diverge with no other sign. A member must not stop because of this, because any client could send such a command.
+
+
+class UnknownCommandLog:
+    """Logs each unknown command once."""
+
+    def __init__(self, machine: str) -> None:
+        self._machine = machine
+        self._names: set[str] = set()
+
+    def met(self, request: bytes, version: int) -> None:
+        """Log the name of the command in an untrusted request, but not its arguments."""
+        call, bracket, _ = request.partition(b"(")
+        number, _, written = call.partition(b" ")
+        name = written[: MAX_NAME_LENGTH + 1].decode(errors="replace")
+        if not (bracket and number.isdigit() and name.isidentifier()) or len(name) > MAX_NAME_LENGTH:
+            return  # not a valid command for any class
+        if name in self._names or len(self._names) == MAX_NAMES:
+            return
+        self._names.add(name)
+        logger.error(
+            "{} does not know the command {} as it was sent for version {}, which is in force; if the class of another "
+            "member does, their states differ: run the same class on all members until the feature level is 6",
+            self._machine,
+            name,
+            version,
         )

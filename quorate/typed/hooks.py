@@ -3,30 +3,29 @@
 from __future__ import annotations
 
 from binascii import crc32
-from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Any
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import fields, is_dataclass
+from datetime import datetime
+from typing import Any
 
 from raft.errors import EntryTooLarge
 from raft.members.checksum_comparison import STATE
 
 from .bytecode import fingerprint, names_by_method
 from .checksums import by_field, difference, state_table
-from .difference import first_difference
 from .encoding import LEVEL, Unacceptable
 from .errors import WrongState
+from .in_force import SchemaInForce
 from .packing import pack_state, unpack_request, unpacker
-from .replica import HELPERS, Replica
+from .replica import HELPERS, Replica, Replicated
 from .schema import COMMANDS
-
-if TYPE_CHECKING:
-    from .in_force import SchemaInForce
-    from .machine import Machine
 
 
 class Hooks:
     """The value of a machine's `__quorate__` attribute."""
 
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, machine: Replicated) -> None:
         self._machine = machine
         self._replica = machine._inside
         self.name = machine.name
@@ -109,7 +108,7 @@ class Hooks:
         replica = self._replica
         was_first, replica.is_first = replica.is_first, level < LEVEL
         replica.level = level
-        return was_first and not replica.is_first and replica.now_ms > 0
+        return was_first and not replica.is_first and replica.wall.now_ms > 0
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
         """Return a checksum of the field names, and the state in a canonical form for comparing replicas."""
@@ -166,3 +165,58 @@ class Hooks:
         if self.schema.view is not machine._typed:
             return ""  # a restore resets the fields that are not in force
         return first_difference({name: getattr(machine, name) for name in machine._typed.attributes}, vars(copy))
+
+
+def first_difference(original: Mapping[str, Any], restored: Mapping[str, Any]) -> str:
+    """Describe the first field that differs; return "" if the two states are indistinguishable."""
+    copy_of: dict[int, int] = {}
+    original_of: dict[int, int] = {}
+    pending = deque((name, value, restored[name]) for name, value in original.items())
+    while pending:
+        path, one, other = pending.popleft()
+        if type(other) in (str, int, float, bytes) and type(other) in type(one).__mro__[1:] and one == other:
+            continue  # as documented, an instance of a subclass comes back as the plain value
+        if type(one) is not type(other):
+            return f"{path} is a {type(one).__name__}, and comes back as a {type(other).__name__}"
+        if _is_mutable(one):
+            if id(one) in copy_of or id(other) in original_of:
+                if copy_of.get(id(one)) != id(other):
+                    return f"{path} is shared with another field in only one of them"
+                continue
+            copy_of[id(one)], original_of[id(other)] = id(other), id(one)
+        mine, theirs = list(_contents(one)), list(_contents(other))
+        if _summary(one, mine) != _summary(other, theirs):
+            return f"{path} comes back with another value"
+        pending += [(path + step, item, copy) for (step, item), (_, copy) in zip(mine, theirs, strict=True)]
+    return ""
+
+
+def _is_mutable(value: Any) -> bool:
+    if is_dataclass(value):
+        parameters = value.__dataclass_params__  # type: ignore[union-attr]
+        return not (parameters.frozen and parameters.eq)
+    if hasattr(value, "model_fields_set"):
+        return not value.model_config.get("frozen")
+    return type(value) in (list, set, deque, dict, defaultdict, Counter, OrderedDict)
+
+
+def _contents(value: Any) -> Iterator[tuple[str, Any]]:
+    if is_dataclass(value):
+        yield from [(f".{field.name}", getattr(value, field.name)) for field in fields(value)]
+    elif hasattr(value, "model_fields_set"):
+        yield from [(f".{name}", getattr(value, name)) for name in type(value).model_fields]
+    elif isinstance(value, dict):
+        yield from [("[…]", each) for item in value.items() for each in item]
+    elif isinstance(value, (list, tuple, deque)):
+        yield from [("[…]", item) for item in value]
+
+
+def _summary(value: Any, contents: list[tuple[str, Any]]) -> object:
+    """Return the properties, other than its contents, by which a value is compared: length, time zone and so on."""
+    if isinstance(value, (set, frozenset)):
+        return len(value)  # unordered items cannot be paired
+    if isinstance(value, datetime):
+        return value.isoformat(), value.fold, value.tzname(), getattr(value.tzinfo, "key", None)
+    if contents or isinstance(value, (dict, list, tuple, deque)) or is_dataclass(value):
+        return len(contents), getattr(value, "model_fields_set", None)
+    return value if isinstance(value, int) else repr(value)

@@ -14,19 +14,17 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from actors.errors import SchemaDiffers
+from actors.runtime.forks import lockless_property
 
 from .compatibility import Compatibility
 from .encoding import Unacceptable
 from .packing import pack, pack_state, unpack_request, unpacker
 from .requests import MAX_COMMAND_VALUES, MAX_NAMES
 from .schema import COMMANDS, FIELDS, Key, Schema, difference, label
-
-if TYPE_CHECKING:
-    from .specification import Specification
+from .specification import Specification
 
 ADOPT, AMEND = "adopt", "amend"
 
@@ -42,6 +40,7 @@ class SchemaInForce:
         unused: the parts that no entry has used since they were added, each with the methods that would use it.
         announced: the commands whose calls may need something that only some members have.
         seen: the digests of the classes that the last `AMEND` entry accounts for.
+        own: the whole class.
         view: the class as far as it is in force.
         fit: how the class fits the schema; None without a schema.
         watched: the methods that must be passed to `admit` or `use` before they run.
@@ -54,7 +53,7 @@ class SchemaInForce:
         self.unused: dict[Key, list[str]] = {}
         self.announced: list[str] = []
         self.seen: list[bytes] = []
-        self.view = self._own = own
+        self.view = self.own = own
         self.fit: Compatibility | None = None
         self.watched: set[str] = set()
         self.accepts_any = False
@@ -71,7 +70,7 @@ class SchemaInForce:
 
     def restored(self, saved: list[Any] | None, version: int) -> SchemaInForce:
         """Return the state that `saved` describes; raise `SchemaDiffers` if the class does not fit it."""
-        other = SchemaInForce(self._own)
+        other = SchemaInForce(self.own)
         other.accepts_any = self.accepts_any
         if self.schema is None:
             other.view = self.view  # see `assume`
@@ -83,7 +82,7 @@ class SchemaInForce:
         return other
 
     def _compare(self, version: int) -> None:
-        schema, own = self.schema, self._own
+        schema, own = self.schema, self.own
         if schema is None:
             return
         self.fit = fit = Compatibility(schema, own.extraction, self.unused, version)
@@ -102,9 +101,9 @@ class SchemaInForce:
 
     def assume(self, plain: Any) -> None:
         """Act like an earlier class, if this one only adds to it, until the log has a schema."""
-        fit = Compatibility(Schema.of(plain), self._own.extraction, (), 1)
+        fit = Compatibility(Schema.of(plain), self.own.extraction, (), 1)
         if self.schema is None and not fit.problems:
-            self.view = self._own.restricted(fit)
+            self.view = self.own.restricted(fit)
 
     def foresee(self, payloads: Iterable[bytes]) -> None:
         """Assume the first schema in the stored log: the class that had it wrote the entries before it."""
@@ -174,7 +173,7 @@ class SchemaInForce:
         if (lacked := sorted(self.fit.missing.intersection(keys))) and not self.accepts_any:
             remedy = "keep it in the class" if lacked[0] in self.unused else _ROLL_BACK
             problem = f"{label(lacked[0])} is missing, but a call of {method} in the log has used it; {remedy}"
-            raise SchemaDiffers(self._own.machine.name, [problem])
+            raise SchemaDiffers(self.own.machine.name, [problem])
 
     # Changing the schema
 
@@ -199,15 +198,15 @@ class SchemaInForce:
         """The highest machine version that may take effect: `migrate` must find the new fields in force."""
         return 0 if self.schema is None else self.schema.version
 
-    @cached_property
+    @lockless_property
     def _digest(self) -> bytes:
-        own = self._own
+        own = self.own
         return hashlib.blake2b(own.machine.name.encode() + own.extraction.schema.unlabelled(), digest_size=16).digest()
 
     def wish(self) -> bytes:
         """Return what the leader must know about this class."""
         missing, affected = ([], []) if self.fit is None else (sorted(self.fit.missing), self.fit.affected_commands())
-        return pack([self.generation, self._digest, self._own.machine.version, missing, self._widened, affected])
+        return pack([self.generation, self._digest, self.own.machine.version, missing, self._widened, affected])
 
     def decide(self, wishes: Sequence[bytes], is_complete: bool, may_wait: bool) -> tuple[bytes, bool] | None:
         """Return the entry that the other members' wishes call for, if any, and whether it adopts this class.
@@ -237,7 +236,7 @@ class SchemaInForce:
 
     def adoption(self, used: list[Any]) -> bytes:
         """Return the entry that adopts this class."""
-        return pack_state([ADOPT, self.generation, self._own.extraction.schema.plain(), self._own.field_users, used])
+        return pack_state([ADOPT, self.generation, self.own.extraction.schema.plain(), self.own.field_users, used])
 
     def changed(self, payload: bytes, version: int) -> SchemaInForce:
         """Return the state after an entry that `decide` returned; this object if the entry is outdated.

@@ -21,8 +21,9 @@ from .packing import Refusal, pack, unpack, unpacker
 from .requests import error_of, head_of, without_result
 
 if TYPE_CHECKING:
-    from quorate.client.client_core import ClientCore
-    from quorate.client.kv_calls import AsyncKeyValueCalls
+    from quorate.client.connections.remote import RemoteLinks
+    from quorate.client.core import Core
+    from quorate.client.store.calls import AsyncKeyValueCalls
 
 WRONG_TYPE = "the result does not have the described type"
 
@@ -145,15 +146,15 @@ async def describe(client: AsyncKeyValueCalls, timeout: float, is_stale: bool = 
         Unavailable: no member answered in time.
     """
     return await client._dispatcher.call(
-        lambda core, deadline: _describe(cast("ClientCore", core), deadline, is_stale), timeout, is_read=True
+        lambda core, deadline: _describe(cast("Core[RemoteLinks]", core), deadline, is_stale), timeout, is_read=True
     )
 
 
-async def _describe(core: ClientCore, deadline: Deadline, is_stale: bool) -> DescribedMachine:
+async def _describe(core: Core[RemoteLinks], deadline: Deadline, is_stale: bool) -> DescribedMachine:
     async def ask(member: str | None) -> DescribedMachine | None:
         try:
             if is_stale:
-                answer = (await core.read_stale(DESCRIBE, deadline, member)).value
+                answer = (await core.read(DESCRIBE, deadline, STALE, member)).value
             else:
                 answer = await core.read(DESCRIBE, deadline, LINEARIZABLE, member)
             return DescribedMachine(next(unpacker([answer]), {}))
@@ -165,7 +166,7 @@ async def _describe(core: ClientCore, deadline: Deadline, is_stale: bool) -> Des
         raise _not_described(_NOT_TYPED, about.machine)
     if about.is_typed and (found := await ask(None)):
         return found
-    for each in await core.ask_each("status", None, Deadline(deadline.left_s / 2), True):
+    for each in await core.links.ask_each("status", None, Deadline(deadline.left_s / 2), True):
         status = each.value or {}
         if status.get("machine") and status["supported_level"] >= LEVEL and (found := await ask(status["id"])):
             return found

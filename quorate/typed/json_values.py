@@ -17,13 +17,12 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from .addresses import ADDRESSES, Address
 from .bounds import bounds_schema, check_bounds
 from .description import Type
 from .encoding import REQUEST_2, VALUE_2, Misfit, Unacceptable, UnknownValue
 from .kinds import Kind
 from .records import UNSET
-from .scalars import CONVERTED
+from .scalars import ADDRESSES, CONVERTED, Address
 from .type_names import canonical
 
 Schema = dict[str, Any]
@@ -59,6 +58,15 @@ class _Scalar(NamedTuple):
     write: Callable[[Any], Any] = lambda plain: plain
 
 
+class _Union(NamedTuple):
+    """What is worked out once for a union, rather than for each value."""
+
+    described: Type  # keeps its `id` in use
+    alternatives: dict[str, Type]
+    names: dict[str, str]  # by their tags in JSON; empty if values need no tag
+    verbatim: dict[type, str]  # the alternatives that need no translation, by their class
+
+
 def _read_int(number: float) -> int:
     if type(number) is float and not (number.is_integer() and abs(number) <= _MAX_EXACT):
         raise ValueError
@@ -75,6 +83,12 @@ def _write_float(number: float) -> float | str:
     if isinstance(number, int):
         return _write_int(number)
     return number if math.isfinite(number) else "NaN" if math.isnan(number) else f"{'-' * (number < 0)}Infinity"
+
+
+def _read_bytes(text: str) -> bytes:
+    if len(text) % 4 or not re.fullmatch("[A-Za-z0-9+/]*={0,2}", text):  # `_BASE64` takes memory for each repetition
+        raise ValueError
+    return base64.b64decode(text)
 
 
 def _write_bytes(data: bytes) -> str:
@@ -129,7 +143,7 @@ _SCALARS = {
         "a base64 string",
         "string",
         {"type": "string", "contentEncoding": "base64", "pattern": _BASE64},
-        base64.b64decode,
+        _read_bytes,
         _write_bytes,
     ),
     # Not the format "date-time", which requires a UTC offset.
@@ -173,6 +187,15 @@ class JsonTypes:
 
     def __init__(self, records: dict[str, dict[str, Any]]) -> None:
         self.records = records
+        self._unions: dict[int, _Union] = {}  # by the `id` of the type
+
+    def _union(self, type_: Type) -> _Union:
+        if id(type_) not in self._unions:
+            alternatives = _alternatives(type_)
+            names = {canonical(name): name for name in alternatives} if _needs_names(alternatives) else {}
+            verbatim = {cls: name for name, each in alternatives.items() for cls in _verbatim(each)}
+            self._unions[id(type_)] = _Union(type_, alternatives, names, verbatim)
+        return self._unions[id(type_)]
 
     # From JSON
 
@@ -205,7 +228,9 @@ class JsonTypes:
                     raise Unacceptable(f"must be a combination of the bits in {type_['bits']}")
                 return number
             case "list":
-                items = enumerate(_shaped(value, list))
+                if set(map(type, _shaped(value, list))) <= _verbatim(type_["of"]):
+                    return value
+                items = enumerate(value)
                 return [_at(f"[{index}]", self.read, type_["of"], item) for index, item in items]
             case "tuple":
                 if len(_shaped(value, list)) != len(type_["of"]):
@@ -234,7 +259,8 @@ class JsonTypes:
         for name, item in _shaped(value, dict).items():
             if name not in types:
                 raise Unacceptable(f"has no {name[:100]!r}; it takes {', '.join(types) or 'nothing'}")
-            plain[name] = _at(f".{name}", self.read, types[name], item)
+            is_nil = item is None and types[name]["type"] == "list"  # Go writes an empty slice as null
+            plain[name] = _at(f".{name}", self.read, types[name], [] if is_nil else item)
         for field in fields:
             if field["is_required"] and field["name"] not in plain:
                 raise Unacceptable("is missing").within(f".{field['name']}")
@@ -256,14 +282,15 @@ class JsonTypes:
         return [each for item in _shaped(pairs, list) for each in _at("[…]", self.read, pair, item)]
 
     def _read_union(self, type_: Type, value: Any) -> tuple[str, Any]:
-        alternatives = _alternatives(type_)
-        if _needs_names(alternatives):
-            names = {canonical(name): name for name in alternatives}
+        _, alternatives, names, verbatim = self._union(type_)
+        if names:
             if type(value) is not dict or len(value) != 1 or not value.keys() <= names.keys():
                 raise Unacceptable(f"must be an object with one key that names its type: {' or '.join(names)}")
             ((tag, item),) = value.items()
             return names[tag], _at(f".{tag}", self.read, alternatives[names[tag]], item)
-        problem: Misfit = Unacceptable(f"must be {' or '.join(map(self.text, alternatives.values()))}")
+        if type(value) in verbatim:
+            return verbatim[type(value)], value
+        problem: Misfit | None = None
         # A float comes last, because it also accepts integers and a few strings.
         for name, each in sorted(alternatives.items(), key=lambda item: item[1]["type"] == "float"):
             try:
@@ -271,7 +298,7 @@ class JsonTypes:
             except Misfit as misfit:
                 if _SHAPES[type(value)] in shapes(each):
                     problem = misfit
-        raise problem
+        raise problem or Unacceptable(f"must be {' or '.join(map(self.text, alternatives.values()))}")
 
     # To JSON
 
@@ -315,8 +342,9 @@ class JsonTypes:
             name = next((each for each in _WIDER.get(name, ()) if each in types), name)
         if name not in types:
             raise UnknownValue(name)
-        value, alternatives = self.write(types[name], plain), _alternatives(type_)
-        if not _needs_names(alternatives):
+        value = self.write(types[name], plain)
+        _, alternatives, names, _ = self._union(type_)
+        if not names:
             return value
         return {next(canonical(first) for first, each in alternatives.items() if each == types[name]): value}
 
@@ -419,6 +447,13 @@ def shapes(type_: Type) -> set[str]:
     return {_scalar(type_).shape}
 
 
+def _verbatim(type_: Type) -> set[type]:
+    """Return the classes whose values fit a type unchecked, and are the same in JSON and encoded."""
+    types = type_["of"].values() if type_["type"] == "union" and not type_["is_tagged"] else [type_]
+    found: set[type] = {cls for cls in (bool, int, str) if {"type": cls.__name__} in types}
+    return found if len(found) == len(types) else set()
+
+
 def _all_shapes(types: Iterable[Type]) -> list[str]:
     return [shape for each in types for shape in shapes(each)]
 
@@ -470,7 +505,7 @@ def _scalar(type_: Type) -> _Scalar:
 def _read_scalar(scalar: _Scalar, value: Any) -> Any:
     if scalar.read is float and type(value) is str and value in _NOT_FINITE:
         return _NOT_FINITE[value]
-    pattern = scalar.schema.get("pattern")
+    pattern = None if scalar.read is _read_bytes else scalar.schema.get("pattern")
     try:
         if _SHAPES[type(value)] == scalar.shape and (pattern is None or re.fullmatch(pattern, value)):
             return scalar.read(value)

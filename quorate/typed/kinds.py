@@ -113,8 +113,9 @@ class Kind:
 
     def end(self, collected: Any, encoding: Encoding) -> Any:
         """Build the value from the accumulator."""
-        (plain,) = collected
-        return self.read(plain, encoding)
+        if len(collected) != 1:
+            raise TypeError("the parts are those of a container")
+        return self.read(collected[0], encoding)
 
 
 class Composite(Kind):
@@ -140,8 +141,8 @@ class Composite(Kind):
         return taken if type(taken) is Link else self.write_inline(taken, encoding)
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        if type(plain) is Link and encoding.objects is not None:
-            return encoding.objects.follow(plain, self, encoding)
+        if type(plain) is Link and encoding.follow is not None:
+            return encoding.follow(plain, self, encoding)
         return self.read_inline(plain, encoding)
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:

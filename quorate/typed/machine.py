@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overl
 
 from raft.features import SCHEMA_LEVEL
 
-from .alarms import MAX_ALARMS, alarm_of
-from .description import DESCRIBE, DESCRIBE_STATE, description_of, state_description_of
+from .alarms import MAX_ALARMS
+from .description import DESCRIBE, DESCRIBE_STATE, state_description_of
 from .hooks import Hooks
 from .packing import pack
 from .records import initial
@@ -102,7 +102,7 @@ class Machine:
 
         Log time advances only with commands and alarms, so a query may see the time of the last command or alarm.
         """
-        return self._inside.now_ms
+        return self._inside.wall.now_ms
 
     @property
     def version_in_force(self) -> int:
@@ -126,10 +126,10 @@ class Machine:
             TypeError: the method does not take these arguments.
             OverflowError: a million alarms are already pending.
         """
-        inside, alarm = self._inside, alarm_of(self, method, args)
+        inside, alarm = self._inside, self._inside.alarm_of(self, method, args)
         if inside.level >= SCHEMA_LEVEL:  # a restore would take the mismatch for an edit, and refuse this very class
             self._typed.check_call(method.__name__, len(args))
-        due_ms = inside.now_ms + max(1, int(after_ms))
+        due_ms = inside.wall.now_ms + max(1, int(after_ms))
         # Cancel before rescheduling: `set` would keep the old arguments, which may be equal but differ in snapshots (1
         # and 1.0).
         if not inside.is_first and not inside.alarms.cancel(alarm) and len(inside.alarms) >= MAX_ALARMS:
@@ -138,7 +138,7 @@ class Machine:
 
     def cancel_alarm(self, method: Callable[[*Args], object], *args: *Args) -> bool:
         """Cancel an alarm and return whether it was pending."""
-        return self._inside.alarms.cancel(alarm_of(self, method, args))
+        return self._inside.alarms.cancel(self._inside.alarm_of(self, method, args))
 
     def migrate(self, before: int) -> None:
         """Override this to convert the state when the cluster moves from version `before` to `version_in_force`.
@@ -236,17 +236,18 @@ class Machine:
 
     def read(self, query: bytes) -> bytes:
         """Answer an encoded query."""
+        view = self._inside.schema.view
         if query == DESCRIBE:
-            return description_of(self._inside.schema.view, self._inside.version, self._inside.is_first)
+            return view.description(self._inside.version, self._inside.is_first)
         if query == DESCRIBE_STATE:
-            return state_description_of(self._inside.schema.view)
-        return self._typed.defaultdicts.answer(self, query)
+            return state_description_of(view.machine.version, view.fields.values(), view.alarm_kinds)
+        return self._inside.read(self, query)
 
     def watcher(self, query: bytes) -> Callable[[], bytes | None]:
         """Return a poll function for a blocking query: it returns the encoded result, or None if the query does."""
 
         def tell() -> bytes | None:
-            answer = self._typed.defaultdicts.answer(self, query)
+            answer = self._inside.read(self, query)
             return None if answer == _NOTHING else answer
 
         return tell
@@ -260,8 +261,8 @@ class Machine:
     def pass_time(self, now_ms: int) -> None:
         """Advance log time and fire the alarms that are due."""
         inside = self._inside
-        inside.now_ms = now_ms
-        inside.entries += 1
+        inside.wall.now_ms = now_ms
+        inside.wall.entries += 1
         alarms = inside.alarms
         while alarms.due_ms is not None and alarms.due_ms <= now_ms:
             inside.ring(self, alarms.take())

@@ -136,7 +136,7 @@ class Named(Composite):
             raise Misfit(self.text, plain)
         if encoding.removed is not None:
             for name in sorted(unknown - {*self.pending, *self.ignored}):  # the schema accounts for those
-                encoding.removed.check(f".{name}", plain[name], missing)
+                encoding.removed.check(f".{name}", plain[name], {field.name: field.since for field in missing})
 
 
 class Record(Named):

@@ -9,35 +9,42 @@ from binascii import crc32
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
-from functools import cache
-from typing import TYPE_CHECKING, Any
+from functools import cache, partial
+from typing import Any, ClassVar, Protocol
 
 from actors.errors import SchemaDiffers
 from actors.log import logger
 from raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
 
 from . import answers, snapshots
-from .alarms import TYPED, Alarm, Alarms, call_of, check_meaning, encode_again, method_of, signatures
+from .alarms import TYPED, Alarm, Alarms, call_of, check_meaning, encode_again, encode_call, method_of, signatures
 from .checksums import Checksums
+from .containers import PLAIN
 from .determinism import Watchdog
-from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit
+from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
 from .errors import Refused, WrongState
 from .failures import Failures, stops_member
 from .in_force import SchemaInForce
 from .packing import Refusal, pack, pack_refusal, unpack
 from .records import Field, Named, initial
 from .references import Rows, Survey
-from .removed import RemovedFields
 from .requests import Rejected, Requests, Shape
 from .schema import FIELDS, Key
+from .specification import Specification
 from .wall_time import WallTime
-
-if TYPE_CHECKING:
-    from .machine import Machine
-    from .specification import Specification
 
 HELPERS = ("now", "uuid", "random")
 _EXTENSIONS = frozenset(b"\xc7\xc8\xc9\xd4\xd5\xd6\xd7\xd8")  # the first byte of a refusal, or of a large int
+
+
+class Replicated(Protocol):
+    """What the runtime needs of a `Machine`."""
+
+    name: ClassVar[str]
+    oldest: ClassVar[int]
+    _typed: ClassVar[Specification]
+    _stops_on_error: ClassVar[bool]
+    _inside: Replica
 
 
 class Replica:
@@ -48,28 +55,25 @@ class Replica:
         made_by: the machine version that produced the state; None until one is known.
         is_first: whether the feature level still selects encoding 1, under which exceptions are not caught.
         level: the feature level at the entry that is being applied.
-        now_ms: the log time.
         skipped: the last command that was rejected as unknown while there was no schema.
         has_history: whether there is a command or a snapshot that a later class might have to read.
-        entries: the number of entries since the last `CLOCK` entry.
     """
 
     def __init__(self, specification: Specification) -> None:
         self.version: int = specification.machine.version
         self.schema = SchemaInForce(specification)
         self.checksums = Checksums(specification.machine.name)
-        self.wall = WallTime(self)
+        self.wall = WallTime()
         self.skipped = ""
         self.has_history = False
         self.made_by: int | None = None
         self.is_first = False
         self.level = FEATURE_LEVEL
-        self.now_ms = self.entries = 0
         self.alarms = Alarms()
         self.failures = Failures()
         self.watchdog = Watchdog()
 
-    def apply(self, machine: Machine, request: bytes) -> bytes:
+    def apply(self, machine: Replicated, request: bytes) -> bytes:
         """Run a command as the schema in force defines it, and record the outcome."""
         schema = self.schema
         if schema.watched and (name := _name_in(request)) in schema.watched:
@@ -92,7 +96,7 @@ class Replica:
         checksums.has_news = self.has_history = True
         return answer
 
-    def _unknown(self, machine: Machine, name: str, request: bytes) -> bytes | None:
+    def _unknown(self, machine: Replicated, name: str, request: bytes) -> bytes | None:
         schema = self.schema
         schema.rejected(name)
         if schema.schema is None and not self._needs_encoding_2(request):
@@ -107,7 +111,7 @@ class Replica:
                 return bool(self.schema.view.commands.parse(request, self.version, REQUEST_2))
         return False
 
-    def answer(self, machine: Machine, known: Requests, request: bytes) -> bytes:
+    def answer(self, machine: Replicated, known: Requests, request: bytes) -> bytes:
         """Run a command or a query, and return its encoded answer."""
         is_first = self.is_first and known.are_commands  # queries are not replicated, so they can always use encoding 2
         try:
@@ -122,7 +126,7 @@ class Replica:
                 if declared.name in self.watchdog.done or not known.are_commands:
                     result = declared.call(machine, *arguments)
                 else:
-                    with self.watchdog.watching(machine, declared.name):
+                    with self.watchdog.watching(machine.name, declared.name, self.failures.is_silent):
                         result = declared.call(machine, *arguments)
             except Refused as refusal:
                 return answers.refused(refusal, self._encoding(shape))
@@ -135,7 +139,7 @@ class Replica:
         except Exception as error:
             if not (known.are_commands and self._contains(machine, error)):
                 raise
-            self.failures.add(machine, f"command {declared.name}", error)
+            self.failures.add(machine.name, f"command {declared.name}", error)
             return answers.FAILED
 
     def _encoding(self, shape: Shape) -> Encoding:
@@ -144,26 +148,42 @@ class Replica:
         encoding = VALUE_1 if shape.is_first or (self.is_first and is_command) else _canonical(self.version)
         return encoding.strict if is_command and self.level < SCHEMA_LEVEL else encoding
 
-    def ring(self, machine: Machine, alarm: Alarm) -> None:
+    def read(self, machine: Replicated, query: bytes) -> bytes:
+        """Answer a query, and remove the keys that it adds to defaultdicts."""
+        own = machine._typed
+        return own.defaultdicts.answer(machine, partial(self.answer, known=own.queries, request=query))
+
+    def alarm_of(self, machine: Replicated, method: Any, args: tuple[Any, ...]) -> Alarm:
+        """Return the identity of a call; raise `TypeError` if other members could not make it."""
+        name = getattr(method, "__name__", "")
+        if getattr(method, "__self__", None) is not machine or not callable(getattr(type(machine), name, None)):
+            raise TypeError(f"{method!r} is not a method of this machine, so other members could not call it")
+        if self.level < SCHEMA_LEVEL and not PLAIN.issuperset(map(type, args)):
+            raise TypeError(
+                f"below feature level 6, an alarm's arguments must be None, bool, int, float, str or bytes: {name}"
+            )
+        return encode_call(self.schema, name, args)
+
+    def ring(self, machine: Replicated, alarm: Alarm) -> None:
         """Call the method of an alarm that is due."""
-        name, args = call_of(machine, alarm)
+        name, args = call_of(self.schema, alarm)
         if (stored := alarm.method.removesuffix(TYPED)) in self.schema.watched:
             self.schema.use(stored)
         method = getattr(machine, name)
         try:
-            with self.watchdog.watching(machine, name):
+            with self.watchdog.watching(machine.name, name, self.failures.is_silent):
                 method(*args)
         except Exception as error:
             if isinstance(error, Refused) and not self.is_first:
                 return
             if not self._contains(machine, error):
                 raise
-            self.failures.add(machine, f"alarm {name}", error)
+            self.failures.add(machine.name, f"alarm {name}", error)
 
-    def _contains(self, machine: Machine, error: Exception) -> bool:
+    def _contains(self, machine: Replicated, error: Exception) -> bool:
         return not (self.is_first or machine._stops_on_error or stops_member(error, self.level))
 
-    def change_schema(self, machine: Machine, payload: bytes) -> bool:
+    def change_schema(self, machine: Replicated, payload: bytes) -> bool:
         """Apply a `SCHEMA` entry; return whether to compact the log, which later classes may not replay."""
         before = self.schema
         try:
@@ -177,16 +197,15 @@ class Replica:
         is_first = before.schema is None and after.schema is not None
         if (is_first or after.view is not before.view) and self.alarms.has_typed():  # the fields in force identify them
             saved = [(due_ms, Alarm(method, args)) for due_ms, method, args in self.alarms.saved()]
-            calls = [(due_ms, (alarm, *call_of(machine, alarm))) for due_ms, alarm in saved]
-            self.schema = after
-            self.alarms = Alarms([(due_ms, encode_again(machine, *call)) for due_ms, call in calls])
+            calls = [(due_ms, (alarm, *call_of(before, alarm))) for due_ms, alarm in saved]
+            self.alarms = Alarms([(due_ms, encode_again(after, *call)) for due_ms, call in calls])
         self.schema = after
         if not (is_first or after.has_removed_from(before)):
             return False
         self.checksums.results.clear()  # classes that lacked a part could not compute them
         return self.has_history
 
-    def _activate(self, machine: Machine, activated: set[Key], after: SchemaInForce) -> None:
+    def _activate(self, machine: Replicated, activated: set[Key], after: SchemaInForce) -> None:
         """Reset the fields that come into force: only members that had them early have written them."""
         kinds = machine._typed.extraction.kinds
         if any(isinstance(kinds.get(owner, [None])[0], Named) for owner, _ in activated):
@@ -199,7 +218,7 @@ class Replica:
 
     # Snapshots
 
-    def snapshot(self, machine: Machine, is_exact: bool = True, is_trial: bool = False) -> Iterator[bytes]:
+    def snapshot(self, machine: Replicated, is_exact: bool = True, is_trial: bool = False) -> Iterator[bytes]:
         """Serialize the state. If `is_exact` is false, use the form that members compare to detect divergence.
 
         That form has no time zones and, outside recursive classes, no shared references. Correct replicas may differ in
@@ -207,17 +226,17 @@ class Replica:
         """
         specification, name = self.schema.view, type(machine).__name__
         values = {each: getattr(machine, field.attribute) for each, field in specification.fields.items()}
-        heading: dict[str, Any] = {"version": self.version, "now_ms": self.now_ms}
+        heading: dict[str, Any] = {"version": self.version, "now_ms": self.wall.now_ms}
         alarms = specification.alarms, self.alarms.saved()
         if is_trial and self.schema.schema is None:
-            _check_calls(machine, alarms[1])
+            _check_calls(self.schema, alarms[1])
         fields = specification.fields.values()
         if is_exact and self.wall.saved():
             heading["wall"] = self.wall.saved()
         if is_exact and self.schema.generation:
             heading |= {"schema": self.schema.saved(), "checksums": self.checksums.saved()}
             if methods := {method for _, method, _ in alarms[1]}:
-                heading["signatures"] = signatures(machine, methods)
+                heading["signatures"] = signatures(self.schema, methods)
         if self.is_first and not is_trial:
             kept = [each for each in fields if not each.may_be_omitted(VALUE_1) or values[each.name] != initial(each)]
             return snapshots.write(name, heading, [alarms, *[(each, values[each.name]) for each in kept]], VALUE_1)
@@ -235,18 +254,14 @@ class Replica:
         chunks = snapshots.write(name, heading, [alarms, *[(each, values[each.name]) for each in kept]], encoding)
         return snapshots.checked(name, chunks, survey)
 
-    def restore(self, machine: Machine, chunks: Iterable[bytes]) -> None:
+    def restore(self, machine: Replicated, chunks: Iterable[bytes]) -> None:
         """Restore the state from a snapshot. If this raises, the state is unchanged."""
         found, schema, heading = self._read(machine, chunks, None)
-        before, self.schema = self.schema, schema
-        try:
-            saved = [(due_ms, Alarm(*call)) for due_ms, *call in found.values.get(snapshots.ALARMS, ())]
-            alarms = Alarms([(due_ms, each) for due_ms, alarm in saved if (each := _restored(machine, alarm, heading))])
-        except ValueError:
-            self.schema = before
-            raise
+        saved = [(due_ms, Alarm(*call)) for due_ms, *call in found.values.get(snapshots.ALARMS, ())]
+        alarms = Alarms([(due_ms, each) for due_ms, alarm in saved if (each := _restored(schema, alarm, heading))])
+        self.schema = schema
         self.version = self.made_by = found.version
-        self.is_first, self.now_ms, self.alarms, self.has_history = found.is_first, found.now_ms, alarms, True
+        self.is_first, self.wall.now_ms, self.alarms, self.has_history = found.is_first, found.now_ms, alarms, True
         self.wall.restore(heading.get("wall"))
         self.checksums.restore(heading.get("checksums"))
         _set_fields(machine, found.values)
@@ -254,11 +269,11 @@ class Replica:
         if found.dropped:
             logger.warning("{} drops the data of fields that it no longer has: {}", name, ", ".join(found.dropped))
 
-    def _restore_fields(self, machine: Machine, chunks: Iterable[bytes], schema: SchemaInForce) -> None:
+    def _restore_fields(self, machine: Replicated, chunks: Iterable[bytes], schema: SchemaInForce) -> None:
         _set_fields(machine, self._read(machine, chunks, schema)[0].values)
 
     def _read(
-        self, machine: Machine, chunks: Iterable[bytes], schema: SchemaInForce | None
+        self, machine: Replicated, chunks: Iterable[bytes], schema: SchemaInForce | None
     ) -> tuple[snapshots.Contents, SchemaInForce, dict[str, Any]]:
         """Read a snapshot under a schema, or else under its own; return the contents, that schema and the header."""
         heading: dict[str, Any] = {}
@@ -292,37 +307,39 @@ def _name_in(request: bytes) -> str:
     return request[:256].partition(b"(")[0].partition(b" ")[2].decode(errors="replace")
 
 
-def _set_fields(machine: Machine, values: dict[str, Any]) -> None:
+def _set_fields(machine: Replicated, values: dict[str, Any]) -> None:
     for name, field in machine._typed.fields.items():
         vars(machine)[field.attribute] = values[name] if name in values else initial(field)
 
 
-def _check_calls(machine: Machine, saved: list[tuple[int, str, tuple[Any, ...]]]) -> None:
+def _check_calls(schema: SchemaInForce, saved: list[tuple[int, str, tuple[Any, ...]]]) -> None:
     """Raise `WrongState` if an alarm from below feature level 6 could not be restored at that level."""
     try:
         for method, count in {(method, len(args)) for _, method, args in saved if not method.endswith(TYPED)}:
-            machine._typed.check_call(method_of(machine, Alarm(method, ())), count)
+            schema.own.check_call(method_of(schema, Alarm(method, ())), count)
     except TypeError as error:
-        raise WrongState(f"{machine.name}: {error}; correct the class, or wait until the alarm is due") from None
+        raise WrongState(
+            f"{schema.own.machine.name}: {error}; correct the class, or wait until the alarm is due"
+        ) from None
 
 
-def _restored(machine: Machine, alarm: Alarm, heading: dict[str, Any]) -> Alarm | None:
+def _restored(schema: SchemaInForce, alarm: Alarm, heading: dict[str, Any]) -> Alarm | None:
     """Return a saved alarm as this class would set it. If it cannot, raise `ValueError`, unless that is accepted."""
-    name, cls = method_of(machine, alarm), machine._typed.machine
+    name, cls = method_of(schema, alarm), schema.own.machine
     problem = f"which {cls.__name__} does not define; keep the method"
     try:
         if hasattr(cls, name):
             problem = "whose arguments have changed; keep them until the alarm has fired, and add a new method"
             if before := heading.get("signatures", {}).get(alarm.method):
-                check_meaning(machine, alarm, before)
-            strict = replace(VALUE_2, removed=RemovedFields(machine.oldest, 1, {}))
-            _, args = call_of(machine, alarm, strict)
-            if machine._inside.schema.schema is not None:  # earlier releases set alarms without this check
-                machine._typed.check_call(name, len(args))
-            return encode_again(machine, alarm, name, args)
+                check_meaning(schema, alarm, before)
+            strict = replace(VALUE_2, removed=RemovedFields(cls.oldest, 1, {}))
+            _, args = call_of(schema, alarm, strict)
+            if schema.schema is not None:  # earlier releases set alarms without this check
+                schema.own.check_call(name, len(args))
+            return encode_again(schema, alarm, name, args)
     except (Misfit, ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
         pass
-    if machine._inside.schema.accepts_any:
+    if schema.accepts_any:
         return None
     raise _AlarmDiffers(cls.name, [f"an alarm in the snapshot calls {name}, {problem}"])
 

@@ -17,19 +17,17 @@ from datetime import date
 from enum import Flag
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from .containers import Items, Mapping, OneOf, OrNone, Row
 from .description import Describer
 from .encoding import LEAN, Misfit
 from .kinds import Kind
 from .packing import pack_state
-from .records import Models, Named, TypedDicts
+from .records import Field, Models, Named, TypedDicts
+from .requests import Declared
 from .scalars import Choice, Member, Plain
 from .type_names import canonical, written
-
-if TYPE_CHECKING:
-    from .specification import Specification
 
 FIELDS, COMMANDS = "fields", "commands"
 ALARM = "alarm "  # begins the name of an alarm's argument, which is state, and so is listed in `FIELDS`
@@ -106,8 +104,10 @@ class Schema(NamedTuple):
         found, pending = dict.fromkeys(first), deque(first)
         while pending:
             for part in self.parts[pending.popleft()].values():
-                pending += [owner for owner in dict.fromkeys(part.owners) if owner not in found]
-                found |= dict.fromkeys(part.owners)
+                for owner in part.owners:
+                    if owner not in found:
+                        found[owner] = None
+                        pending.append(owner)
         return found
 
 
@@ -128,23 +128,24 @@ class Extraction:
         kinds: the kinds behind each owner that is a type.
     """
 
-    def __init__(self, specification: Specification) -> None:
+    def __init__(
+        self, machine: Any, fields: Iterable[Field], commands: Iterable[Declared], alarms: dict[str, tuple[str, Kind]]
+    ) -> None:
         self.kinds: dict[str, list[Kind]] = {}
         self._parts: dict[str, dict[str, Part]] = {FIELDS: {}, COMMANDS: {}}
         self._labels: dict[object, str] = {}
-        machine = specification.machine
-        for each in specification.fields.values():
+        for each in fields:
             default = self._default(each.kind, each.default) if hasattr(machine, each.attribute) else OPTIONAL
             is_empty = default == self._default(each.kind, each.kind.empty)
             self._parts[FIELDS][each.name] = self.part(each.kind, OPTIONAL if is_empty else default, each.since)
-        for declared in specification.commands.declared.values():
+        for declared in commands:
             owner = f"{declared.stored_name}()"
             self._parts[COMMANDS][declared.stored_name] = Part("{}", [owner], OPTIONAL, declared.mark.since)
             own = self._parts[owner] = {RESULT: self.part(declared.result)}
             for one in declared.parameters:
                 default = None if one.is_required else self._default(one.kind, partial(getattr, one, "default"))
                 own[one.name] = self.part(one.kind, default, one.since)
-        for name, (_, kind) in specification.alarm_arguments.items():
+        for name, (_, kind) in alarms.items():
             self._parts[FIELDS][name] = self.part(kind, OPTIONAL)
         parts = {owner: dict(sorted(own.items())) for owner, own in sorted(self._parts.items())}
         self.schema = Schema(machine.version, machine.oldest, parts)

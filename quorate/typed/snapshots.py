@@ -14,13 +14,12 @@ from typing import Any, NamedTuple
 
 from raft.errors import PortableError
 
-from .encoding import VALUE_1, VALUE_2, Encoding, Misfit
+from .encoding import VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
 from .errors import WrongState
 from .kinds import Kind
 from .packing import Link, pack, pack_state, unpacker
 from .records import Field
 from .references import Objects, Survey, write_rows
-from .removed import RemovedFields
 
 BATCH_BYTES = 64 << 10  # takes about a millisecond
 FIRST_PARTS = 16
@@ -158,7 +157,7 @@ def read(
     since: Any = more.get("since", {})
     removed = RemovedFields(oldest, 0 if is_first else version, since, has_schema="schema" in more)
     objects = Objects()
-    encoding = replace(VALUE_1 if is_first else VALUE_2, objects=objects, removed=removed)
+    encoding = replace(VALUE_1 if is_first else VALUE_2, follow=objects.follow, removed=removed)
     collected: dict[str, Any] = {}
     values: dict[str, Any] = {}
     unknown: dict[str, Any] = {}
@@ -182,7 +181,7 @@ def read(
             objects.complete(encoding)
         name = "the state"
         for each, plain in unknown.items():
-            removed.check(each, plain, [field for field in fields.values() if field.name not in values])
+            removed.check(each, plain, {one.name: one.since for one in fields.values() if one.name not in values})
     except Misfit as misfit:
         raise UnreadableField(name, misfit.describe(name)) from None
     except (ArithmeticError, AttributeError, LookupError, TypeError) as error:

@@ -5,28 +5,26 @@ from __future__ import annotations
 import binascii
 import inspect
 from contextlib import suppress
-from functools import cache, cached_property, partial
-from typing import TYPE_CHECKING, Any, ClassVar, Final, get_origin
+from functools import cache, cached_property, lru_cache, partial
+from typing import Any, ClassVar, Final, get_origin
 
-from .annotations import Kinds, annotations_of, check_unique
+from .annotations import Kinds, annotations_of, check_constants, check_unique
 from .bytecode import ANYTHING, alarm_methods, names_by_method
-from .constants import check_constants
+from .compatibility import Compatibility
 from .containers import Mapping
 from .declarations import mark_of
 from .defaultdicts import DefaultDicts
+from .description import description_of
 from .encoding import VALUE_2, Misfit
 from .errors import InvalidMachine
+from .failures import UnknownCommandLog
 from .kinds import Kind, reachable
 from .packing import unpacker
 from .records import Field, Named, Record
 from .requests import Declared, Requests
 from .schema import ALARM, COMMANDS, FIELDS, OPTIONAL, VARYING, Extraction
 from .snapshots import ALARMS
-from .strangers import UnknownCommandLog
 from .type_names import written
-
-if TYPE_CHECKING:
-    from .compatibility import Compatibility
 
 _ALARMS = list[tuple[int, str, tuple[None | bool | int | float | str | bytes, ...]]]  # due time, method, args
 _WITHOUT_FIELDS = frozenset(("quorate.typed.machine", "builtins", "abc", "typing"))
@@ -112,7 +110,14 @@ class Specification:
     @cached_property
     def extraction(self) -> Extraction:
         """The class's schema."""
-        return Extraction(self)
+        return self._extract()
+
+    def _extract(self) -> Extraction:
+        return Extraction(self.machine, self.fields.values(), self.commands.declared.values(), self.alarm_arguments)
+
+    @lru_cache(maxsize=16)  # noqa: B019
+    def description(self, version: int, is_upgrading: bool) -> bytes:
+        return description_of(self.machine, self.calls.values(), version, is_upgrading)
 
     @cached_property
     def field_users(self) -> dict[str, list[str]]:
@@ -167,7 +172,7 @@ class Specification:
     @cache  # noqa: B019
     def signature(self, method: str) -> dict[str, tuple[str, Kind]]:
         """Return the canonical type and the kind of a method's named parameters. `Any` replaces an unusable type."""
-        found, extraction = {}, Extraction(self)  # a copy, because `part` adds to it
+        found, extraction = {}, self._extract()  # a copy, because `part` adds to it
         for at, each in enumerate(list(inspect.signature(getattr(self.machine, method)).parameters.values())[1:]):
             if each.kind >= each.VAR_POSITIONAL:
                 break

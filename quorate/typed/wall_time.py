@@ -8,11 +8,8 @@ from __future__ import annotations
 
 import hashlib
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from uuid import UUID
-
-if TYPE_CHECKING:
-    from .replica import Replica
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -20,8 +17,9 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 class WallTime:
     """Implements a machine's `now`, `uuid` and `random`. Until the log sets it, it starts at the Unix epoch."""
 
-    def __init__(self, replica: Replica) -> None:
-        self._replica = replica
+    def __init__(self) -> None:
+        self.now_ms = 0  # log time
+        self.entries = 0  # since the last `CLOCK` entry
         self._offset_ms = 0  # the wall clock minus log time
         self._floor_ms = 0  # how far earlier leaders' clocks got
         self._seed = b""
@@ -29,11 +27,11 @@ class WallTime:
 
     def saved(self) -> list[Any] | None:
         """Return the replicated state; None if the log has not set any."""
-        return [self._offset_ms, self._wall_ms, self._seed, self._replica.entries] if self._seed else None
+        return [self._offset_ms, self._wall_ms, self._seed, self.entries] if self._seed else None
 
     def restore(self, saved: list[Any] | None) -> None:
         """Continue from a snapshot."""
-        self._offset_ms, self._floor_ms, self._seed, self._replica.entries = saved or (0, 0, b"", 0)
+        self._offset_ms, self._floor_ms, self._seed, self.entries = saved or (0, 0, b"", 0)
         self._draws = (0, 0)
 
     def set(self, payload: bytes, stamp_ms: int) -> None:
@@ -42,7 +40,7 @@ class WallTime:
 
     @property
     def _wall_ms(self) -> int:
-        return max(self._floor_ms, self._replica.now_ms + self._offset_ms)
+        return max(self._floor_ms, self.now_ms + self._offset_ms)
 
     def now(self) -> datetime:
         return _EPOCH + timedelta(milliseconds=self._wall_ms)
@@ -54,6 +52,6 @@ class WallTime:
         return (int.from_bytes(self._draw()[:7]) >> 3) / (1 << 53)
 
     def _draw(self) -> bytes:
-        entry = self._replica.entries  # counted by entry, so that a class that draws more disturbs no later value
+        entry = self.entries  # counted by entry, so that a class that draws more disturbs no later value
         self._draws = entry, 1 + (self._draws[1] if self._draws[0] == entry else 0)
         return hashlib.blake2b(b"%b %d %d" % (self._seed, *self._draws), digest_size=16).digest()

@@ -161,6 +161,7 @@ class RaftActor:
         self._observer = observer
         self._now: "int | None" = None  # the time of the current batch
         self._alarm: "int | None" = None  # the deadline that the timer is set to
+        self.deadline: "int | None" = None  # when the next batch is due, which may be later
         # Pending proposals in log order, as (first index, index after the last, request, position of the first command
         # within the request).
         self._proposals: "list[tuple[int, int, Propose | ProposeAll, int]]" = []
@@ -287,7 +288,8 @@ class RaftActor:
             self._apply(ready.committed)
         if ready.restore is not None:
             self._restore(ready.restore)
-        self._show(ready.events)
+        if ready.events:
+            self._show(ready.events)
         return is_durable
 
     def abandon(self, reason: str) -> None:
@@ -463,6 +465,7 @@ class RaftActor:
         due = None if self._log_timer is None else self._log_timer.deadline(now)
         if due is not None and (deadline is None or due < deadline):
             deadline = due
+        self.deadline = deadline
         if deadline is not None and (self._alarm is None or deadline < self._alarm):
             self._alarm = deadline
             self._timer.set(deadline)

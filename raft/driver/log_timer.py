@@ -69,7 +69,7 @@ class LogTimer:
 
         Must be called at the end of each batch.
         """
-        deadline = self._due_ms(now)
+        deadline = None if self._node.leading is None else self._due_ms(now)
         for duty in self._duties:
             due_ms = duty.deadline(now)
             if due_ms is not None and (deadline is None or due_ms < deadline):

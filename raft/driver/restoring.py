@@ -5,6 +5,8 @@ that needs the state machine waits: the node applies nothing, serves no reads, t
 campaign. Each heartbeat response reports the progress to the leader.
 """
 
+from ..status import Restoring
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from ..node import Node
@@ -23,34 +25,6 @@ class MachineRestored:
 
     def __init__(self, error: "BaseException | None" = None) -> None:
         self.error = error
-
-
-class Restoring:
-    """The progress of restoring a state machine.
-
-    Args:
-        size_bytes: the size of the snapshot; None if unknown.
-
-    Attributes:
-        taken_bytes: how much of the content the state machine has consumed.
-    """
-
-    __slots__ = ("_size_bytes", "snapshot", "taken_bytes")
-
-    def __init__(self, snapshot: "Snapshot", size_bytes: "int | None" = None) -> None:
-        self.snapshot = snapshot
-        self.taken_bytes = 0
-        self._size_bytes = size_bytes or 0
-
-    @property
-    def size_bytes(self) -> int:
-        """The snapshot's size if known, and always above `taken_bytes`, since the restore is unfinished."""
-        return max(self._size_bytes, self.taken_bytes + 1)
-
-    @property
-    def tenths(self) -> int:
-        """How many tenths of the content the state machine has consumed."""
-        return 10 * self.taken_bytes // self.size_bytes
 
 
 class Restoration:

@@ -1,7 +1,10 @@
 """The actor as servers run it: with every optional feature. Boards build a bare `RaftActor` to save memory."""
 
-from ..errors import StateDiffers
+from ..changes import REMOVED
+from ..errors import OutcomeUnknown, ProposalRefused, StateDiffers
+from ..features import BASE_LEVEL
 from ..members.checksum_comparison import ChecksumComparison
+from ..members.first_level import holds_commands
 from ..members.leader_loss import FastFailover
 from ..members.machine_setup import MachineSetup
 from ..members.machine_versions import MachineVersions
@@ -10,16 +13,83 @@ from ..members.state_comparison import PROMPT_LEVEL, StateComparison
 from ..members.wall_clock import WallClock
 from ..node import Node
 from .actor import RaftActor
+from .requests import Backup
 from .restoring import Restoration
 from .snapshot_schedule import SnapshotScheduler
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from .requests import Propose, ProposeAll
+
 
 class SharingActor(RaftActor):
-    """An actor whose state machine other threads may read. It applies entries only while it holds `lock`, if any."""
+    """An actor whose state machine other threads may read. It applies entries only while it holds `lock`, if any.
+
+    It serves nothing but backups and removals while its cluster yields.
+    """
 
     def __init__(self, lock, *args, **features) -> None:
         super().__init__(*args, **features)
         self._lock = lock
+        self._held: "list[Propose | ProposeAll]" = []  # until a new cluster has its feature level
+
+    def _propose(self, proposal: "Propose | ProposeAll", now: int) -> None:
+        if self.node.yield_reason:
+            proposal.settle(ProposalRefused(self.node.yield_reason), None, 0, len(proposal.commands))
+        elif self._held or self._must_hold(now):
+            self._held.append(proposal)
+        else:
+            super()._propose(proposal, now)
+
+    def _must_hold(self, now: int) -> bool:
+        return self.node.configuration.feature_level == BASE_LEVEL and holds_commands(self.node, now)
+
+    def _release(self, now: int) -> None:
+        held, self._held = self._held, []
+        for proposal in held:
+            self._propose(proposal, now)
+
+    def on_drained(self) -> None:
+        """End the batch. Held proposals are appended first if they may be, and refused if it ends the leadership."""
+        if self._held and self._now is not None and not self._must_hold(self._now):
+            self._release(self._now)
+        super().on_drained()
+        if self._held and self.node.leading is None:
+            self._release(self.node.now)
+
+    def postpone_tick(self) -> bool:
+        """Set a leader's timer again if it has fired for a deadline that has moved; return whether it did.
+
+        Under load, each write moves the deadline of the commit notice, and a batch would find nothing to do.
+        """
+        if self.node.leading is None or self.deadline is None or self.deadline <= self._clock.now_ms():
+            return False
+        self._alarm = self.deadline
+        self._timer.set(self.deadline)
+        return True
+
+    def abandon(self, reason: str) -> None:
+        """Fail all pending requests when the node stops."""
+        super().abandon(reason)
+        held, self._held = self._held, []
+        for proposal in held:
+            proposal.settle(OutcomeUnknown(reason), None, 0, len(proposal.commands))
+
+    def _read(self, read, now: int) -> None:
+        if self.node.yield_reason and not isinstance(read, Backup):
+            read.reply(ProposalRefused(self.node.yield_reason), None)  # clients would retry a `ReadFailed`
+        else:
+            super()._read(read, now)
+
+    def _on_snapshot_saved(self, message, now: int) -> None:
+        assert self.snapshots is not None
+        self.snapshots.on_saved(message.snapshot, now)
+
+    def _on_change_membership(self, message, now: int) -> None:
+        if self.node.yield_reason and any(change.part != REMOVED for change in message.changes):
+            message.reply(ProposalRefused(self.node.yield_reason), None)  # a new voter could end the cause
+        else:
+            super()._on_change_membership(message, now)
 
     def _apply(self, entries) -> None:
         if self._lock is None:
@@ -30,10 +100,21 @@ class SharingActor(RaftActor):
             return
         is_complete = False
         try:
-            super()._apply(entries)
+            if len(entries) > 1 and hasattr(self._machine, "apply_puts"):
+                entries = self._apply_puts(entries)
+            if entries:
+                super()._apply(entries)
             is_complete = True
         finally:
             self._lock.end_change(is_complete)
+
+    def _apply_puts(self, entries):
+        """Apply the leading runs of puts at once, and return the other entries."""
+        replies = self._machine.apply_puts(entries)
+        if replies:
+            self._settle(entries[0].index, replies)
+            self.node.applied(entries[len(replies) - 1].index)
+        return entries[len(replies) :]
 
 
 class TypedActor(SharingActor):
@@ -57,7 +138,7 @@ class TypedActor(SharingActor):
             return False
         if not scheduler.is_last:
             scheduler.is_last, node.snapshots.goal = True, node.log.applied_index
-            self._alarm = self._clock.now_ms()
+            self._alarm = self.deadline = self._clock.now_ms()
             self._timer.set(self._alarm)
         newest = node.snapshots.newest
         return node.snapshots.is_due and (newest is None or newest.index < node.snapshots.goal)
@@ -81,7 +162,7 @@ class TypedActor(SharingActor):
 
 def server_actor(
     node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late, lock=None
-) -> RaftActor:
+) -> SharingActor:
     """Return an actor that uses these ports (see `ports.py`).
 
     `is_late` is described in `RaftActor`. `lock` guards a state machine that other threads read; the restorer must

@@ -16,12 +16,12 @@ from ..back_off import BackOff
 from ..errors import TransferRefused
 from ..quorum import reached
 from ..snapshots import PATIENCE
-from .actor import SnapshotSaved
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from ..leader import Leader
     from ..node import Node
+    from ..snapshot import Snapshot
 
 SHORT_STALL_DIVISOR = 4  # a stall shorter than election timeout / SHORT_STALL_DIVISOR goes unnoticed
 TAIL_DIVISOR = 4  # the tail of the log holds at most `snapshot_bytes` / TAIL_DIVISOR
@@ -57,7 +57,7 @@ class SnapshotScheduler:
         self.is_allowed = lambda is_extra: True
         self.is_last = False
         self.failure: "Exception | None" = None
-        self.handlers = {SnapshotSaved: self._on_saved, SnapshotAborted: self._on_failed}
+        self.handlers = {SnapshotAborted: self._on_failed}
         self._node = node
         self._machine = machine
         self._storage = storage
@@ -102,13 +102,13 @@ class SnapshotScheduler:
             self._content_bytes += len(chunk)
             yield chunk
 
-    def _on_saved(self, message: SnapshotSaved, now: int) -> None:
-        assert message.snapshot is not None, "only boards drop snapshots"
+    def on_saved(self, snapshot: "Snapshot | None", now: int) -> None:
+        assert snapshot is not None, "only boards drop snapshots"
         self._is_busy = False
         self.size_bytes = self._content_bytes
         self.failure = None
         self._retries = BackOff(self._node.config.election_timeout_ms)
-        self._node.snapshots.saved(message.snapshot)
+        self._node.snapshots.saved(snapshot)
         self._shorten_tail()
 
     def _shorten_tail(self) -> None:

@@ -53,13 +53,13 @@ from .observer import (
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from ..driver.restoring import Restoring
     from ..leadership_transfer import Transfer
     from ..membership import Configuration
     from ..messages import Message, VoteRequest
     from ..node import Node
     from ..ready import Write
     from ..snapshot import Download, Snapshot
+    from ..status import Restoring
     from .observer import Event
 
 

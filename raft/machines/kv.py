@@ -168,6 +168,18 @@ class KeyValue:
             self._leases.end_vacated()
         return result
 
+    def _can_put_all(self, count: int, size_bytes: int) -> bool:
+        """Whether `_put_all` may take these puts: they certainly fit, and concern no lease and no watcher."""
+        most_bytes = self._key_bytes + count * KEY_OVERHEAD_BYTES + size_bytes + _MAX_PUT_BYTES
+        return not (self._leases.by_id or self._history.index.watchers or 0 < self._quota_bytes < most_bytes)
+
+    def _put_all(self, pairs: "list[tuple[bytes, bytes]]") -> None:
+        """Store keys and values, as if each pair were a command."""
+        history, put = self._history, self._put
+        for key, value in pairs:
+            history.transaction = 0
+            put(key, value)
+
     def _apply_other(self, command: bytes) -> Result:
         if command and TRANSACTION <= command[0] <= REVOKE:
             return self._apply_counted(command)

@@ -2,7 +2,7 @@
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from .kv_watchers import Watcher
+    from .protocols import IndexedWatcher
 
 
 class WatchIndex:
@@ -13,19 +13,19 @@ class WatchIndex:
     """
 
     def __init__(self) -> None:
-        self.watchers: set[Watcher] = set()
-        self._by_key: dict[bytes, set[Watcher]] = {}
-        self._by_prefix: dict[bytes, set[Watcher]] = {}
+        self.watchers: set[IndexedWatcher] = set()
+        self._by_key: dict[bytes, set[IndexedWatcher]] = {}
+        self._by_prefix: dict[bytes, set[IndexedWatcher]] = {}
         self._lengths: dict[int, int] = {}  # the number of prefix watchers, by the length of their prefix
 
-    def add(self, watcher: "Watcher") -> None:
+    def add(self, watcher: "IndexedWatcher") -> None:
         key = watcher.key
         self.watchers.add(watcher)
         (self._by_prefix if watcher.is_prefix else self._by_key).setdefault(key, set()).add(watcher)
         if watcher.is_prefix:
             self._lengths[len(key)] = self._lengths.get(len(key), 0) + 1
 
-    def remove(self, watcher: "Watcher") -> None:
+    def remove(self, watcher: "IndexedWatcher") -> None:
         key = watcher.key
         self.watchers.remove(watcher)
         table = self._by_prefix if watcher.is_prefix else self._by_key
@@ -37,9 +37,9 @@ class WatchIndex:
             if not self._lengths[len(key)]:
                 del self._lengths[len(key)]
 
-    def matching(self, key: bytes) -> "list[Watcher]":
+    def matching(self, key: bytes) -> "list[IndexedWatcher]":
         """Return the watchers of a key and of its prefixes, with one lookup per distinct prefix length."""
-        found: list[Watcher] = []
+        found: list[IndexedWatcher] = []
         if key in self._by_key:
             found.extend(self._by_key[key])
         for length in self._lengths:

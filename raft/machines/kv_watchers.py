@@ -9,8 +9,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
-    from .kv import KeyValue
     from .kv_history import History, Record
+    from .protocols import WatchedStore
 
 
 class Watcher:
@@ -25,7 +25,7 @@ class Watcher:
         revision: the first revision of interest.
     """
 
-    def __init__(self, store: "KeyValue", key: bytes, flags: int, revision: int) -> None:
+    def __init__(self, store: "WatchedStore", key: bytes, flags: int, revision: int) -> None:
         self.key = key
         self.is_prefix = bool(flags & PREFIX)
         self._store = store

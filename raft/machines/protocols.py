@@ -181,3 +181,26 @@ class Hooks(Protocol):
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
         """Return a checksum of the field names, and the state in a canonical form for comparing replicas."""
+
+
+class IndexedWatcher(Protocol):
+    """What the store's history needs of a `kv_watchers.Watcher`."""
+
+    key: bytes
+    is_prefix: bool
+
+    def on_change(self, record: Any) -> None: ...
+
+    def on_checkpoint(self, history: Any) -> None: ...
+
+    def on_reset(self) -> None: ...
+
+
+class WatchedStore(Protocol):
+    """What a `kv_watchers.Watcher` needs of the store."""
+
+    @property
+    def history(self) -> Any: ...
+
+    @property
+    def has_uncounted_changes(self) -> bool: ...

@@ -1,4 +1,4 @@
-"""The names of the revoked client tokens: replicated state beside the sessions, for any state machine (ADR 66).
+"""The names of the revoked client tokens: replicated state beside the sessions, for any state machine (ADR 0012).
 
 A `TOKENS` command (see `session_commands.py`) has one byte for the operation, and then the name in ASCII. Every
 operation is idempotent, so it needs no session.

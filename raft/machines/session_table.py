@@ -248,6 +248,10 @@ class SessionTable:
         if session is not None:
             self._reply_bytes -= session.reply_bytes
 
+    def used_ms(self, id: int) -> "int | None":
+        """Return the log time of a session's last use; None if it is unknown."""
+        return self._sessions[id].used_ms if id in self._sessions else None
+
     def use(self, id: int, lowest: int, now_ms: int) -> "Session | None":
         """Return a session and record its use, or return None if it is unknown.
 
@@ -281,6 +285,20 @@ class SessionTable:
         if session.reply_bytes >= self._limits.session_reply_bytes and sequence > session.lowest:
             return Reply(FULL, self._limits.session_reply_bytes)
         return None
+
+    def keep_all(self, session: Session, sequences: range, reply: Reply) -> bool:
+        """Cache one reply for several commands, if all are new and no limit is reached; return whether it did."""
+        limits = self._limits
+        size_bytes = len(sequences) * (REPLY_OVERHEAD_BYTES + len(reply.value))  # type: ignore[arg-type]
+        if session.dropped or sequences[0] < session.lowest or sequences[-1] >= session.lowest + limits.window:
+            return False
+        free_bytes = min(limits.reply_bytes - self._reply_bytes, limits.session_reply_bytes - session.reply_bytes)
+        if size_bytes > free_bytes or not session.replies.keys().isdisjoint(sequences):
+            return False
+        session.replies.update(dict.fromkeys(sequences, reply))
+        session.reply_bytes += size_bytes
+        self._reply_bytes += size_bytes
+        return True
 
     def keep(self, session: Session, sequence: int, reply: Reply) -> None:
         """Cache the reply to an applied command."""

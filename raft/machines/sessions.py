@@ -5,12 +5,15 @@ before, under any leader, the wrapper returns the original reply, and the state 
 (thesis section 6.3). The decision depends only on replicated state, so it is the same on every member.
 """
 
+from raft.entries import COMMAND
 from raft.errors import ReadFailed
 from raft.features import BASE_LEVEL, FEATURE_LEVEL, SCHEMA_LEVEL
 from raft.members.state_comparison import PROMPT_LEVEL
 
 from . import result_codec, revocations, sections
 from .chunks import chunks_of
+from .kv import DONE, KeyValue, Result
+from .kv_commands import put_in
 from .machine_version import MachineVersion
 from .session_commands import (
     CHECK,
@@ -47,12 +50,11 @@ from .state_digest import StateDigest
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator, Sequence
     from typing import Any
 
     from raft.entries import Entry
 
-    from .kv import KeyValue
     from .protocols import ReadableMachine, Section, SnapshotMachine, StateMachine, TimedMachine
     from .session_commands import Command
 
@@ -176,6 +178,32 @@ class SessionMachine:
             table.keep(session, sequence, reply)
         return reply
 
+    def apply_puts(self, entries: "Sequence[Entry]") -> "list[Reply]":
+        """Apply the runs of puts with which these entries begin, exactly as `apply` would; return their replies.
+
+        The session and the limits are checked once per run. `apply` must get the next entry at once, if there is one.
+        """
+        store, table = self._machine, self._table
+        replies: list[Reply] = []
+        if type(store) is not KeyValue or self._level < FEATURE_LEVEL or self.skipped or not store._can_put_all(0, 0):
+            return replies
+        while len(replies) < len(entries):
+            first = entries[len(replies)]
+            numbers = numbers_in(first.data)
+            if numbers is None or (table.due_ms is not None and first.stamp_ms > table.due_ms):
+                break
+            id, sequence, lowest = numbers
+            pairs, size_bytes = _run_of_puts(entries[len(replies) :], id, sequence, lowest)
+            if len(pairs) < 2 or not store._can_put_all(len(pairs), size_bytes):
+                break
+            session, done = table.use(id, lowest, first.stamp_ms), self._encoded(Result(DONE))
+            if session is None or not table.keep_all(session, range(sequence, sequence + len(pairs)), done):
+                break
+            store.pass_time(first.stamp_ms)
+            store._put_all(pairs)
+            replies += [done] * len(pairs)
+        return replies
+
     @property
     def limits(self) -> SessionLimits:
         """The active session limits."""
@@ -185,6 +213,10 @@ class SessionMachine:
     def sessions(self) -> int:
         """The number of sessions."""
         return len(self._table)
+
+    def used_ms(self, id: int) -> "int | None":
+        """Return the log time of a session's last use; None if it is unknown."""
+        return self._table.used_ms(id)
 
     def follow_levels(self, level_at: "Callable[[int], int]") -> None:
         """Set the function that returns the feature level for an entry that is about to be applied."""
@@ -424,6 +456,23 @@ class SnapshotSessionMachine(SessionMachine):
         self.state.suspect()
         if self._use_level is not None:
             self._level = 0  # unknown, since the snapshot has set the machine's level
+
+
+def _run_of_puts(
+    entries: "Sequence[Entry]", id: int, sequence: int, lowest: int
+) -> "tuple[list[tuple[bytes, bytes]], int]":
+    """Return the keys and values of the leading puts that one session sent together, and a bound of their size."""
+    pairs, size_bytes, stamp_ms = [], 0, entries[0].stamp_ms
+    for entry in entries:
+        data = entry.data
+        is_next = entry.kind == COMMAND and entry.stamp_ms == stamp_ms and numbers_in(data) == (id, sequence, lowest)
+        pair = put_in(data[HEADER_BYTES:]) if is_next else None
+        if pair is None:
+            break
+        pairs.append(pair)
+        size_bytes += len(data)
+        sequence += 1
+    return pairs, size_bytes
 
 
 def _no_reads(query: object) -> None:

@@ -34,10 +34,12 @@ class StateDigest:
         snapshot: returns the current state as an iterable of bytes; None if the state cannot be compared.
 
     Attributes:
+        is_possible: whether the states of this machine can be compared.
         index: the log index of the last comparison, 0 for none.
         value: the digest, 64 bits; None until it is computed.
         every_entries: the number of entries between comparisons of a small state.
         every_ms: the same interval in milliseconds, while there are writes; 0 to compare by `every_entries` alone.
+        size_factor: stretches the comparison interval for a large state, to keep the cost per command fixed.
         is_cheap: returns whether a snapshot is quick to take. A slow one would stall all members at the same time.
         is_outdated: returns whether the comparison at a given entry and log time is too old to be worth computing.
         failures: returns how many exceptions the machine has caught.
@@ -47,9 +49,11 @@ class StateDigest:
     """
 
     def __init__(self, snapshot: "Callable[[], Iterable[bytes]] | None") -> None:
+        self.is_possible = snapshot is not None
         self.index = 0
         self.value: int | None = None
         self.every_entries = EVERY_ENTRIES
+        self.size_factor = 1
         self.every_ms = EVERY_MS
         self.is_cheap: Callable[[], bool] = _always
         self.is_outdated: Callable[[int, int], bool] = lambda index, stamp_ms: False
@@ -65,19 +69,9 @@ class StateDigest:
         self._expected: int | None = None
 
     @property
-    def is_possible(self) -> bool:
-        """Whether the states of this machine can be compared."""
-        return self._snapshot is not None
-
-    @property
     def is_running(self) -> bool:
         """Whether a digest is being computed."""
         return self._chunks is not None
-
-    @property
-    def size_factor(self) -> int:
-        """The factor that stretches the comparison interval for a large state, to keep the cost per command fixed."""
-        return self._size_bytes // EVERY_BYTES or 1
 
     @property
     def pause_entries(self) -> int:
@@ -109,6 +103,7 @@ class StateDigest:
         self.index = index
         self.value = self._expected = self._layout = self._chunks = None
         self._checksum = self._size_bytes = 0
+        self.size_factor = 1
         if self.suspect_index is not None and index > self.suspect_index:
             self.suspect_index = None
         if self._snapshot is not None:
@@ -131,6 +126,7 @@ class StateDigest:
             for chunk in chunks:
                 self._checksum = binascii.crc32(chunk, self._checksum)
                 self._size_bytes += len(chunk)
+                self.size_factor = self._size_bytes // EVERY_BYTES or 1
                 if self._size_bytes >= until:
                     self._chunks = chunks
                     return False

@@ -44,15 +44,6 @@ class Eligibility:
         if self._node.configuration.cluster:
             self.bootstrapper = None
 
-    def tick(self, now: int) -> None:
-        if self.bootstrapper is not None:
-            self.bootstrapper.tick(now)
-
-    @property
-    def deadline(self) -> "int | None":
-        """When `tick` is due next, in milliseconds, or None."""
-        return None if self.bootstrapper is None else self.bootstrapper.deadline
-
     @property
     def may_have_lost_disk(self) -> bool:
         """Whether this node may be a former member that lost its disk; if so, it must not vote (M12)."""

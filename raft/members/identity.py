@@ -5,7 +5,7 @@ node that returns under its old id with an empty disk has forgotten its votes an
 member (contract M6). A cluster gets a random id when its first leader binds the members to their incarnations, and a
 new id when it is recovered from quorum loss; from then on members of the old cluster are refused (M9).
 
-One rule decides which messages a node handles (`Identity.knows`, and docs/adr/0060 for why it is safe):
+One rule decides which messages a node handles (`Identity.knows`, and docs/adr/0005 for why it is safe):
 
 - A *response* counts towards a quorum, so its sender must be in the log's newest configuration.
 - A *request* is accepted from any node of the cluster, because the receiver's log may lack the entry that added the

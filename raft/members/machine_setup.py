@@ -22,9 +22,13 @@ class MachineSetup:
         self._is_first = False  # whether the log has no command, as of this term
         self._proposed: "bytes | None" = None  # the last command proposed in this term
         self._retry_ms = 0
+        self._done = (0, 0)  # the term and the feature level at which nothing was left to set up
 
     def deadline(self, now: int) -> "int | None":
         """Return when to propose a command; None if none is due or this node is not the leader."""
+        node = self._node
+        if node.leading is None or self._done == (node.term, node.features.level):
+            return None
         return None if self._command() is None else max(now, self._retry_ms)
 
     def settle(self, now: int) -> None:
@@ -47,6 +51,8 @@ class MachineSetup:
             self._term, self._is_first, self._proposed = node.term, True, None
         self._is_first = self._is_first and self._has_no_commands()
         command: "bytes | None" = self._setup(node.features.level, self._is_first)
+        if command is None and node.log.applied_index == node.log.last_index:
+            self._done = (node.term, node.features.level)
         return None if command == self._proposed else command
 
     def _has_no_commands(self) -> bool:

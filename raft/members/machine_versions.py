@@ -21,6 +21,13 @@ MAX_NAME_LENGTH = 255
 MAX_PAUSE = 8  # maximum time between polls, in election timeouts
 
 
+def other_replicas(node: "Node") -> "list[str]":
+    """Return the members that a leader polls about their state machines: the others that have one, and have joined."""
+    configuration = node.configuration
+    others = [one for one in configuration.members if one != node.id and one not in configuration.witnesses]
+    return [one for one in others if configuration.has_joined(one)]
+
+
 class MachineNote(Message):
     """Reports which versions of its state machine the sender supports.
 
@@ -72,7 +79,7 @@ class MachineVersions:
         self._compacted = 0  # index of the last version upgrade that the log was compacted to
 
     def _leave_old_versions(self) -> None:
-        """Take a snapshot, then compact away all entries from before the last version upgrade (see ADR 0051).
+        """Take a snapshot, then compact away all entries from before the last version upgrade (see ADR 0018).
 
         Later releases then need not support the earlier versions.
         """
@@ -119,7 +126,7 @@ class MachineVersions:
         self._notes = {}
         self._pause_ms = min(2 * self._pause_ms, MAX_PAUSE * node.config.election_timeout_ms)
         self._ask_ms = now + self._pause_ms
-        for member in self._others():
+        for member in other_replicas(node):
             if node.role.hears(member, now):  # type: ignore[attr-defined]  # it leads
                 node.outbox.send_in_term(member, self._note(True))
 
@@ -141,21 +148,12 @@ class MachineVersions:
             node.outbox.send_in_term(note.sender, self._note(False))
         elif node.leading is not None and self._term == node.term:
             self._notes[note.sender] = note
-            if all(member in self._notes for member in self._others()):
+            if all(member in self._notes for member in other_replicas(node)):
                 self._decide(now)
 
     def _note(self, asks: bool) -> MachineNote:
         node, version = self._node, self._version
         return MachineNote(node.id, node.term, self._name, version.oldest, version.newest, asks)
-
-    def _others(self) -> "list[str]":
-        """Return the other members that have a state machine."""
-        configuration = self._node.configuration
-        return [
-            member
-            for member in configuration.members
-            if member != self._node.id and member not in configuration.witnesses
-        ]
 
     def _decide(self, now: int) -> None:
         """Propose the highest version that all members support, unless it is already active.
@@ -165,7 +163,7 @@ class MachineVersions:
         Raises:
             MachineDiffers: this member runs a different state machine from the majority.
         """
-        version, others = self._version, self._others()
+        version, others = self._version, other_replicas(self._node)
         notes = [self._notes[member] for member in others if member in self._notes]
         alike = [note for note in notes if note.name == self._name]
         if not version.is_agreed:

@@ -35,7 +35,10 @@ class Removal:
 
     Attributes:
         was_notified: whether this node has ever accepted a `NotMember` response.
+        bound: the incarnation to which the last accepted response bound this node's id; 0 for none.
     """
+
+    bound = 0
 
     def __init__(self, node: "Node") -> None:
         self._node = node
@@ -105,6 +108,7 @@ class Removal:
             return
         was_removed = self.is_known
         self.was_notified = True
+        self.bound = message.bound
         self._told = max(self._told, entry)
         if node.role.name != "follower" or node.role.leader is not None or node.role.deadline is not None:
             node.become_follower(node.term, None, now, "it was removed")

@@ -9,7 +9,7 @@ from ..errors import ProposalRefused
 from ..features import SCHEMA_LEVEL
 from ..machines.session_commands import set_schema
 from ..messages import Message
-from .machine_versions import MAX_PAUSE
+from .machine_versions import MAX_PAUSE, other_replicas
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ class SchemaChanges:
             self._send(node.role.leader, b"")
         elif not self._decide(now):
             self._wishes = {}
-            for member in self._others():
+            for member in other_replicas(node):
                 if node.leading.hears(member, now):
                     self._send(member, b"")
 
@@ -103,7 +103,7 @@ class SchemaChanges:
         if node.leading is None:
             self._send(note.sender, self._hooks.schema.wish())
         elif note.wish:
-            if self.deadline(now) is not None and note.sender in self._others():
+            if self.deadline(now) is not None and note.sender in other_replicas(node):
                 self._wishes[note.sender] = note.wish
                 self._decide(now)
         else:
@@ -116,7 +116,7 @@ class SchemaChanges:
     def _decide(self, now: int) -> bool:
         """Propose the entry that the responses so far call for; return whether there was one."""
         node, machine = self._node, self._machine
-        others = self._others()
+        others = other_replicas(node)
         silent = [member for member in others if member not in self._wishes]
         is_replaying = any(node.role.hears(member, now) for member in silent)  # type: ignore[attr-defined]  # it leads
         grace_ms = (REPLAYING_GRACE if is_replaying else ABSENT_GRACE) * node.config.election_timeout_ms
@@ -136,10 +136,6 @@ class SchemaChanges:
         except ProposalRefused:
             pass  # the next poll comes soon
         return True
-
-    def _others(self) -> "list[str]":
-        configuration = self._node.configuration
-        return [one for one in configuration.members if one != self._node.id and one not in configuration.witnesses]
 
     def _send(self, member: "str | None", wish: bytes) -> None:
         assert member is not None

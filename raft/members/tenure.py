@@ -7,7 +7,7 @@ ordered as the log is, whatever the state machine and the feature level.
 A tenure is not a lease. It ends by the member's own clock, but another member's may begin before that.
 
 A restored cluster may repeat the indexes of an earlier restore, so it adds an offset to them, which is derived from the
-wall clock at the restore and stored in the cluster id (docs/adr/0064).
+wall clock at the restore and stored in the cluster id (docs/adr/0022).
 """
 
 from ..entries import NOOP
@@ -64,7 +64,7 @@ class Tenures:
         self._is_used = False  # whether a tenure has had that entry
 
     def update(self, now: int, has_jobs: bool) -> bool:
-        """Follow the node; call this after each batch.
+        """Follow the node; call this when its role or its contact changes, and while a leader has no tenure.
 
         Args:
             has_jobs: whether anything uses the tokens. If not, the tenures of one term share an entry and a token.
@@ -81,7 +81,7 @@ class Tenures:
             self._is_used = False
         if leader is None:
             return False
-        if node.transfer is not None:  # the successor may be elected at any moment
+        if node.transfer is not None or node.yield_reason:  # a successor may be elected at any moment
             self._end()
             return False
         expires_ms = leader.quorum_heard_ms(node.now) + leader.grace_ms

@@ -370,3 +370,43 @@ def test_stored_address_book_round_trips(remembered):
     assert address_file.decode(data[:-1]) is None
     assert address_file.decode(data[:16] + b"\xff" + data[17:]) is None
     assert address_file.decode(b"") is None
+
+
+def with_proven_b():
+    made = book(OLD)
+    hear(made, b="old b")
+    prove(made, b="old b")
+    return made
+
+
+@pytest.mark.contract("M21")
+def test_second_address_is_ignored_while_the_first_is_proven():
+    made = with_proven_b()
+
+    assert not made.hear("b", "copy", BOUND["b"], CLUSTER)
+
+    assert (made.hints("b"), made.doubted) == (["old b"], {"b"})
+    assert made.moved(lambda id: "copy").changes == []
+    made.proofs["b"].clear()  # the connection is lost
+    assert made.hear("b", "copy", BOUND["b"], CLUSTER)
+    assert made.hints("b") == ["copy", "old b"]
+
+
+@pytest.mark.contract("M21")
+@pytest.mark.parametrize("evidence", ["leads", "is_answer"])
+def test_leader_or_answer_to_a_probe_changes_a_proven_address(evidence):
+    made = with_proven_b()
+
+    assert made.hear("b", "new b", BOUND["b"], CLUSTER, **{evidence: True})
+
+    assert (made.hints("b")[0], made.doubted) == ("new b", set())
+
+
+@pytest.mark.contract("M21")
+def test_another_incarnation_is_not_taken_for_a_copy():
+    made = with_proven_b()
+
+    made.hear("b", "new b", 99, CLUSTER)
+
+    assert made.is_replaced("b")
+    assert (made.hints("b"), made.doubted) == (["old b"], set())

@@ -7,7 +7,7 @@ import gevent
 import pytest
 
 from actors import LocalCluster, OutcomeUnknown
-from actors.storage import background_sync, transfers
+from actors.storage import batches, transfers
 from actors.storage.directory import DirectoryStorage
 from actors.storage.policy import ALWAYS, NEVER
 from raft.driver.actor import DownloadChecked, Persisted, SpaceLeft, StorageBroke
@@ -104,7 +104,7 @@ def test_queued_writes_share_one_sync(storage, monkeypatch):
 
 @pytest.mark.contract("D1")
 def test_idle_node_records_its_durable_index(storage, monkeypatch):
-    monkeypatch.setattr(background_sync, "IDLE_US", 50_000)
+    monkeypatch.setattr(batches, "IDLE_US", 50_000)
     storage, mailbox = storage
     storage.write(append(1, 1))
     until(lambda: mailbox.persisted == [1])
@@ -273,8 +273,8 @@ def test_corrupt_download_is_dropped(storage):
     storage, mailbox = storage
     storage.receive_chunk(chunk(0, 100_000, content=CONTENT[::-1]))
     storage.receive_chunk(chunk(100_000, len(CONTENT)))
-    until(lambda: mailbox.checked == [False])
 
+    assert until(lambda: mailbox.checked) == [False]
     assert list(storage.directory.glob("*.part")) == []
     assert storage.load().download is None
 

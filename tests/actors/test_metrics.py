@@ -12,7 +12,7 @@ from gevent import socket
 import raft
 from actors import InvalidConfig, LocalCluster, Metrics
 from actors.metrics.catalogue import COUNTER, GAUGE, HISTOGRAM, METRICS
-from actors.metrics.disk import DiskMetrics
+from actors.metrics.metrics import DiskMetrics
 from actors.metrics.node import CAMPAIGN_LOST, LEADERSHIP_LOST, MAX_BATCHES, MESSAGE_REFUSED, NodeMetrics
 from actors.metrics.process import LoopMetrics
 from actors.metrics.prometheus import exposition

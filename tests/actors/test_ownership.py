@@ -10,11 +10,10 @@ from actors import DirectoryInTheWay, LocalCluster, Unavailable
 from actors.storage import first_limits
 from actors.storage.backup_file import FileIsThere, write_backup
 from actors.storage.bootstrap import import_snapshot
-from actors.storage.directory import DirectoryStorage
+from actors.storage.directory import DirectoryStorage, warn_if_exposed
 from actors.storage.ownership import check_may_begin, clear
 from actors.storage.policy import ALWAYS, NEVER
 from actors.storage.real_disk import DirectoryInUse, RealDisk
-from actors.storage.recovery_log import warn_if_exposed
 from raft.errors import InvalidConfig
 from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration

@@ -106,6 +106,8 @@ def test_member_reports_restore_progress_and_completes(on_disk, tmp_path):
         cluster.kill(away)
         for number in range(60):
             cluster.put(f"key {number}", b"%d" % number * 10_000, T)
+        # Until the others have stored their snapshots, the member could catch up from their logs.
+        until(lambda: all(each.raft.first_index > 20 for each in cluster.status() if each.running))
         for _ in ("it is sent a snapshot", "it starts from its own"):
             events.clear()
             cluster.restart(away)

@@ -15,7 +15,7 @@ from actors.debugging.loop_watch import COMPUTING, PAUSED, STARVED, WAITING, Pol
 
 # Runs a statement as a state machine's command, in a watched loop. Prints the stall; the log goes to stderr.
 WATCHED = """
-import ctypes, gevent, json, os, signal, sys, time
+import actors.log, ctypes, gevent, json, os, signal, sys, time
 from actors.debugging.loop_watch import LoopWatch
 from actors.machine import with_sessions
 from actors.machine_guard import MachineGuard
@@ -37,6 +37,7 @@ class Machine:
     def apply(self, command):
         exec(command)
 
+actors.log.is_direct = True  # `os._exit` flushes nothing
 machine = Machine()
 guard = MachineGuard("n1", machine, with_sessions(machine, SessionLimits()))
 watch = LoopWatch()

@@ -13,9 +13,8 @@ from actors.log import logger, loguru_logger, using_loguru
 from actors.runtime.loop import run
 from actors.tracing import member as limits
 from actors.tracing.client import ClientTracing
-from actors.tracing.commands import command_name
 from actors.tracing.context import CURRENT, TraceContext
-from actors.tracing.member import MemberTracing
+from actors.tracing.member import MemberTracing, command_name
 from actors.tracing.ports import TracedMachine
 from actors.tracing.sender import Reporting, Sender
 from actors.tracing.spans import Spans

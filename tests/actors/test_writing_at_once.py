@@ -9,8 +9,7 @@ import time
 import gevent
 import pytest
 
-from actors.storage.directory import DirectoryStorage
-from actors.storage.disk_latency import MAX_QUICK_WRITES, QUICK_S, QUICK_WRITES, STALL_S, DiskLatency
+from actors.storage.directory import MAX_QUICK_WRITES, QUICK_S, QUICK_WRITES, STALL_S, DirectoryStorage, DiskLatency
 from actors.storage.policy import ALWAYS, NEVER, SyncPolicy
 from actors.storage.space import SMALL_BYTES
 from raft.driver.actor import Persisted, StorageBroke
@@ -41,10 +40,10 @@ class Member:
 
         monkeypatch.setattr(os, "fdatasync", fdatasync)
         # The machine that runs this may be slow; what is slow here is what says so.
-        monkeypatch.setattr("actors.storage.disk_latency.QUICK_S", 0.3)
-        monkeypatch.setattr("actors.storage.disk_latency.ALONE_S", 0.5)
-        monkeypatch.setattr("actors.storage.disk_latency.STALL_S", 1.0)
-        monkeypatch.setattr("actors.storage.disk_latency.AVERAGED_WRITES", 1)  # so that one slow write is enough
+        monkeypatch.setattr("actors.storage.directory.QUICK_S", 0.3)
+        monkeypatch.setattr("actors.storage.directory.ALONE_S", 0.5)
+        monkeypatch.setattr("actors.storage.directory.STALL_S", 1.0)
+        monkeypatch.setattr("actors.storage.directory.AVERAGED_WRITES", 1)  # so that one slow write is enough
         self.storage = DirectoryStorage(folder, "n1", policy=policy, may_wait=may_wait)
         self.storage.load()
         self.storage.open(self)

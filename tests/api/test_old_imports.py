@@ -50,6 +50,29 @@ def test_old_import_works_in_a_fresh_interpreter(program, tmp_path):
     subprocess.run([sys.executable, "-c", program], cwd=tmp_path, check=True, timeout=60)
 
 
+@pytest.mark.system
+@pytest.mark.parametrize(
+    ("file", "program"),
+    [
+        ("storage/uploads.py", "from storage.uploads import OWN; assert not find_spec('storage.log')"),
+        ("later/storage.py", "from storage import OWN"),
+        ("later/storage/__init__.py", "import storage; storage.OWN"),
+        ("storage/data.txt", "from storage.log import Log"),
+    ],
+)
+def test_storage_steps_aside_for_a_programs_own_code(file, program, tmp_path):
+    (tmp_path / file).parent.mkdir(parents=True)
+    (tmp_path / file).write_text("OWN = True", encoding="utf-8")
+    path = [str(Path(__file__).parents[2]), "later"]
+    before = f"import sys; from importlib.util import find_spec; sys.path += {path}; "
+    subprocess.run([sys.executable, "-c", before + program], cwd=tmp_path, check=True, timeout=60)
+
+
+@pytest.mark.parametrize(("module", "name"), [("kv_types", "Item"), ("transactions", "Outcome"), ("watches", "Event")])
+def test_result_classes_are_where_the_pickles_of_0_2_expect_them(module, name):
+    assert getattr(import_module(f"quorate.client.{module}"), name) is getattr(import_module("quorate"), name)
+
+
 def test_unknown_names_are_still_errors():
     with pytest.raises(ModuleNotFoundError, match=r"actors\.nothing"):
         import_module("actors.nothing")

@@ -10,6 +10,7 @@ import actors
 import quorate
 import transport_zmq
 from quorate import recipes, typed
+from quorate.cli.main import PACKAGES
 from tests.api import stub
 
 
@@ -63,6 +64,33 @@ def test_unused_libraries_are_not_imported(tmp_path):
     program = "import sys, quorate; quorate.LocalCluster; assert not {'zmq', 'msgpack', 'click'} & set(sys.modules)"
 
     assert python(program, tmp_path) == []
+
+
+def test_member_for_threads_does_not_load_asyncio(tmp_path):
+    program = "import sys; from quorate import Machine, Member; assert 'asyncio' not in sys.modules"
+
+    assert python(program, tmp_path) == []
+
+
+@pytest.mark.parametrize(
+    ("program", "unneeded", "limit"),
+    [
+        ("from quorate import Member", ("micro", "quorate.typed", "quorate.cli."), 300),
+        (
+            "from quorate.cli.main import cli; cli.main(['put', '--help'], standalone_mode=False)",
+            ("micro", "quorate.client.client", "transport_zmq.wire", "raft.node"),
+            60,
+        ),
+    ],
+    ids=["Member", "put --help"],
+)
+def test_only_the_needed_modules_are_loaded(program, unneeded, limit, tmp_path):
+    listing = f"{program}; import sys; print(*sys.modules)"
+    ran = subprocess.run([sys.executable, "-c", listing], cwd=tmp_path, capture_output=True, text=True, check=True)
+
+    ours = [name for name in ran.stdout.splitlines()[-1].split() if name.partition(".")[0] in PACKAGES]
+    assert [name for name in ours if name.startswith(unneeded)] == []
+    assert 0 < len(ours) <= limit
 
 
 def test_entry_point_defers_heavy_imports(tmp_path):

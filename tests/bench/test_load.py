@@ -30,6 +30,7 @@ def test_every_command_is_applied_and_answered_once(in_flight):
 def test_load_continues_with_unknown_outcomes_after_leader_loss():
     answers = []
     with LocalCluster(3) as cluster:
+        cluster.put("first", "value", T)  # until a new cluster has its feature level, its leader appends no command
         cut_off = cluster.wait_for_leader(T)
         cluster.partition([cut_off])
 
@@ -37,7 +38,7 @@ def test_load_continues_with_unknown_outcomes_after_leader_loss():
 
         assert unknown == 20
         assert len(answers) == 100
-        assert len(cluster.machine(cluster.wait_for_leader(T))) == 80
+        assert len(cluster.machine(cluster.wait_for_leader(T))) == 1 + 80
 
 
 def test_permanent_error_stops_the_load_and_is_raised():

@@ -53,9 +53,12 @@ def test_embedded_members_are_measured_beside_each_installed_system():
     expected = [
         *((depth, {name} | library) for name in embedded.CLASSES for depth in found["embedded_unsynced"][name]),
         (found["embedded_writes"], {"Member"} | ({"etcd"} if etcd.is_installed() else set())),
+        (found["embedded_linearizable"], found["embedded_writes"]["systems"].keys()),
         (found["embedded_reads"], {"member.local", "Client"}),
     ]
-    assert [depth["outstanding"] for depth, _ in expected] == [1, 8, 1, 8, 1, 1]
+    assert [depth["outstanding"] for depth, _ in expected] == [1, 8, 1, 8, 1, 1, 1]
+    if library:
+        expected.append((found["embedded_blocking"], {"Member"} | library))
     for depth, systems in expected:
         assert depth["systems"].keys() == systems
         assert all(each["operations_per_second"] > 0 and not each["failed"] for each in depth["systems"].values())

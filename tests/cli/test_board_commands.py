@@ -328,7 +328,7 @@ def test_replace_changes_only_the_file_of_that_board(files):
 @pytest.mark.parametrize(
     ("path", "value", "why"),
     [
-        ("Watchdog", True, 'a/board.json: Watchdog is not a setting; did you mean "watchdog"?'),
+        ("Witness", True, 'a/board.json: Witness is not a setting; did you mean "witness"?'),
         ("id", "z", 'id must be "a"'),
         ("peers.b.key", "0" * 64, "a and b have different keys for each other"),
         ("peers.b.address", "udp://192.168.1.99:7400", "peers.b.address differs: udp://192.168.1.99:7400 on a but"),

@@ -155,3 +155,24 @@ def test_embedded_member_describes_its_machine(tmp_path):
     peer, endpoint = (f"127.0.0.1:{port}" for port in free_ports(2))
     with Member(Scheduler, name="n1", peers=f"n1={peer}", data_dir=tmp_path / "data", client_listen=endpoint):
         assert Shell("--endpoints", endpoint, "--timeout", "60")("call", "submit", "wash") == "null\n"
+
+
+def test_store_commands_work_beside_a_machine(serve):
+    _, shell = serve(machine=Words)
+    lease = shell("lease", "grant", "3600").strip()
+
+    for line in (
+        "cas --absent k 1",
+        "cas k 1 2",
+        f"put k 3 --lease {lease}",
+        "cas k 3 4 --keep-lease",
+        "put t 1 --ttl 3600",
+    ):
+        assert shell(*line.split()) == "ok\n"
+    assert "another value" in shell("cas", "k", "1", "5", code=1)
+    assert shell("get", "k") == shell("get", "k", "--consistency", "stale") == "4\n"
+    for line in ("list", f"show {lease}", f"keep-alive --once {lease}", f"revoke {lease}"):
+        shell("lease", *line.split())
+    shell("import", input=shell("export"))
+    for line in ("quota set none", "quota show", "state", "get --prefix t", "delete t", "put t 1", "delete --prefix t"):
+        shell(*line.split())

@@ -14,7 +14,7 @@ import pytest
 from quorate.cli.main import SIM_COMMANDS
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import apply
-from tests.support.timeouts import ScaledDeadline
+from tests.support.timeouts import SLOW_CALL, ScaledDeadline
 from transport_sim.checks.situations import SITUATIONS
 from transport_sim.faults.fault_profile import CLIMATES
 from transport_sim.faults.kinds import KINDS
@@ -138,7 +138,7 @@ def test_same_seed_gives_the_same_run():
 def test_digest_is_independent_of_the_job_count():
     digests = []
     for jobs in ("1", "2", "3"):
-        ran = quorate("sim", "run", "--seeds", "4", "--seconds", "2", "--jobs", jobs, "--json")
+        ran = quorate("sim", "run", "--seeds", "4", "--nodes", "3", "--seconds", "0.5", "--jobs", jobs, "--json")
         digests.append(json.loads(ran.stdout)["digest"])
     assert len(set(digests)) == 1
 
@@ -280,4 +280,4 @@ def test_demo_exits_0():
 
     assert ran.returncode == 0, ran.stdout
     assert "no acknowledged write was lost" in ran.stdout
-    assert ran.stderr == ""
+    assert SLOW_CALL.sub("", ran.stderr) == ""

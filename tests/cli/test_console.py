@@ -8,10 +8,10 @@ import pytest
 from click.testing import CliRunner
 
 import quorate.cli
-from quorate.cli.commands import status, tables
-from quorate.cli.console import plain_console
+from quorate.cli.commands import status
+from quorate.cli.console import plain_console, table_console
 from quorate.cli.main import cli
-from quorate.client.client_core import EndpointStatus
+from quorate.client.core import EndpointStatus
 
 AWKWARD = ["[2001:db8:100:a::1]:7101", "[bold]x[/bold]", "[/old]", "a\\[b]\\"]
 
@@ -23,7 +23,7 @@ def test_settings_table_shows_values_verbatim(text):
 
 @pytest.mark.parametrize("text", AWKWARD)
 def test_status_table_shows_endpoints_verbatim(text, capsys):
-    tables.console().print(status._report([EndpointStatus(text, None, "no connection")], cluster=False))
+    table_console().print(status._report([EndpointStatus(text, None, "no connection")], cluster=False))
 
     (row,) = [line for line in capsys.readouterr().out.splitlines() if "unreachable" in line]
     assert row.split()[1:3] == [text, "unreachable"]

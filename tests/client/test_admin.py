@@ -4,7 +4,6 @@ import time
 
 import pytest
 
-from actors.client import in_time
 from actors.storage.backup_file import BackupWriter
 from quorate import LEARNER, Change, Client, Config, InvalidChange, LocalCluster, UnknownNode
 from tests.support.front_ends import InAsyncio
@@ -74,7 +73,7 @@ def test_backup_from_another_thread_may_outlast_its_timeout(closing, tmp_path, m
     in_a_thread(lambda: client.put("key", "value", T))
     finish = BackupWriter.finish
     monkeypatch.setattr(BackupWriter, "finish", lambda writer: time.sleep(2.2) or finish(writer))
-    monkeypatch.setattr(in_time, "LATE_S", 0.0)
+    monkeypatch.setattr("quorate.client.dispatch.background.LATE_S", 0.0)
 
     result = in_a_thread(lambda: client.cluster.backup(tmp_path / "backup", 2.0))
 

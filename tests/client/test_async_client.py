@@ -33,7 +33,7 @@ def front(nodes, closing):
 
 
 def sessions_of(front):
-    return front.client._core._session
+    return front.client._core.session
 
 
 def restart(nodes):
@@ -47,7 +47,7 @@ def test_512_concurrent_calls_are_batched_and_each_applied_once(tmp_path, closin
     nodes = cluster(closing, tmp_path, machine=CountingStore)
     front = closing(InAsyncio(endpoints_of(nodes), machine=CountingStore))
     front.put("k", "0", T)
-    statistics = front.client._core._network.statistics
+    statistics = front.client._core.links._network.statistics
     before = statistics.frames_sent
 
     async def count():

@@ -10,7 +10,7 @@ from actors.errors import TakesNoSnapshots, Unavailable
 from actors.machine import with_sessions
 from actors.storage.backup_file import DamagedBackup, FileIsThere, opened_backup
 from quorate import AsyncClient, verify_backup
-from quorate.client import cluster_connections
+from quorate.client.connections import cluster as cluster_connections
 from raft.machines import kv_commands, kv_ranges
 from raft.machines.kv import KeyValue
 from raft.machines.session_table import SessionLimits

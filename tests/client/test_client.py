@@ -7,8 +7,8 @@ import gevent
 import pytest
 
 from actors.errors import Unavailable, UnknownNode
-from quorate.client import node_connection as link_module
-from quorate.client.cluster_connections import CONNECT_GRACE_S
+from quorate.client.connections import node as link_module
+from quorate.client.connections.cluster import CONNECT_GRACE_S
 from quorate.client.pipeline import MAX_IN_FLIGHT
 from raft.changes import LEARNER, Change
 from raft.driver.requests import LINEARIZABLE, Propose, Read, TransferLeadership
@@ -509,10 +509,10 @@ def test_expired_session_is_replaced(tmp_path, connect, closing, monkeypatch):
     nodes = cluster(closing, tmp_path, session_limits=SessionLimits(timeout_ms=200))
     client = connect(endpoints_of(nodes))
     client.put("k", "0")
-    session = client._core._session._session
+    session = client._core.session._session
     monkeypatch.setattr(session, "used_s", time.monotonic() + 1000)  # so that the client takes it for young
     gevent.sleep(0.5)
 
     client.put("k", "1")  # sent once, and so certainly not applied before
     assert client.get("k") == b"1"
-    assert client._core._session._session is not session
+    assert client._core.session._session is not session

@@ -7,7 +7,7 @@ import gevent
 import pytest
 
 from quorate import Client, InvalidConfig, Lock, Unavailable, UnknownNode
-from quorate.client import cluster_connections
+from quorate.client.connections import cluster as cluster_connections
 from tests.support.front_ends import FRONT_ENDS, InAsyncio
 from tests.support.keyring import Keyring
 from tests.support.served import TRIO, ServedNode, cluster, endpoints_of, leading, other_cluster

@@ -134,7 +134,7 @@ for point in itertools.count():
     if not with_handler_at(point, globals()[sys.argv[1]], lambda: client.put("key", "interrupted", 60)):
         break
     client.put("key", "after", 20)
-    if not client._dispatcher.here().is_direct:  # a new client has connections of its own again
+    if client._dispatcher.here().is_thread_safe:  # a new client has connections of its own again
         client.close()
         client, slowed_down = Client(), True
 print(point > 20, slowed_down)
@@ -192,7 +192,7 @@ def test_foreground_cluster_tells_a_signal_handler_to_use_the_background_thread(
 def test_cancelled_call_does_not_move_the_thread_to_the_shared_connections(client):
     with client.watch("key") as watch, pytest.raises(LookupError), gevent.Timeout(0.01, LookupError):
         watch.next(T)
-    assert client._dispatcher.here().is_direct
+    assert not client._dispatcher.here().is_thread_safe
 
 
 # Exit and garbage collection

@@ -7,6 +7,7 @@ import pytest
 
 from actors.errors import Unavailable
 from quorate.client.client import Client
+from quorate.client.pipeline import MAX_IN_FLIGHT
 from quorate.daemon.local_daemons import free_ports
 from tests.support.nodes import configuration_of, put
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
@@ -61,10 +62,28 @@ def test_full_pipeline_batch_is_sent_by_the_event_loop(client, monkeypatch):
     client.put("key", "value", 30.0)
     start, senders = client._core.links.start, []
     monkeypatch.setattr(
-        client._core._session, "_submit", lambda messages: senders.append(gevent.getcurrent()) or start(messages)
+        client._core.session, "_submit", lambda messages: senders.append(gevent.getcurrent()) or start(messages)
     )
 
     with client.pipeline() as pipeline:
         for _ in range(BATCH_ITEMS):
             pipeline.put("key", "value", 30.0)
         assert senders == [gevent.get_hub()]
+
+
+def test_pipeline_timeout_begins_when_the_caller_lets_the_request_be_sent(client):
+    with client.pipeline() as pipeline:
+        stored = pipeline.put("key", "value", 30.0)
+        stored.begun_s -= 60  # as if the caller had then read its input for a minute
+
+    assert stored.get() is None
+
+
+def test_one_slow_request_does_not_stall_a_full_pipeline(closing):
+    pipeline = closing(Client(f"127.0.0.1:{free_ports(1)[0]}")).pipeline()
+    slow = pipeline.get("key", 120.0)
+
+    for _ in range(MAX_IN_FLIGHT + 1):
+        pipeline.get("key", 1.0)
+
+    assert not slow.is_done

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.client.member_list import Contact, Discovery
-from quorate.client.node_connection import About
+from quorate.client.connections.member_list import Contact, Discovery
+from quorate.client.connections.node import About
 from raft.membership import MAX_MEMBERS
 
 pytestmark = pytest.mark.contract("C9")

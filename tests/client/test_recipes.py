@@ -5,7 +5,7 @@ import sys
 import gevent
 import pytest
 
-from quorate.client import lease_keepalive
+from quorate.client.store import lease_keepalive
 from quorate.recipes import Election, Lock, wait_queue
 from tests.support.children import PIPE, Child
 from tests.support.daemons import CHECKOUT

@@ -13,7 +13,7 @@ from transport_zmq import AnotherCluster, Client
 @pytest.mark.contract("M14")
 def test_client_reports_that_its_cluster_was_replaced(tmp_path, closing, monkeypatch):
     """Most of its endpoints may lead nowhere for ever."""
-    monkeypatch.setattr("quorate.client.cluster_connections.REPLACED_S", 0.5)
+    monkeypatch.setattr("quorate.client.connections.cluster.REPLACED_S", 0.5)
     (own,) = cluster(closing, tmp_path, ids=("n1",))
     place = own.port.address
     silent = [closing(socket.socket()) for _ in range(2)]  # nobody listens there, and nobody else can

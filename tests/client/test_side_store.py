@@ -103,5 +103,5 @@ def test_only_an_admin_sets_the_quota_of_the_store_beside_a_machine(tmp_path, cl
     with pytest.raises(Unauthorized):
         alice.cluster.set_quota(None, T)
     with pytest.raises(Unauthorized):
-        alice._core._client.call(lambda reply: Propose(sessionless, reply), T)
+        alice._core.requester.call(lambda reply: Propose(sessionless, reply), T)
     assert alice.usage(T).quota == kv_quota.DEFAULT_BYTES

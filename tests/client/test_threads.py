@@ -6,12 +6,11 @@ import threading
 import gevent
 import pytest
 
-from actors.client import in_time
 from actors.errors import Unavailable
 from actors.runtime import background
 from actors.runtime.gevent_actor import GeventFuture
 from quorate.client import client as client_module
-from quorate.client.client_core import ClientCore
+from quorate.client.core import Core
 from quorate.recipes import Barrier, Election, Lock
 from tests.support.leaks import no_descriptor_leaked, open_descriptors
 from tests.support.threads import directly, in_a_thread, in_threads
@@ -135,15 +134,15 @@ def test_interrupted_call_on_shared_connections_is_cancelled(client, monkeypatch
         asked.append(request)
         return GeventFuture()
 
-    monkeypatch.setattr(shared.core._session, "_submit", lambda messages: False)
-    monkeypatch.setattr(shared.core._client, "_submit", lose)
+    monkeypatch.setattr(shared.core.session, "_submit", lambda messages: False)
+    monkeypatch.setattr(shared.core.requester, "_submit", lose)
     monkeypatch.setattr(client._dispatcher, "here", lambda: shared)
     putting = gevent.spawn(client.put, "key", "value", 10 * T)
     until(lambda: asked)
 
     putting.kill()
 
-    until(lambda: not shared.core._session._session._pending)
+    until(lambda: not shared.core.session._session._pending)
 
 
 def test_watch_can_be_passed_between_threads(client):
@@ -199,13 +198,13 @@ def test_any_thread_can_close_a_client(endpoints):
 def test_a_client_may_be_closed_while_another_thread_connects(client, monkeypatch):
     made = []
 
-    class Interrupted(ClientCore):
+    class Interrupted(Core):
         def __init__(self, *arguments):
             super().__init__(*arguments)
             made.append(self)
             client.close()
 
-    monkeypatch.setattr(client_module, "ClientCore", Interrupted)
+    monkeypatch.setattr(client_module, "Core", Interrupted)
     assert isinstance(in_a_thread(lambda: client.get("key", T)), ClientClosed)
     assert [core.closed for core in made] == [True]
 
@@ -248,7 +247,7 @@ def test_greenlets_run_while_their_thread_waits_for_the_background_thread(client
 
 
 def test_calls_time_out_while_the_background_thread_is_blocked(client, monkeypatch):
-    monkeypatch.setattr(in_time, "LATE_S", 0.1)
+    monkeypatch.setattr("quorate.client.dispatch.background.LATE_S", 0.1)
     goes_on = threading.Event()
     assert in_a_thread(lambda: client.put("key", "1", T)) is None
     background.spawn(goes_on.wait)

@@ -6,8 +6,8 @@ import gevent
 import pytest
 
 from actors.errors import Compacted, NodeStopped, NotWatchable
-from quorate.client import node_connection as link_module
-from quorate.client.watches import Event
+from quorate.client.connections import node as link_module
+from quorate.client.store.watches import Event
 from raft.errors import InvalidConfig
 from raft.machines import kv_history, result_codec
 from raft.machines.kv_commands import OutOfBounds

@@ -7,7 +7,6 @@ import gevent
 import pytest
 
 from actors import ClusterClosed, InvalidConfig, LocalCluster, OutcomeUnknown, Unavailable
-from actors.client import in_time
 from quorate.recipes import Lock
 from tests.support.forked import in_a_fork
 from tests.support.threads import in_a_thread, in_threads
@@ -66,7 +65,7 @@ def test_errors_reach_the_caller(cluster):
 
 
 def test_calls_keep_their_timeouts_while_a_state_machine_hangs(monkeypatch):
-    monkeypatch.setattr(in_time, "LATE_S", 0.2)
+    monkeypatch.setattr("quorate.client.dispatch.background.LATE_S", 0.2)
     goes_on, applied = threading.Event(), []
 
     class Machine:

@@ -15,7 +15,7 @@ def test_idle_leader_runs_one_batch_per_heartbeat_round(cluster):
     until(lambda: level(cluster))
     leader = leader_of(cluster)
     turns = []
-    leader.on_turn = lambda: turns.append(leader._node.leading.round)
+    leader.signals.batch.add(lambda: turns.append(leader._node.leading.round))
 
     def is_idle():
         turns.clear()

@@ -15,7 +15,7 @@ from actors import LocalCluster
 from actors.runtime import sigint
 from actors.runtime.default_loop import GEVENT
 from actors.runtime.loop import run
-from tests.support.timeouts import ScaledDeadline
+from tests.support.timeouts import SLOW_CALL, ScaledDeadline
 from tests.support.waiting import T
 
 pytestmark = pytest.mark.system
@@ -154,7 +154,7 @@ class Program:
             said, errors = self.process.communicate(timeout=60)
         finally:
             self.process.kill()
-        return said.split(), errors, self.process.returncode
+        return said.split(), SLOW_CALL.sub("", errors), self.process.returncode
 
 
 def test_interrupt_reaches_the_program_but_not_the_nodes():

@@ -13,8 +13,8 @@ from actors.storage import bootstrap
 from actors.storage.new_cluster import EPOCH_S, MachineFailed
 from actors.storage.real_disk import DirectoryInUse
 from actors.storage.survivor import recover
-from quorate.client import watches
-from quorate.client.watches import RestoreDetector, Watch
+from quorate.client.store import watches
+from quorate.client.store.watches import RestoreDetector, Watch
 from quorate.recipes import Lock
 from raft.members.recovery import SKIPPED
 from tests.support.waiting import T

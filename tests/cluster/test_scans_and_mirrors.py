@@ -5,7 +5,7 @@ import pytest
 
 from actors.errors import ClusterClosed, Compacted, Unavailable
 from quorate import Event, LocalCluster, OutOfBounds
-from quorate.client import mirrors
+from quorate.client.store import mirrors
 from raft.machines import kv_history
 from tests.support.waiting import T
 

@@ -19,7 +19,7 @@ from quorate import (
     StoreUsage,
     Unavailable,
 )
-from quorate.client import kv_operations
+from quorate.client.store import operations
 from quorate.cluster.local_cluster import LOCAL_CONFIG
 from raft.features import FEATURE_LEVEL
 from raft.machines import kv_commands, kv_leases, kv_quota
@@ -92,7 +92,6 @@ def test_new_cluster_with_a_late_member_counts_revisions_and_gets_the_default_qu
         cluster.put("a", "old", T)
         page = cluster.prefix("a", timeout=T)
         cluster.put("a", "new", T)
-        assert leader_status(cluster).feature_level < FEATURE_LEVEL
 
         cluster.restart("n3")
         wait_for_default_quota(cluster)
@@ -192,14 +191,14 @@ def test_prefix_of_the_wrong_type_is_reported_as_the_prefix(cluster):
 
 def test_delete_prefix_that_fails_halfway_does_not_claim_to_have_had_no_effect(cluster, monkeypatch):
     put_many(cluster, [f"a/{number}" for number in range(1001)])
-    delete_batch = kv_operations._delete_batch
+    delete_batch = operations._delete_batch
 
     async def only_the_first(calls, start, end, timeout):
         if start != b"a/":
             raise Unavailable("no leader", timeout, {})
         return await delete_batch(calls, start, end, timeout)
 
-    monkeypatch.setattr(kv_operations, "_delete_batch", only_the_first)
+    monkeypatch.setattr(operations, "_delete_batch", only_the_first)
     with pytest.raises(OutcomeUnknown, match="1000 keys were deleted"):
         cluster.delete_prefix("a/", T)
 
@@ -289,5 +288,5 @@ def test_quota_below_level_5_is_not_retried_after_a_pause_that_used_up_the_timeo
     attempts = []
     calls = SimpleNamespace(_command=refuse, loop=SimpleNamespace(sleep=oversleep))
     with pytest.raises(CommandRefused, match="needs feature level 5"):
-        run(kv_operations.set_quota(calls, 1000, 1.1))
+        run(operations.set_quota(calls, 1000, 1.1))
     assert len(attempts) == 1

@@ -4,7 +4,7 @@ import gevent
 import pytest
 
 from actors import LocalCluster, Metrics
-from actors.metrics.commands import MAX_NAMES, OTHER
+from actors.metrics.node import MAX_NAMES, OTHER
 from quorate import CommandFailed, InvalidConfig, Machine, WrongMachine, command
 from tests.support.metrics import parsed, value
 from tests.support.waiting import T, until

@@ -3,8 +3,9 @@
 from functools import cached_property
 
 from actors.runtime.default_loop import GEVENT
-from quorate.client.dispatch import Dispatcher, Runner
-from quorate.client.kv_calls import AsyncKeyValueCalls, KeyValueCalls
+from quorate.client.dispatch import Dispatcher
+from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
+from raft.driver.requests import STALE
 
 
 class BlockingClient(KeyValueCalls):
@@ -12,7 +13,7 @@ class BlockingClient(KeyValueCalls):
 
     @cached_property
     def _async(self):
-        return AsyncKeyValueCalls(Dispatcher(Runner(_Core(self))), GEVENT)
+        return AsyncKeyValueCalls(Dispatcher(_Core(self)), GEVENT)
 
 
 class _Core:
@@ -22,11 +23,10 @@ class _Core:
     def check_open(self):
         pass
 
-    async def propose(self, command, deadline, session, store):
-        return self._client.propose(command, deadline.timeout_s)
+    async def propose(self, command, deadline, session):
+        return self._client.propose(bytes(command), deadline.timeout_s)
 
-    async def read(self, query, deadline, consistency, node, store):
-        return self._client.read(query, deadline.timeout_s, consistency=consistency)
-
-    async def read_stale(self, query, deadline, node, store):
-        return self._client.read_stale(query, deadline.timeout_s, node=node)
+    async def read(self, query, deadline, consistency, node):
+        if consistency == STALE:
+            return self._client.read_stale(bytes(query), deadline.timeout_s, node=node)
+        return self._client.read(bytes(query), deadline.timeout_s, consistency=consistency)

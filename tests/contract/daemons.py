@@ -118,13 +118,13 @@ class DaemonCluster(RealTime, Cluster):
         return self._client_of_all
 
     def open_session(self):
-        return open_session(self._admin._core._client)
+        return open_session(self._admin._core.requester)
 
     def apply_in_session(self, session, sequence, command):
-        return apply_in_session(self._admin._core._client, session, sequence, command)
+        return apply_in_session(self._admin._core.requester, session, sequence, command)
 
     def close_session(self, session):
-        close_session(self._admin._core._client, session)
+        close_session(self._admin._core.requester, session)
 
     # Members
 

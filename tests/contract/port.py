@@ -121,7 +121,7 @@ class Cluster(ABC):
 
     @abstractmethod
     def client(self):
-        """A new client: an `quorate.client.kv_calls.KeyValueCalls` whose `read` and `read_stale` can be told a node."""
+        """A new client: a `KeyValueCalls` whose `read` and `read_stale` can be told a node."""
 
     @abstractmethod
     def open_session(self) -> int:

@@ -33,6 +33,7 @@ from tests.contract.blocking_client import BlockingClient
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, Cluster, Seen, T, told
 from tests.support.machines import CountingStore
 from transport_sim import cluster as simulated
+from transport_sim.checks.machine_conditions import check_final_states
 from transport_sim.recovery import Recovery
 from transport_sim.workloads.real_client import RealClient
 from transport_sim.workloads.requests import Call
@@ -102,7 +103,7 @@ class SimulatedCluster(Cluster):
             recovery.commit()
             recovery.converge()
             recovery.check_outcomes(self._callers, [command for caller in self._callers for command in caller.proposed])
-            self._cluster.setting.application.ended(recovery.settled)
+            check_final_states(self._cluster.setting.application, recovery.settled)
         finally:
             self.discard()
 

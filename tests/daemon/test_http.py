@@ -7,6 +7,7 @@ import gevent
 import pytest
 from gevent import socket
 
+from actors.supervision.supervisor import Supervisor
 from quorate.daemon import http_connections
 from quorate.daemon.host_names import HostNames
 from quorate.daemon.http import HttpServer
@@ -25,7 +26,7 @@ from transport_zmq.statistics import Statistics
 def server(closing):
     """A port without a node behind it."""
     settings = settled(http="127.0.0.1:0")
-    state = State(settings, Statistics(), None, str)
+    state = State(settings, Statistics(), None, str, Supervisor("n1", None, None))
     server = closing(HttpServer(settings.http, state, lambda: {"id": "n1"}, Streams(dict)))
     server.listen()
     return server
@@ -178,7 +179,7 @@ def named(closing):
     """What a daemon with these settings answers under other names."""
     peers = "n1=db1.example:7101"
     settings = settled(peers=peers, http_peers="n1=page.example:80", http_hosts="proxy.example", http="127.0.0.1:0")
-    state = State(settings, Statistics(), None, str)
+    state = State(settings, Statistics(), None, str, Supervisor("n1", None, None))
     names = HostNames(names_of(settings))
     server = closing(HttpServer(settings.http, state, lambda: {"id": "n1"}, Streams(dict), names=names))
     server.listen()

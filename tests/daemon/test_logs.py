@@ -68,6 +68,19 @@ def test_unreachable_member_is_logged_with_its_address(logged):
     assert logged == ["WARNING n2 cannot be reached at n2.example:7101; start it, or check its network and its log\n"]
 
 
+@pytest.mark.parametrize("has_acknowledged", [False, True])
+def test_late_member_is_advised_to_upgrade_until_it_acknowledges_an_entry(logged, has_acknowledged):
+    log = EventLog("info", has_acknowledged=lambda id: has_acknowledged)
+    for bound in (("n1", "n2"), ("n1", "n2", "n3")):
+        known = Configuration(("n1", "n2", "n3"), cluster=7, feature_level=6, incarnations=dict.fromkeys(bound, 1))
+        log.observe(ConfigurationChanged("n1", len(bound), known))
+
+    log.observe(FollowerHealth("n1", "n2", True))
+    log.observe(FollowerHealth("n1", "n3", True))
+
+    assert ["so upgrade it" in line for line in logged[-2:]] == [False, not has_acknowledged]
+
+
 def test_leaderless_member_logs_its_campaigns_once(logged):
     log = EventLog("info")
     for leader in (None, None, "n2", None):

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.cli.commands import status as command
 from quorate.client.client import Client
-from quorate.client.client_core import EndpointStatus
+from quorate.client.core import EndpointStatus
 from tests.support.daemons import bootstrapper, quorate, ready
 from tests.support.waiting import until
 

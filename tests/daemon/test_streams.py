@@ -7,6 +7,7 @@ import gevent
 import pytest
 from gevent import socket
 
+from actors.supervision.supervisor import Supervisor
 from quorate.daemon import server_sent_events as streams_module
 from quorate.daemon.event_history import MAX_CHARACTERS, MAX_EVENTS, EventHistory
 from quorate.daemon.http import HttpServer
@@ -35,7 +36,7 @@ class Served:
         self.told = {"id": "n1", "term": 1, "uptime_s": 0, "transport": {"connected": {}, "bytes_sent": 0}}
         self.asked = 0
         self.streams = Streams(self._tell)
-        state = State(settled(name="n1", data_dir="d"), Statistics(), None, str)
+        state = State(settled(name="n1", data_dir="d"), Statistics(), None, str, Supervisor("n1", None, None))
         self.http = HttpServer(Address("127.0.0.1", 0), state, self._tell, self.streams, others)
         self.http.listen()
         self.address = self.http.address

@@ -17,7 +17,7 @@ def test_peer_cannot_inject_lines_into_systemd_notifications(tmp_path, monkeypat
     answers = iter(["refused by n2\nREADY=1\nMAINPID=1", ""])
     state = SimpleNamespace(why_not_ready=lambda: next(answers), waits_to_be_added=False)
 
-    Service(None)._report_when_ready(SimpleNamespace(state=state))
+    Service(SimpleNamespace(join=False))._report_when_ready(SimpleNamespace(state=state))
 
     assert told.recv(4096) == b"STATUS=not ready: refused by n2\\nREADY=1\\nMAINPID=1"
     assert told.recv(4096) == b"READY=1\nSTATUS=serving"

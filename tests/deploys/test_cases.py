@@ -28,8 +28,9 @@ def test_addition_is_accepted_after_a_crash_right_behind_the_first_schema():
 
 
 @pytest.mark.long
-def test_cases_hold_and_reach_every_kind_of_deploy():
-    seen = sum(map(run, SEEDS), Counter())
+@pytest.mark.parametrize("count", [150, pytest.param(len(SEEDS), marks=pytest.mark.extended)])
+def test_cases_hold_and_reach_every_kind_of_deploy(count):
+    seen = sum(map(run, SEEDS[:count]), Counter())
 
     for stop in ("clean", "killed", "power loss"):
         for how in ("1 together", "3 together", "rolling"):
@@ -52,12 +53,15 @@ BUGS = {
     "a clean stop takes no snapshot": (TypedActor, "take_last_snapshot", lambda self: False),
     "members do not compare their results": (Hooks, "check_results", lambda *_: None),
 }
+# The search for a rare bug starts at the seed that last found it. If that is stale, the search only takes longer.
+FIRST_SEED = {"a member skips a call that its class cannot run": 209, "an undeclared removal is accepted": 49}
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("bug", BUGS)
 def test_planted_bug_is_caught(bug, monkeypatch):
     monkeypatch.setattr(*BUGS[bug])
+    first = FIRST_SEED.get(bug, 0)
 
     with pytest.raises((AssertionError, InvariantError)):  # the model, or a check of the simulator
-        sum(map(run, SEEDS), Counter())
+        sum(map(run, [*SEEDS[first:], *SEEDS[:first]]), Counter())

@@ -53,6 +53,24 @@ def test_member_that_skipped_a_call_reports_its_class_once_the_first_schema_arri
         assert cluster.host("n3").take_last_snapshot()
 
 
+@pytest.mark.contract("T5")
+def test_snapshot_that_is_due_waits_until_the_stored_log_is_replayed():
+    with Scenario(1, machine=Releases(First), snapshot_entries=5) as cluster:
+        host = cluster.host("n1")
+        host.failing_snapshots = 1.0  # so that the log grows
+        cluster.elect("n1")
+        for _ in range(20):
+            cluster.expect_success(cluster.propose(payload=First._typed.calls["add"].encode((1,), {})))
+        stored_index = host.node.log.last_index
+
+        cluster.crash("n1")
+        host.failing_snapshots, host.is_overloaded = 0.0, True  # one command a batch
+        cluster.restart("n1")
+        cluster.run_until(lambda: host.snapshot_index > 0)
+
+        assert host.snapshot_index >= stored_index
+
+
 @pytest.mark.contract("T4", "T5")
 def test_member_whose_stored_log_was_truncated_stays_verified_while_entries_are_in_flight():
     with Scenario(3, machine=Releases(First)) as cluster:

@@ -51,6 +51,8 @@ daemon repeats a gauge's last value forever unless you set its `deleteGauges`.
 
 If you pay per metric, select the ones you need: `--statsd-metrics 'server_has_leader,disk_*'`.
 
+<a id="embedded-clusters"></a>
+
 ## Local clusters
 
 ```python

@@ -126,7 +126,7 @@ PROGRAMS = {
     "make": 'exec /usr/bin/env -u MAKEFLAGS {make} -C "$PYTHONPATH" "$@" BOARDS="$PWD/build/boards"',
     "mpremote": 'exec "{python}" -m tests.docs.mpremote "$@"',
     "pip": 'case "$*" in "install ." | "install . fastapi uvicorn" | "install mpremote" | "uninstall --yes quorate") ;;'
-    ' "install .[gateway]") ;; *) exit 1 ;; esac',
+    ' "install .[gateway]" | "install . fastapi uvicorn httpx pytest") ;; *) exit 1 ;; esac',
     "npm": 'test "$*" = "install openapi-fetch openapi-typescript typescript@5" &&'
     ' ln -s "$PYTHONPATH/.gateway/node_modules" .',
     "npx": 'exec "node_modules/.bin/$@"',

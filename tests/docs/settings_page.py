@@ -1,6 +1,5 @@
 """Writes docs/settings.md from the options, settings and limits in the code: `python -m tests.docs.settings_page`."""
 
-import inspect
 import re
 
 from quorate.daemon.options import OPTIONS, Unreadable
@@ -39,11 +38,9 @@ the current leader's values. If these settings differ between members, the effec
 CONFIG = """
 ## Settings of local clusters
 
-`LocalCluster(config=Config(...))` takes the following settings, all integers. `LocalCluster` overrides two of the
-defaults below: it uses 300 for `election_timeout_ms` and 50 for `heartbeat_interval_ms`.
-
-| setting | default | |
-|---|---|---|
+`LocalCluster(config=Config(...))` takes the settings of the Raft core, such as `max_entry_bytes` and
+`max_clock_drift_ppm`. The [API reference](api/embedded.md) and `help(quorate.Config)` describe them. `LocalCluster`
+overrides two defaults: it uses 300 for `election_timeout_ms` and 50 for `heartbeat_interval_ms`.
 """
 
 LIMITS = """
@@ -91,15 +88,6 @@ def cell(text):
     return " ".join(text.split()).replace("|", "\\|")
 
 
-def described(settings):
-    """The arguments of a class of settings, as its docstring explains them: (names, text)."""
-    text = inspect.getdoc(settings).split("Args:\n")[1].split("\nRaises:")[0]
-    for name, words in re.findall(r"^    ([a-z_, ]+): (.*?)(?=^    [a-z]|\Z)", text, re.MULTILINE | re.DOTALL):
-        words = re.sub(r" \((?:contract|thesis|paper)[^)]*\)", "", " ".join(words.split()))
-        words = re.sub(r"(,| Defaults?| and) default [\w ]+\.$| Defaults? [\w ,*]+\.$", ".", words).replace("..", ".")
-        yield name.split(", "), words
-
-
 def page():
     """The text of the page."""
     config, clients = Config(), ClientLimits.of(Config())
@@ -107,11 +95,7 @@ def page():
     for option in OPTIONS:
         default = f"`{option.default}`" if option.default else ""
         text += f"| `{option.name}` | {default} | {cell(option.help)}{bounds(option)} |\n"
-    text += CONFIG
-    for names, words in described(Config):
-        values = ", ".join(f"{getattr(config, name):,}" for name in names)
-        text += f"| {', '.join(f'`{name}`' for name in names)} | {values} | {cell(words[0].upper() + words[1:])} |\n"
-    text += LIMITS
+    text += CONFIG + LIMITS
     limits = {
         "members": MAX_MEMBERS,
         "characters in a member id; in an address": f"{MAX_ID_LENGTH}; {MAX_ADDRESS_LENGTH}",
@@ -128,6 +112,7 @@ def page():
         "requests in flight, per client and in total": f"{clients.requests:,} and {clients.all_requests:,}; "
         f"{size(clients.request_bytes)} and {size(clients.all_request_bytes)}",
         "watches, per client and per member": f"{clients.watches:,} and {clients.all_watches:,}",
+        "watches and waits of an embedded member": f"{clients.member_watches:,}",
         "clients connected to a member": f"{clients.connections:,}",
         "values in a query": f"{clients.frame_values:,}",
         "unread responses per client": size(clients.answer_bytes),

@@ -9,8 +9,15 @@ ONE = "quorate serve --name n1 --data-dir d1 --peers n1=127.0.0.1:7101 2> n1.log
 CLUSTER = {"clients.md": ONE, "command-line.md": ONE, "metrics.md": ONE, "recipes.md": ONE}
 """Pages that assume a running cluster, and the command that starts one."""
 
-EMBEDDED = dict.fromkeys(("README.md", "member.md"), "unset QUORATE_LISTEN QUORATE_CLIENT_LISTEN QUORATE_HTTP\n")
+EMBEDDED = dict.fromkeys(
+    ("README.md", "member.md", "simulate.md"), "unset QUORATE_LISTEN QUORATE_CLIENT_LISTEN QUORATE_HTTP\n"
+)
 """Pages with embedded members, which must not inherit the addresses that stand in for a daemon's defaults."""
+
+AS_INSTALLED = dict.fromkeys(
+    ("index.md", "tutorial.md"), "unset ${!QUORATE_@}\nexport PYTEST_PLUGINS=transport_sim.pytest_plugin\n"
+)
+"""Pages that run with the default settings, and with the pytest plugin that an installation registers."""
 
 OTHERS = {
     "trace.md": ("",),
@@ -40,7 +47,7 @@ def test_documented_code_blocks_run_as_written(path, tmp_path):
     if any(block.language in ("js", "ts") for block in page):
         require_programs()
 
-    printed = run(page, tmp_path, (CLUSTER | EMBEDDED).get(path.name, ""))
+    printed = run(page, tmp_path, (CLUSTER | EMBEDDED | AS_INSTALLED).get(path.name, ""))
 
     for number, block in enumerate(page):
         if block.language == "text":

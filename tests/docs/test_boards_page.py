@@ -115,6 +115,12 @@ def test_page_shows_the_example_that_is_tested():
     assert PAGES[0].text == "# main.py\n" + program
 
 
+def test_upgrade_switches_the_watchdog_off_before_it_installs():
+    steps = (CHECKOUT / "docs" / "upgrading.md").read_text(encoding="utf-8")
+
+    assert steps.index('"watchdog": false') < steps.index("mpremote mip install")
+
+
 def test_documented_mesh_responds_at_the_prompt_and_to_the_computer(mesh, tmp_path):
     mesh.wait_for("a", "'problem': None")
     for typed, answer in re.findall(r"^--> (.*)\n((?:(?!-->).*\n)*)", FIRST_PROMPT, re.MULTILINE):

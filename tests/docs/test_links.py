@@ -75,7 +75,7 @@ def test_no_page_installs_quorate_from_a_package_index():
 
 
 def test_troubleshooting_quotes_real_messages():
-    section = (CHECKOUT / "docs" / "operate.md").read_text(encoding="utf-8").split("## Troubleshooting")[1]
+    section = (CHECKOUT / "docs" / "runbook.md").read_text(encoding="utf-8").split("## Troubleshooting")[1]
     seen = [row.split(" | ")[1] for row in section.splitlines() if row.startswith("| ") and " | " in row]
     quoted = {text for cell in seen for text in re.findall(r"`([a-z][a-z ]* [a-z ]+)`", cell)}
     folders = ("quorate", "raft", "actors", "transport_zmq")

@@ -1,4 +1,4 @@
-"""HTTP clients of the service in `replica.py`, which record what they see as histories."""
+"""HTTP clients of the services in `replica.py` and `wsgi.py`, which record what they see as histories."""
 
 import http.client
 import json
@@ -34,23 +34,25 @@ def request(address, path, body=None, timeout_s=5.0):
 class Worker(threading.Thread):
     """Sends one request at a time to one replica. Only one that never writes keeps reading from a deposed leader."""
 
-    def __init__(self, number, address, seed, timeout_s, writes):
+    def __init__(self, number, address, seed, timeout_s, writes, pause_s=PAUSE_S):
         super().__init__(daemon=True)
         self.recorders = {model: Recorder(time.monotonic, model) for model in (KV, COUNTER)}
         self.problems = []
+        self.failures = []  # which faults may cause
         self.acknowledged = 0  # writes
         self.stopping = threading.Event()
         self._number = number
         self._address = address
         self._chance = random.Random(f"{seed} {number}")
         self._timeout_s = timeout_s
+        self._pause_s = pause_s
         self._steps = (self._get, self._put, self._cas, self._keep, self._add) if writes else (self._get,)
         self._count = 0
         self._seen = {}
 
     def run(self):
         try:
-            while not self.stopping.wait(self._chance.uniform(0, PAUSE_S)):
+            while not self.stopping.wait(self._chance.uniform(0, self._pause_s)):
                 self._count += 1
                 key = f"shared-{int(time.monotonic() / SHARED_S)}-{self._chance.randrange(3)}"
                 self._chance.choice(self._steps)(key, f"{self._number}.{self._count}")
@@ -88,8 +90,9 @@ class Worker(threading.Thread):
             pending.end(reply["result"])
             self.acknowledged += op != GET
             return reply
+        self.failures.append(f"{self._address} answered {op} with status {status}: {reply}")
         if status not in (0, 503, 504, None):
-            self.problems.append(f"{self._address} answered {op} with status {status}: {reply}")
+            self.problems.append(self.failures[-1])
         if op == GET or status in (0, 503):
             pending.discard()
         return None

@@ -5,58 +5,17 @@ has slept for `TICK_S`. A stalled process records none, so ticks measure only th
 """
 
 import asyncio
-import json
 import logging
-import os
-import time
 from contextlib import asynccontextmanager, suppress
 
 from fastapi import FastAPI, Request
 from fastapi.responses import JSONResponse
 
 from actors.supervision.state_lock import BUSY
-from quorate import AsyncMember, Machine, NotAppliedHere, OutcomeUnknown, ReadFailed, Unavailable, command, query
+from quorate import AsyncMember, NotAppliedHere, OutcomeUnknown, ReadFailed, Unavailable
+from tests.faults.ledger import Ledger, record
 
 TICK_S = 0.05
-
-
-class Ledger(Machine):
-    values: dict[str, str]
-    counters: dict[str, int]
-    token: int
-
-    @command
-    def put(self, key: str, value: str) -> None:
-        self.values[key] = value
-
-    @command
-    def cas(self, key: str, value: str, expected: str | None) -> bool:
-        matches = self.values.get(key) == expected
-        if matches:
-            self.values[key] = value
-        return matches
-
-    @command
-    def add(self, key: str, value: int) -> int:
-        self.counters[key] = self.counters.get(key, 0) + value
-        return self.counters[key]
-
-    @command
-    def fence(self, token: int) -> None:
-        self.token = max(self.token, token)
-
-    @query
-    def get(self, key: str) -> str | int | None:
-        return self.counters.get(key, self.values.get(key))
-
-    @query
-    def everything(self) -> dict[str, str | int]:
-        return {**self.values, **self.counters}
-
-
-def record(event, token=None):
-    with open(os.environ["EVENTS"], "a", encoding="utf-8") as events:
-        events.write(json.dumps([time.monotonic(), os.getpid(), event, token]) + "\n")
 
 
 async def tick():

@@ -11,6 +11,7 @@ import subprocess
 import sys
 import time
 from collections import Counter
+from itertools import product
 from pathlib import Path
 
 from tests.faults import tenures
@@ -52,9 +53,12 @@ class Replica:
 
     def start(self):
         arguments = ("tests.faults.replica:app", "--host", HOSTS[self.name], "--port", HTTP_PORT, "--no-access-log")
+        self._spawn("uvicorn", *arguments)
+
+    def _spawn(self, program, *arguments):
         with open(self.log, "a", encoding="utf-8") as log:
             settings = {"environment": self._environment, "within": self._within, "stdout": log, "stderr": log}
-            self.process = quorate(*arguments, program="uvicorn", **settings)
+            self.process = quorate(*arguments, program=program, **settings)
 
     def wait_for_exit(self, *codes):
         until(lambda: self.process.poll() is not None, f"for {self.name} to exit", WITHIN_S)
@@ -87,30 +91,39 @@ class Replica:
 class Service:
     """The replicas, their clients, and a method for each kind of fault."""
 
+    new_replica = Replica
+
     def __init__(self, seed, folder):
         self.done = Counter()  # the faults that hit a replica whose job was running
         self.cuts = []
         self._chance = random.Random(seed)
+        self._seed = seed
         self._folder = folder
         self._lan = Lan(HOSTS)
         secret = quorate("secret", "generate", stdout=subprocess.PIPE).communicate()[0].strip()
-        self.replicas = [Replica(name, folder, self._lan, secret) for name in HOSTS]
-        clients = [(replica.address, *client) for replica in self.replicas for client in CLIENTS]
-        self.workers = [Worker(number, address, seed, *rest) for number, (address, *rest) in enumerate(clients, 1)]
+        self.replicas = [self.new_replica(name, folder, self._lan, secret) for name in HOSTS]
+        self.workers = []
 
     def run(self, seconds):
-        """Inject faults until the time is up and every kind has hit a leader."""
+        self._start()
+        self._inject(KINDS, CLIENTS, seconds)
+
+    def _start(self):
         for replica in self.replicas:
             replica.start()
         self._wait_until_ready()
         for replica in self.replicas:
             assert replica.listening_ports() == {PEER_PORT, HTTP_PORT}, f"{replica.name} has other ports open"
-        for worker in self.workers:
-            worker.start()
+
+    def _inject(self, kinds, clients, seconds):
+        """Inject faults under the load of new clients, until the time is up and every kind has hit a leader."""
+        for replica, client in product(self.replicas, clients):
+            self.workers.append(Worker(len(self.workers) + 1, replica.address, self._seed, *client))
+            self.workers[-1].start()
         end_s = time.monotonic() + seconds
-        while (missing := [kind for kind in KINDS if not self.done[kind]]) or time.monotonic() < end_s:
+        while (missing := [kind for kind in kinds if not self.done[kind]]) or time.monotonic() < end_s:
             self._wait_for_writes()
-            kind = self._chance.choice(missing or KINDS)
+            kind = self._chance.choice(missing or kinds)
             leader = until(lambda: self._leader(self.replicas), "for a job to run", WITHIN_S)
             victim = leader if missing or self._chance.random() < 0.7 else self._chance.choice(self.replicas)
             print(f"{time.monotonic():.2f} {kind} of {victim.name}; {leader.name} leads", file=sys.stderr, flush=True)
@@ -216,8 +229,8 @@ class Service:
                     yield f"{replica.name} logged: {line}"
 
 
-def main(seconds, seed, folder):
-    service, problems, histories = Service(int(seed), Path(folder)), [], {}
+def main(seconds, seed, folder, new_service=Service):
+    service, problems, histories = new_service(int(seed), Path(folder)), [], {}
     try:
         service.run(float(seconds))
         histories = service.check_histories(problems)

@@ -171,7 +171,7 @@ def test_numbered_requests_take_effect_once_through_crashes(tmp_path):
             stack.callback(daemon.start().close)
         gateways = [start_gateway(), start_gateway()]
         http = stack.enter_context(connect(""))
-        # The store beside the machine starts once all members have been up together.
+        # The store beside the machine starts once the feature level has risen.
         send(http, gateways, "GET", "/v1/kv").raise_for_status()
         sessions = [Session(send(http, gateways, "POST", "/v1/sessions").json()["id"], each) for each in (False, True)]
         callers = [

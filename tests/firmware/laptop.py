@@ -13,6 +13,7 @@ class Connection:
     """Implements `mesh_caller.Network`. The boards run while the client waits."""
 
     def __init__(self, mesh):
+        self._mesh = mesh
         self._network = mesh.network
         self._addresses = {id: board.address for id, board in mesh.boards.items()}
 
@@ -24,6 +25,7 @@ class Connection:
 
     def receive(self, timeout_ms):
         self._network.run(timeout_ms / 1000, until=lambda: self._network.received[PORT])
+        assert not self._mesh.memory_errors(), self._mesh.describe()
         ids = {address: id for id, address in self._addresses.items()}
         return [(ids[sender], datagram) for sender, datagram in self._network.received.pop(PORT)]
 

@@ -1,4 +1,4 @@
-"""Prints what a member needs on the emulated firmware: `python -m tests.firmware.measure mpy 180`."""
+"""Prints what a member needs on the emulated firmware: `python -m tests.firmware.measure mpy 190`."""
 
 import argparse
 import sys

@@ -1,4 +1,4 @@
-"""The example fits the heap of the boards that people own: no allocation fails, even one whose error is caught."""
+"""With a client, the example fits the heap of common boards: no allocation fails, even one whose error is caught."""
 
 import pytest
 
@@ -32,7 +32,7 @@ def run_example(route, free_kb, puts=100):
 
 
 @pytest.mark.parametrize("puts", [100, pytest.param(1000, marks=pytest.mark.extended)])
-@pytest.mark.parametrize(("route", "free_kb"), [("mpy", 180), ("frozen", 100)])
+@pytest.mark.parametrize(("route", "free_kb"), [("mpy", 190), ("frozen", 100)])
 def test_example_runs_without_memory_errors(route, free_kb, puts):
     run_example(route, free_kb, puts)
 

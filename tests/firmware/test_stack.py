@@ -8,7 +8,7 @@ import re
 import pytest
 
 from tests.firmware.emulator import KB
-from tests.firmware.laptop import CLIENTS, laptop_of
+from tests.firmware.laptop import laptop_of
 from tests.firmware.mesh import BoardError, mesh_of
 from tests.firmware.workload import EXAMPLE, MAX_STACK_BYTES, SETTINGS, Workload
 
@@ -19,7 +19,7 @@ DEEPEST_VALUE = [[[[{"a": {"b": {"c": {"d": 21.5}}}}]]]]
 @pytest.fixture
 def mesh():
     """Imports from files go deeper than frozen ones. test_memory.py checks the stack on both routes."""
-    with mesh_of("mpy", FREE_BYTES, EXAMPLE.read_bytes(), clients=CLIENTS, **SETTINGS) as mesh:
+    with mesh_of("mpy", FREE_BYTES, EXAMPLE.read_bytes(), **SETTINGS) as mesh:
         yield mesh
 
 

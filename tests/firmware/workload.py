@@ -1,11 +1,17 @@
 """What a mesh goes through to show that it fits its heap and its stack."""
 
 from tests.firmware.build import CHECKOUT
-from tests.firmware.mesh import IDS, BoardError
+from tests.firmware.laptop import CLIENTS, laptop_of
+from tests.firmware.mesh import IDS, TIMEOUT_S, BoardError
 
 EXAMPLE = CHECKOUT / "examples/boards/main.py"
 PUMP = "15"  # its pin
-SETTINGS = {"wifi": {"ssid": "home", "password": "password"}, "pins": {"led": "LED", "button": 0}, "watchdog": True}
+SETTINGS = {
+    "wifi": {"ssid": "home", "password": "password"},
+    "pins": {"led": "LED", "button": 0},
+    "watchdog": True,
+    "clients": CLIENTS,
+}
 MAX_STACK_BYTES = 7168  # of the RP2040's 8,192; interrupts need the rest
 VALUE_BYTES = 64
 LARGE_VALUE_BYTES = 400
@@ -61,6 +67,18 @@ class Workload:
     def check(self, id):
         assert {key: self.mesh.call(id, "get", key) for key in self.stored} == self.stored
 
+    def use_client(self):
+        """Do what `quorate put`, `get --prefix` and `status` do, and keep a watch's session open meanwhile."""
+        watcher, laptop = laptop_of(self.mesh), laptop_of(self.mesh)
+        index = watcher.read("large", TIMEOUT_S, index=1).index
+        value = self.stored["large"] = f"client {self.puts}:".ljust(LARGE_VALUE_BYTES, "v")
+        laptop.write("large", value, TIMEOUT_S)
+        assert watcher.read("large", TIMEOUT_S, index=index + 1).values == {"large": value}
+        for id in IDS:
+            assert laptop.read("", TIMEOUT_S, start="", board=id).has_more
+        assert all(type(status) is dict for status in laptop.status(TIMEOUT_S).values())
+        watcher.close()
+
     def run(self, puts):
         """Do at least so many puts on a full map. One leader installs a snapshot on a fresh heap, one on a worn one."""
         leader = self.mesh.leader()
@@ -68,6 +86,9 @@ class Workload:
         self.outrun(leader, restart=True)
         while self.puts < puts:
             self.overwrite()
+            if self.puts % 10 == 0:
+                self.use_client()
         self.outrun(self.mesh.leader())
+        self.use_client()
         for id in IDS:
             self.check(id)

@@ -9,7 +9,8 @@ from transport_zmq.wire.frame import Header, split
 def samples():
     headers = [Header(kind, 7, 9, "n1", "n2") for kind in (calls.CALLS, calls.RESULTS)]
     wrapped = client_frame.samples()[:4]
-    return [frame for header in headers for each in wrapped for frame in calls.frames_of(header, 5, 3, each, len(each))]
+    whole = [calls.frames_of(header, 5, 3, each, len(each))[0] for header in headers for each in wrapped]
+    return whole + calls.frames_of(headers[1], 5, 3, 2 * wrapped[0], len(wrapped[0]), number=1)
 
 
 def parse(data):

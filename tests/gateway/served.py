@@ -11,7 +11,7 @@ import httpx
 import uvicorn
 
 from quorate import AsyncClient
-from quorate.client.client_core import AnyMachine
+from quorate.client.connections.remote import AnyMachine
 from quorate.gateway.app import create_app
 from tests.support.daemons import Daemon, free_ports, quorate
 from tests.support.waiting import until

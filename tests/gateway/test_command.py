@@ -10,6 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate import Client
+from quorate.cli.commands.gateway import LIBRARIES
 from quorate.cli.main import cli
 from tests.gateway.served import Gateway, T, connect, problem
 from tests.support.daemons import CHECKOUT, CLEAN_ENV, Daemon, free_ports
@@ -70,6 +71,21 @@ def test_missing_extra_is_named():
 
     assert code == 2
     assert line == "quorate: the gateway needs fastapi, which is missing; run pip install 'quorate-raft[gateway]'"
+
+
+def test_wrong_version_is_named(check_options, monkeypatch):
+    monkeypatch.setitem(LIBRARIES, "uvicorn", ("0.1", "0.2"))
+
+    code, line = check_options()
+
+    assert code == 2
+    assert "the gateway needs uvicorn >=0.1,<0.2, but" in line
+
+
+def test_checked_versions_are_the_declared_ones():
+    checked = "".join(f"    {name} >={lowest},<{beyond}\n" for name, (lowest, beyond) in LIBRARIES.items())
+
+    assert f"gateway =\n{checked}" in (CHECKOUT / "setup.cfg").read_text()
 
 
 def test_port_in_use_exits_4(endpoints):

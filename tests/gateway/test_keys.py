@@ -72,7 +72,7 @@ def test_conditional_writes(http, name):
     first = http.put(url, content="1", headers={"If-None-Match": "*"}).headers["etag"]
     second = http.put(url, content="2", headers={"If-Match": first}).headers["etag"]
 
-    stale = [{"If-Match": tag} for tag in (first, f"W/{second}", '"x"', f'"{"9" * 19}"')]
+    stale = [{"If-Match": tag} for tag in (first, f"W/{first}", '"x"', f'"{"9" * 19}"')]
     for headers in (*stale, {"If-None-Match": "*"}):
         assert problem(http.put(url, content="no", headers=headers)) == PRECONDITION_FAILED
         assert problem(http.delete(url, headers=headers)) == PRECONDITION_FAILED
@@ -217,3 +217,33 @@ def test_invalid_operation_rejects_the_whole_transaction(http, name, fields):
 
     assert problem(http.post("/v1/txn", content=body, headers={"Content-Type": "application/json"})) == INVALID
     assert problem(http.get(f"/v1/kv/{name}")) == NOT_FOUND
+
+
+def test_header_that_changes_a_write_is_never_ignored(http, name):
+    url, condition = f"/v1/kv/{name}", {"If-Match": '"1"'}
+    http.put(url, content="old")
+
+    responses = [
+        http.put(url, content="x", headers={"Content-Range": "bytes 0-0/3"}),
+        http.put(url, content="x", headers={"Content-Encoding": "gzip"}),
+        http.delete(f"/v1/kv?prefix={name}", headers=condition),
+        http.post("/v1/txn", json={"then": [{"op": "delete", "key": name}]}, headers=condition),
+    ]
+
+    assert [response.status_code for response in responses] == [400, 415, 422, 422]
+    assert http.get(url).text == "old"
+
+
+def test_weakened_tag_matches(http, name):
+    url = f"/v1/kv/{name}"
+    headers = {"If-Match": "W/" + http.put(url).headers["etag"]}
+
+    assert [http.request(method, url, headers=headers).status_code for method in ("GET", "PUT", "PUT")] == [
+        200,
+        204,
+        412,
+    ]
+
+
+def test_null_is_an_empty_list(http):
+    assert http.post("/v1/txn", json=dict.fromkeys(("conditions", "then", "otherwise"))).json()["results"] == []

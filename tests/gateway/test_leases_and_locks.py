@@ -11,7 +11,7 @@ from threading import Event
 import pytest
 
 from quorate import Lock, TooManyReads, Unavailable
-from quorate.client.watches import AsyncWatch
+from quorate.client.store.watches import AsyncWatch
 from quorate.gateway import locks
 from quorate.recipes import timeouts
 from tests.gateway.served import T, connect, problem, served
@@ -252,7 +252,7 @@ def test_failure_after_joining_the_queue_is_an_unknown_outcome(http, name, monke
     async def fail(*arguments):
         raise Unavailable("no member served the read", 5.0, {})
 
-    monkeypatch.setattr(locks, "_read_queue", fail)
+    monkeypatch.setattr(locks.StoredQueue, "read", fail)
     lease = grant(http)
 
     assert problem(acquire(http, name, lease)) == (504, "outcome-unknown", "unknown")

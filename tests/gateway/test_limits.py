@@ -286,3 +286,19 @@ def test_flood_of_connections_cannot_use_up_a_low_file_limit(tmp_path, endpoints
         assert exchange(gateway, head("GET", "/v1/health")).is_success
     warning, _ = gateway.log.read_text().splitlines()
     assert "only 256 files may be open, which allows 64 connections" in warning
+
+
+def test_head_is_answered_wherever_get_is(process):
+    for path in ("/v1/health", "/v1/kv?prefix=none", "/v1/watch"):
+        with dial(process, head("HEAD", path, "Connection: close")) as connection:
+            headers, _, body = read_to_end(connection).partition(b"\r\n\r\n")
+
+        assert (headers[:12], body) == (b"HTTP/1.1 200", b"")
+
+
+def test_stream_has_no_chunks_in_http_1_0(process):
+    with dial(process, b"GET /v1/watch?duration=0 HTTP/1.0\r\n\r\n") as connection:
+        headers, _, body = read_to_end(connection).partition(b"\r\n\r\n")
+
+    assert b"chunked" not in headers
+    assert re.fullmatch(rb"event: progress\ndata: .*\nid: \d+\n\n", body)

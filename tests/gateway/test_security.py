@@ -16,7 +16,7 @@ from quorate.gateway.admission import ADMIT, Admission
 from quorate.gateway.clients import ClientPool
 from quorate.gateway.limits import Limits
 from quorate.gateway.problems import Problem
-from quorate.gateway.tls import Certificate
+from quorate.gateway.server import Certificate
 from tests.gateway.served import Gateway, T, connect, one_member, problem
 from tests.gateway.wire import dial, head, read_response, read_to_end
 from tests.support.daemons import free_ports
@@ -119,6 +119,14 @@ def gateway(local):
 # Tokens
 
 
+def test_reader_token_reads_but_cannot_write(https, name):
+    url, reader = f"/v1/kv/{name}", bearer(token("board", "reader"))
+    https.put(url, content=b"hello", headers=bearer(token("web"))).raise_for_status()
+
+    assert https.delete(url, headers=reader).status_code == 403
+    assert https.get(url, headers=reader).content == b"hello"
+
+
 def test_token_reads_and_writes_over_tls(https, name):
     https.put(f"/v1/kv/{name}", content=b"hello", headers=bearer(token("web"))).raise_for_status()
 
@@ -147,6 +155,10 @@ def test_bad_token_is_rejected_before_the_body_arrives(public, certificate, auth
     assert problem(response) == UNAUTHENTICATED
     assert response.headers["WWW-Authenticate"] == "Bearer"
     assert SECRET[-20:] not in response.text and token("web")[-30:-1] not in response.text
+
+
+def test_load_balancer_needs_no_token_and_no_known_host(https):
+    assert https.get("/livez", headers={"Host": "balancer.example"}).status_code == 200
 
 
 def test_cluster_without_a_secret_accepts_no_token(http):
@@ -197,7 +209,7 @@ def test_log_of_an_unexpected_error_has_no_message(caplog):
         return {"type": "http.request", "body": b"", "more_body": False}
 
     async def main():
-        scope = {"path": "/v1/kv/private", "headers": [], "state": {ADMIT: lambda: True}}
+        scope = {"method": "GET", "path": "/v1/kv/private", "headers": [], "state": {ADMIT: lambda token: True}}
         pool = Mock(ClientPool)
         await Admission(failing, pool, Limits(), requires_token=False)(scope, receive, None)
 

@@ -1,16 +1,18 @@
 """Watches as server-sent events."""
 
 import json
+import signal
 import socket
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from itertools import islice
 
 import httpx
 import pytest
 
-from quorate.client.watches import AsyncWatch
+from quorate.client.store.watches import AsyncWatch
 from quorate.gateway import watches
-from tests.gateway.served import T, connect, problem
+from tests.gateway.served import T, connect, one_member, problem, served
+from tests.support.daemons import free_ports
 from tests.support.waiting import until
 
 MIB = 1024 * 1024
@@ -20,6 +22,8 @@ def parse(lines):
     """Yield the name, id and data of each event."""
     fields = {}
     for line in lines:
+        if line.startswith(":"):
+            continue
         if line:
             field, _, value = line.partition(": ")
             fields[field] = value
@@ -142,3 +146,48 @@ def test_stalled_reader_delays_nobody_and_is_not_buffered_for(gateway, http, cli
                 received.append(id or data["type"])
 
     assert received == [*ids[: len(received) - 1], "urn:quorate:problem:compacted"]
+
+
+@pytest.mark.contract("G4")
+def test_streams_that_share_a_query_keep_their_own_start_and_outlive_the_first(http, client, name):
+    url = f"/v1/watch/{name}"
+    with ExitStack() as stack:
+        with stream(http, url) as first:
+            later = int(next(first)[1]) + 50
+            early, late = (stack.enter_context(stream(http, url, after)) for after in (None, str(later)))
+            revisions = [client.put_item(name, "v", T).revision]
+        writes = client.txn()
+        for _ in range(100):
+            writes.put(name, "v")
+        revisions += writes.commit(T).results
+
+        for events, expected in ((early, revisions), (late, [each for each in revisions if each > later])):
+            assert [int(id) for _, id, _ in changes(events, len(expected))] == expected
+
+
+def test_stream_survives_an_outage_and_reports_no_progress_meanwhile(tmp_path, monkeypatch):
+    monkeypatch.setattr(watches, "HEARTBEAT_S", 0.01)
+    monkeypatch.setattr(watches, "CHECK_S", 0.05)
+    with (
+        one_member(tmp_path) as member,
+        served(member.client_address) as url,
+        connect(url) as http,
+        http.stream("GET", "/v1/watch/key") as response,
+    ):
+        lines = response.iter_lines()
+        member.process.send_signal(signal.SIGSTOP)
+        try:
+            until(lambda: {*islice(lines, 6)} == {": the cluster is unavailable", ""}, "only comments arrive", T)
+        finally:
+            member.process.send_signal(signal.SIGCONT)
+        http.put("/v1/kv/key").raise_for_status()
+
+        assert changes(parse(lines), 1)
+
+
+def test_event_source_is_told_to_reconnect_during_an_outage():
+    with served(f"127.0.0.1:{free_ports(1)[0]}", timeout=0.05) as url, connect(url) as http:
+        response = http.get("/v1/watch", headers={"Accept": "text/event-stream"})
+
+    ((event, id, data),) = parse(response.iter_lines())
+    assert (response.status_code, event, id, data["status"]) == (200, "problem", None, 503)

@@ -117,3 +117,11 @@ def named(found, kind, prefix):
 
 def by_name(found):
     return {(each["kind"], each["metadata"]["name"]): each for each in found}
+
+
+def deletion_before_restore(release):
+    """Return the arguments of the `kubectl delete` that the manual runs before a restore."""
+    page = (CHECKOUT / "docs" / "kubernetes.md").read_text(encoding="utf-8")
+    lines = page.partition("## Back up and restore")[2].partition("restore.from")[0].splitlines()
+    (command,) = [line for line in lines if line.startswith("kubectl delete")]
+    return command.replace("instance=q", f"instance={release}").split()[1:]

@@ -4,7 +4,7 @@ import base64
 import copy
 from datetime import UTC, datetime, timedelta
 
-from quorate.client.client_core import EndpointStatus
+from quorate.client.core import EndpointStatus
 from quorate.kubernetes.api import KubernetesError
 from quorate.kubernetes.release import Release
 

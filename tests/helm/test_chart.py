@@ -98,7 +98,8 @@ def test_release_name_is_always_rendered_as_a_string(name):
 
 def test_schema_knows_every_setting_that_the_chart_does_not_set():
     schema = json.loads((CHART / "values.schema.json").read_text(encoding="utf-8"))
-    assert {*schema["properties"]["settings"]["propertyNames"]["enum"]} == BY_NAME.keys() - PER_MEMBER - OF_ENCRYPTION
+    others = {*PER_MEMBER, *OF_ENCRYPTION, "remove-absent-after-ms"}  # the chart's controller removes members itself
+    assert {*schema["properties"]["settings"]["propertyNames"]["enum"]} == BY_NAME.keys() - others
 
 
 def settings_in(template):

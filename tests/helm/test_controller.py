@@ -12,7 +12,7 @@ from quorate.kubernetes import controller, membership
 from quorate.kubernetes.controller import Controller, stuck_pods
 from quorate.kubernetes.credentials import Credentials
 from quorate.kubernetes.release import Live, Rejected, Release
-from tests.helm.chart import KEY, objects
+from tests.helm.chart import KEY, deletion_before_restore, objects
 from tests.helm.stand_ins import Kubernetes, Members, claim, cluster, node, release
 from transport_zmq.security import secret
 from transport_zmq.security.secret import Secrets
@@ -150,7 +150,7 @@ def test_backup_is_restored_once_and_only_to_the_first_claim(kubernetes, members
 
 def test_failed_restore_is_not_continued_as_an_upgrade(kubernetes):
     prepare(release(restores=True), kubernetes)
-    with pytest.raises(Rejected, match="a restore has not finished"):
+    with pytest.raises(Rejected, match=r"a restore has not finished.* delete job .*instance=q` .* pvc data-q-0`"):
         prepare(release(), kubernetes)
 
 
@@ -250,6 +250,29 @@ def test_replaced_or_deleted_secret_is_reported_and_not_passed_on(running, membe
     with pytest.raises(Rejected, match="Put it back"):
         Controller(release(), running).reconcile()
     assert running.data("Secret", "q-client") == before
+
+
+@pytest.mark.parametrize("restores", [False, True])
+def test_install_waits_for_the_secret_of_a_parent_chart(on_keys, members, restores):
+    on_keys.remove("StatefulSet", "Pod", "PersistentVolumeClaim", "Secret")  # leaves an outdated ConfigMap
+    members.nodes = {}
+    child = release(existing_secret="parents", restores=restores)
+    prepare(child, on_keys)
+    assert (state(on_keys)["restore"] == "true") == restores
+    assert "allowed" not in state(on_keys)
+
+    on_keys.start()
+    on_keys.remove("Pod")
+    with pytest.raises(Rejected, match="parents needs an entry `secret`"):
+        Controller(child, on_keys).reconcile()
+    on_keys.put_secret("parents", {"secret": secret.generate()})
+    Controller(child, on_keys).reconcile()
+    assert {"allowed", "secret-file"} <= state(on_keys).keys()
+    assert bootstraps(on_keys) != restores
+
+
+def test_documented_restore_deletes_the_job_with_the_claims_and_keeps_the_secrets():
+    assert deletion_before_restore("q")[:2] == ["delete", "job,pvc,configmap"]
 
 
 def test_no_secret_is_created_without_encryption(kubernetes):

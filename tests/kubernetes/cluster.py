@@ -32,6 +32,8 @@ REPOSITORY = "localhost/quorate"
 IMAGE = "image.tar"
 STATE = "cluster.json"
 RUNNING = "QUORATE_KUBERNETES"  # the folder of a running cluster, which tests then use
+# Only nodes and pods reach the address of a Service.
+CURL = ("nsenter", "--net=/run/netns/node1", "curl", "--silent", "--show-error", "--noproxy", "*")
 PARTITION = """\
 table ip cut{port} {{
     chain input {{

@@ -36,14 +36,22 @@ def kubernetes(tmp_path_factory):
 @pytest.fixture(scope="session")
 def tag(kubernetes, tmp_path_factory):
     """The tag of the image with this checkout's code, which a cluster that was already running gets as a layer."""
-    if not os.environ.get(RUNNING):
-        return "latest"
-    folder, tag = tmp_path_factory.mktemp("code"), secrets.token_hex(4)
+    return _add_code(kubernetes, tmp_path_factory.mktemp("code")) if os.environ.get(RUNNING) else "latest"
+
+
+@pytest.fixture(scope="session")
+def app_tag(kubernetes, tmp_path_factory):
+    """The tag of an image with this checkout's code and the FastAPI example."""
+    return _add_code(kubernetes, tmp_path_factory.mktemp("app"), CHECKOUT / "examples" / "web" / "service.py")
+
+
+def _add_code(kubernetes, folder, *modules):
+    tag = f"code-{secrets.token_hex(4)}"
     for name in PACKAGES:
         shutil.copytree(CHECKOUT / name, folder / name)
     compileall.compile_dir(folder, quiet=1)
-    kubernetes.add_image(f"code-{tag}", folder.iterdir())
-    return f"code-{tag}"
+    kubernetes.add_image(tag, [*folder.iterdir(), *modules])
+    return tag
 
 
 @pytest.fixture(scope="session")

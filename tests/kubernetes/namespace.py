@@ -47,6 +47,7 @@ class Namespace:
             ("get", "pods,jobs", "--output=wide"),
             ("get", "events", "--field-selector=type=Warning"),
             ("logs", "--selector=app.kubernetes.io/name", "--all-containers", "--prefix", "--ignore-errors"),
+            ("logs", "--selector=app", "--prefix", "--ignore-errors", "--tail=40"),
         )
         results = (self.cluster.attempt("kubectl", f"--namespace={self.name}", *words) for words in commands)
         return "\n".join(done.stdout + done.stderr for done in results)

@@ -1,18 +1,13 @@
 """The manifests and values of docs/kubernetes-apps.md, and the failures of the chart's own jobs."""
 
-import compileall
 import json
-import secrets
-import shutil
 
 import pytest
 
-from quorate import verify_backup
 from tests.docs.pages import blocks
 from tests.helm.chart import read
-from tests.kubernetes.cluster import REPOSITORY
+from tests.kubernetes.cluster import CURL, REPOSITORY
 from tests.kubernetes.namespace import TIMEOUT
-from tests.kubernetes.previous import PACKAGES
 from tests.kubernetes.release import NAME, Release
 from tests.kubernetes.waiting import eventually
 from tests.support.daemons import CHECKOUT
@@ -22,8 +17,6 @@ pytestmark = pytest.mark.extended
 EXAMPLES = CHECKOUT / "examples"
 PEER_PORT = 7101
 NEVER = "0 0 30 2 *"
-# Only nodes and pods reach the address of a Service.
-CURL = ("nsenter", "--net=/run/netns/node1", "curl", "--silent", "--show-error", "--noproxy", "*")
 
 
 def documented(word):
@@ -31,17 +24,6 @@ def documented(word):
     page = blocks((CHECKOUT / "docs" / "kubernetes-apps.md").read_text(encoding="utf-8"))
     [text] = [block.text for block in page if block.language == "yaml" and word in block.text]
     return text
-
-
-@pytest.fixture(scope="module")
-def tag(kubernetes, tmp_path_factory):
-    """The tag of an image with this checkout's code and the FastAPI example."""
-    folder, tag = tmp_path_factory.mktemp("app"), f"app-{secrets.token_hex(4)}"
-    for name in PACKAGES:
-        shutil.copytree(CHECKOUT / name, folder / name)
-    compileall.compile_dir(folder, quiet=1)
-    kubernetes.add_image(tag, [*folder.iterdir(), EXAMPLES / "web" / "service.py"])
-    return tag
 
 
 @pytest.fixture(scope="module")
@@ -57,8 +39,9 @@ def create_secret(namespace, name, key, text):
     namespace.apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": {key: text}})
 
 
-def test_program_in_another_namespace_writes_with_a_token_until_it_is_revoked(running, namespace, tag):
-    manifest = documented("kind: Pod").replace("registry.example/quorate:1", f"{REPOSITORY}:{tag}")
+def test_program_in_another_namespace_writes_with_a_token_until_it_is_revoked(running, namespace, app_tag):
+    # `tag` may be "latest", which Kubernetes always pulls, and there is no registry.
+    manifest = documented("kind: Pod").replace("registry.example/quorate:1", f"{REPOSITORY}:{app_tag}")
     manifest = manifest.replace("q-quorate.default", f"{NAME}.{running.namespace.name}")
 
     def exit_code():
@@ -154,63 +137,3 @@ def test_gateway_needs_a_token_and_serves_a_renewed_certificate(running):
     renew()
     eventually(lambda: status("health", *token) == 200, "is the renewed certificate served")
     running.upgrade(gateway={"enabled": False})
-
-
-def test_embedded_members_update_grow_shrink_and_replace_a_volume(namespace, tag):
-    manifest = (EXAMPLES / "kubernetes" / "flags.yaml").read_text(encoding="utf-8")
-    manifest = manifest.replace("registry.example/flags:1", f"{REPOSITORY}:{tag}").replace("cpu: 100m", "cpu: 10m")
-    url, written = f"http://flags.{namespace.name}.svc/flags", []
-
-    def curl(*words):
-        return namespace.cluster.run(*CURL, "--fail-with-body", *words)
-
-    def quorate(*words):
-        return namespace.kubectl("exec", "flags-0", "--", "quorate", *words, "--timeout=60")
-
-    def voters():
-        members = json.loads(quorate("member", "list", "--json"))["members"]
-        return sorted(each["id"] for each in members if each["part"] == "voter")
-
-    def write_until_rolled_out(replicas):
-        """No request may fail meanwhile."""
-
-        def is_rolled_out():
-            name = f"flag-{len(written)}"
-            curl("--request", "PUT", f"{url}/{name}")
-            written.append(name)
-            found = namespace.get("statefulset", "flags")
-            status = found["status"]
-            counts = {status.get(count) for count in ("replicas", "updatedReplicas", "readyReplicas")}
-            return status["observedGeneration"] == found["metadata"]["generation"] and counts == {replicas}
-
-        eventually(is_rolled_out, "are all replicas ready")
-        assert voters() == [f"flags-{number}" for number in range(replicas)]
-
-    create_secret(namespace, "flags", "secret", namespace.cluster.quorate("secret", "generate").stdout)
-    namespace.kubectl("apply", "--filename=-", given=manifest)
-    namespace.kubectl("rollout", "status", "statefulset/flags", TIMEOUT)
-    eventually(lambda: namespace.cluster.attempt(*CURL, url).returncode == 0, "is the Service up")
-
-    namespace.kubectl("set", "env", "statefulset/flags", "QUORATE_JOIN=true")
-    write_until_rolled_out(3)
-
-    namespace.kubectl("scale", "statefulset/flags", "--replicas=4")
-    write_until_rolled_out(4)
-
-    quorate("member", "remove", "flags-3")
-    namespace.kubectl("scale", "statefulset/flags", "--replicas=3")
-    namespace.kubectl("wait", "--for=delete", "pod/flags-3", TIMEOUT)
-    write_until_rolled_out(3)
-
-    volume = namespace.get("pvc", "data-flags-2")["spec"]["volumeName"]
-    namespace.kubectl("delete", "pvc/data-flags-2", "pod/flags-2", "--wait=false")
-    eventually(lambda: volume not in namespace.kubectl("get", "pvc"), "is the claim gone")
-    write_until_rolled_out(3)
-    assert namespace.get("pvc", "data-flags-2")["spec"]["volumeName"] != volume
-
-    replaced = f"http://flags-2.flags-members.{namespace.name}.svc:8000/flags"
-    eventually(lambda: json.loads(curl(replaced)) == sorted(written), "has the new volume every write")
-
-    backup = namespace.folder / "flags.backup"
-    namespace.cluster.run("sh", "-c", f"kubectl -n {namespace.name} exec flags-0 -- quorate backup - > {backup}")
-    verify_backup(backup)

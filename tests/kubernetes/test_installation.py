@@ -1,5 +1,8 @@
 """Other ways to a running release than `helm install`."""
 
+import json
+import shutil
+
 import pytest
 
 from quorate import KeyPair
@@ -39,6 +42,22 @@ def test_plain_manifests_install_and_change_a_cluster(release):
         eventually(admits_ann, "is the new key admitted")
     assert release.voters() == members(3)
     assert release.containers() == before
+
+
+@pytest.mark.extended
+def test_parent_chart_creates_the_secret(release, tag, tmp_path):
+    secret = release.namespace.cluster.quorate("secret", "generate").stdout
+    manifest = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "mine"}, "stringData": {"secret": secret}}
+    shutil.copytree(CHART, tmp_path / "charts" / "quorate")
+    (tmp_path / "Chart.yaml").write_text("{apiVersion: v2, name: parent, version: 1.0.0}", encoding="utf-8")
+    (tmp_path / "templates").mkdir()
+    (tmp_path / "templates" / "secret.yaml").write_text(json.dumps(manifest), encoding="utf-8")
+    image = {"repository": REPOSITORY, "tag": tag}
+
+    release.install(tmp_path, quorate={"image": image, "replicas": 1, "encryption": {"existingSecret": "mine"}})
+
+    assert release.voters() == members(1)
+    assert release.pod(0)["status"]["containerStatuses"][0]["restartCount"] == 0
 
 
 def test_previous_release_upgrades_in_place_and_clients_keep_their_key(outdated, tag):

@@ -8,6 +8,7 @@ import time
 import pytest
 
 from quorate import verify_backup
+from tests.helm.chart import deletion_before_restore
 from tests.kubernetes.bucket import DOWNLOAD, UPLOAD
 from tests.kubernetes.cluster import REPOSITORY
 from tests.kubernetes.namespace import TIMEOUT
@@ -177,6 +178,26 @@ def test_backup_with_member_0_cut_off_restores_every_acknowledged_write(running,
     clients.check(restored.access(), until=began)
     assert add(restored) == count + 1
     eventually(lambda: restored.voters() == members(3), "do all restored members vote")
+
+
+@pytest.mark.extended
+def test_documented_restore_can_be_repeated_after_a_failure_and_keeps_tokens(bucket, namespace, tag):
+    def restore(file):
+        namespace.helm("uninstall", NAME)
+        namespace.kubectl(*deletion_before_restore(NAME))
+        release.install(restore={"from": f"{url}/{file}"})
+
+    url, _ = bucket
+    release = install(namespace, tag, replicas=1, backup={"enabled": True, "schedule": RARELY, "to": url})
+    access = release.access(namespace.secret(f"{NAME}-client")["token"])
+    release.quorate("put", "greeting", "hello")
+    back_up(release, "now")
+
+    with pytest.raises(AssertionError, match="failed pre-install"):
+        restore("missing")
+    restore("latest")
+
+    assert namespace.cluster.quorate("get", "greeting", "--timeout=60", access=access).stdout.strip() == "hello"
 
 
 def back_up(release, job):

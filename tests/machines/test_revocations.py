@@ -4,7 +4,7 @@ import pytest
 
 from actors.machine import with_sessions
 from quorate import Config, InvalidConfig, KeyValue, LocalCluster, ProposalRefused, restore
-from quorate.client import kv_operations
+from quorate.client.store import operations
 from raft.entries import COMMAND, Entry
 from raft.machines import revocations, sections
 from raft.machines.revocations import LIST, REINSTATE, REVOKE, Revocations, token_command
@@ -95,7 +95,7 @@ def test_revocations_survive_a_restart_and_a_restore(tmp_path, machine):
 
 
 def test_revoking_below_level_5_or_with_an_invalid_name_says_what_to_do(monkeypatch):
-    monkeypatch.setattr(kv_operations, "LEVEL_PAUSE_S", T)  # give up after one attempt
+    monkeypatch.setattr(operations, "LEVEL_PAUSE_S", T)  # give up after one attempt
     with LocalCluster(1, config=Config(election_timeout_ms=100, heartbeat_interval_ms=20, feature_level=4)) as cluster:
         cluster.put("k", "v", T)
         with pytest.raises(ProposalRefused, match="needs feature level 5"):

@@ -6,9 +6,12 @@ import gevent
 import pytest
 
 from actors.runtime import background
+from quorate import Member
 from tests.member.ledger import CALLS, HOOKS
 from tests.member.members import create, running
 from tests.support.logs import captured_log
+
+QUICKER = {"election_timeout_ms": 200, "heartbeat_interval_ms": 40, "stop_timeout_ms": 200}
 
 
 @pytest.fixture(autouse=True)
@@ -43,6 +46,18 @@ def start(tmp_path, no_errors_in_the_background):
     """A function that takes the arguments of `create`, without the folder, and returns ready members."""
     with ExitStack() as stack:
         yield lambda *arguments, **settings: stack.enter_context(running(create(tmp_path, *arguments, **settings)))
+
+
+@pytest.fixture
+def launch(tmp_path, no_errors_in_the_background):
+    """A function that starts one member without a machine, and returns it without waiting until it is ready."""
+
+    def launch(name, peers, **settings):
+        settings = {**QUICKER, "wait_ready": False, "data_dir": tmp_path / name, **settings}
+        return stack.enter_context(Member(name=name, peers=peers, **settings))
+
+    with ExitStack() as stack:
+        yield launch
 
 
 @pytest.fixture

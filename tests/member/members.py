@@ -2,6 +2,7 @@
 
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 
+from actors.runtime import background
 from quorate import AsyncMember, Machine, Member, command, query
 from tests.support.daemons import free_ports
 from tests.support.waiting import T, until
@@ -27,9 +28,13 @@ class Flags(Machine):
         return self.flags
 
 
+def free_peers(count):
+    return {f"n{number}": f"127.0.0.1:{port}" for number, port in enumerate(free_ports(count), 1)}
+
+
 def create(folder, count=3, machine=None, kind=Member, **settings):
     """Return the members n1, n2, … of a new cluster, not started. Starting one does not wait for the others."""
-    peers = {f"n{number}": f"127.0.0.1:{port}" for number, port in enumerate(free_ports(count), 1)}
+    peers = free_peers(count)
     settings = {**QUICK, "wait_ready": False, "peers": peers, **settings}
     return [kind(machine, name=name, data_dir=folder / name, **settings) for name in peers]
 
@@ -59,6 +64,47 @@ async def async_running(members):
 
 def runtime_of(member):
     return member._lifecycle.runtime
+
+
+def peers_of(member):
+    return member._lifecycle.settings.peers
+
+
+def configuration_of(member):
+    """The committed configuration, as a running member knows it."""
+    return background.call(lambda: runtime_of(member).actor.committed[1])
+
+
+def ready(*members):
+    """Wait until members are ready, and return the first."""
+    for member in members:
+        until(lambda member=member: member.ready, lambda member=member: f"{member.name}: {member.why_not_ready}")
+    return members[0]
+
+
+def bound(member, *names):
+    """Wait until a member knows that exactly these are the voters, each with a disk; return their incarnations."""
+
+    def incarnations():
+        known = configuration_of(member)
+        return {*known.voters} == {*known.incarnations} == {*names} and not known.outgoing and known.incarnations
+
+    return until(incarnations, lambda: f"are the voters {names}: {configuration_of(member)}")
+
+
+def says(member, text):
+    """Wait until a member gives a reason for not being ready, and return all of it."""
+
+    def matching():
+        reason = member.why_not_ready or ""
+        return text in reason and reason
+
+    return until(matching, lambda: f"does {member.name} say {text!r}: {member.why_not_ready}")
+
+
+def line_with(logged, text):
+    """Wait until a text is logged, and return its line."""
+    return until(lambda: next((line for line in logged if text in line), None), lambda: f"{text}: {logged[-20:]}")
 
 
 def leader_of(members):

@@ -20,5 +20,5 @@ class Host:
         with Member(names["Bank"], data_dir=self._data, **address, **settings) as member:
             result = work(member.calls)
             if crashes:  # the next release gets the files as they are now
-                self._data = shutil.copytree(self._data, next(self._folders))
+                self._data = shutil.copytree(self._data, next(self._folders), ignore=shutil.ignore_patterns("socket"))
             return result

@@ -1,10 +1,11 @@
 """An embedded member's calls reach the cluster through the peer port alone."""
 
 import asyncio
+import os
 import time
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 
 import gevent
 import pytest
@@ -16,13 +17,19 @@ from quorate import (
     AsyncMember,
     Lock,
     Machine,
+    MemberClosed,
+    NotAnswerable,
     NotAppliedHere,
     OutcomeUnknown,
     Unavailable,
+    UnsupportedResult,
+    WrongThread,
     command,
     query,
 )
-from quorate.client import node_connection
+from quorate.client.connections import node as node_connection
+from quorate.client.core import Call
+from quorate.client.dispatch.background import BackgroundCall
 from raft.machines import kv_commands
 from raft.messages import Append, SnapshotChunk
 from tests.member.members import T, async_running, create, running, runtime_of
@@ -151,7 +158,7 @@ def test_committed_write_waits_until_the_replica_has_caught_up(start, recovery):
     members = start(3, Tally, snapshot_entries=20, snapshot_tail_entries=0)
     leader, follower, other = roles(members)
     follower.calls.add(0, timeout=T)
-    links = follower._gate.core.links
+    links = follower._dispatcher.core.links
 
     with ThreadPoolExecutor() as pool:
         with pytest.MonkeyPatch.context() as patch:
@@ -175,7 +182,7 @@ def test_write_that_is_committed_but_not_applied_in_time_says_so(start, monkeypa
     members = start(3)
     leader, follower, _ = fixed_roles(members)
     follower.put("k", "old", timeout=T)
-    links = follower._gate.core.links
+    links = follower._dispatcher.core.links
     withhold_entries(members, follower, monkeypatch)
 
     def expire():
@@ -191,8 +198,8 @@ def test_write_that_is_committed_but_not_applied_in_time_says_so(start, monkeypa
     assert (leader.get("k", timeout=T), follower.get_stale("k", timeout=T).value) == (b"new", b"old")
 
 
-def test_two_of_three_new_members_serve_at_the_base_feature_level(tmp_path):
-    with running(create(tmp_path, 3, Tally)[:2]) as members:
+def test_members_serve_at_the_base_feature_level(tmp_path):
+    with running(create(tmp_path, 3, Tally, feature_level=1)[:2]) as members:
         assert [member.calls.add(0, timeout=T) for member in members] == [1, 2]
         assert [runtime_of(member).actor.feature_level for member in members] == [1, 1]
 
@@ -262,9 +269,8 @@ def test_concurrent_tasks_cross_to_the_background_thread_without_greenlets(tmp_p
     async def main():
         async with async_running(create(tmp_path, 1, Tally, AsyncMember)) as (member,):
             await member.calls.add(0, timeout=T)
-            handoff, spawned = member._gate.inner.handoff, []
-            spawn = handoff._spawn
-            monkeypatch.setattr(handoff, "_spawn", lambda call: (spawned.append(call), spawn(call)))
+            spawn, spawned = Call.spawn, []
+            monkeypatch.setattr(Call, "spawn", lambda call: (spawned.append(call), spawn(call)))
 
             counts = await asyncio.gather(*(member.calls.add(value, timeout=T) for value in range(500)))
 
@@ -297,7 +303,7 @@ def test_cancelled_write_is_not_sent_when_a_leader_appears(tmp_path):
         first, second, _ = create(tmp_path, 3, Tally, AsyncMember)
         async with first:
             write = asyncio.create_task(first.calls.add(1, timeout=2 * T))
-            links = first._gate.core.links
+            links = first._dispatcher.core.links
             await async_until(lambda: links._changed.linkcount(), "does the write wait for a leader")
             write.cancel()
             await async_until(lambda: not links._changed.linkcount(), "has the write stopped")
@@ -337,8 +343,7 @@ def test_callers_time_out_while_the_background_thread_is_blocked(tmp_path):
 def test_blocked_member_is_not_ready_and_a_write_that_it_has_taken_is_unknown(start, monkeypatch):
     (member,) = start(1, Tally)
     member.calls.add(0, timeout=T)
-    handoff, taken = member._gate.started().handoff, NativeEvent()
-    submit = handoff.submit
+    submit, taken = BackgroundCall.submit, NativeEvent()
 
     with ExitStack() as stack:
 
@@ -348,7 +353,7 @@ def test_blocked_member_is_not_ready_and_a_write_that_it_has_taken_is_unknown(st
             assert taken.wait(T)
             stack.enter_context(blocked_background())
 
-        monkeypatch.setattr(handoff, "submit", submit_and_block)
+        monkeypatch.setattr(BackgroundCall, "submit", submit_and_block)
         with pytest.raises(OutcomeUnknown, match="is blocked"):
             member.calls.add(1, timeout=0)
         time.sleep(1)  # with the second that the call has waited, more than a poll and two election timeouts
@@ -396,12 +401,67 @@ def test_member_still_answers_itself_after_its_read_has_timed_out(start, monkeyp
     monkeypatch.setattr(transport_of(follower), "send", lambda messages: None)  # it never learns a read index
     with monkeypatch.context() as patch:
         patch.setattr(node_connection, "ANSWER_S", 0.05)
-        with suppress(Unavailable):  # unless the leader serves it in time
-            follower.get("k", 2)
+        with pytest.raises(Unavailable):
+            follower.read(kv_commands.get(b"k"), 2, node=follower.name)
 
     (own,) = follower.status(T)
 
     assert own.problem is None
+
+
+def test_own_read_skips_the_client_port_and_fails_as_any_other(start, monkeypatch):
+    class Lookup:
+        def apply(self, command):
+            pass
+
+        def read(self, query):
+            return {b"known": 1}[query]
+
+    (member,) = start(1, Lookup)
+    with pytest.raises(NotAnswerable, match="KeyError") as through_port:
+        member.read(b"unknown", T, node=member.name)
+    monkeypatch.setattr(runtime_of(member).clients, "serve", None)
+
+    assert member.read(b"known", T) == member.read(b"known", T, consistency="lease") == 1
+    with pytest.raises(NotAnswerable) as direct:
+        member.read(b"unknown", T)
+    assert str(direct.value) == str(through_port.value)
+
+
+def test_query_that_cannot_be_encoded_is_refused(start):
+    class Query(bytes):
+        pass
+
+    (member,) = start(1)
+    member.read(kv_commands.get(b"k"), T)
+
+    for size in (1, 5000):
+        with pytest.raises(UnsupportedResult):
+            member.read(Query(size), T)
+
+
+def test_close_during_the_start_closes_the_core(tmp_path, monkeypatch):
+    (member,) = create(tmp_path, 1)
+    monkeypatch.setattr(member._jobs, "start", member.close)
+
+    with member, pytest.raises(MemberClosed):
+        member.put("k", "v", T)
+
+
+def test_forked_child_does_not_report_the_outcome_of_a_queued_write(start):
+    (member,) = start(1)
+    with blocked_background():
+        stored = member.pipeline().put("k", "v", T)
+        if not (child := os.fork()):
+            try:
+                stored.get()
+            except WrongThread:
+                os._exit(0)
+            finally:
+                os._exit(1)
+        assert os.waitpid(child, 0)[1] == 0
+
+    assert stored.get() is None
 
 
 def test_write_without_a_majority_names_the_members_that_are_down(start):

@@ -18,7 +18,7 @@ from tests.support.waiting import async_until, until
 def wait_for_turns(member, count):
     """Let the member's loop run for some batches, which its heartbeat timer causes."""
     turns = []
-    runtime_of(member).after_turn.append(lambda: turns.append(None))
+    runtime_of(member).actor.signals.batch.add(lambda: turns.append(None))
     until(lambda: len(turns) >= count)
 
 

@@ -3,6 +3,7 @@
 import sys
 import threading
 import time
+from functools import partial
 
 import pytest
 from prometheus_client import CollectorRegistry, generate_latest
@@ -10,36 +11,11 @@ from prometheus_client import CollectorRegistry, generate_latest
 from actors.debugging import gil_watch, scheduling
 from actors.runtime import background
 from quorate.member.settings import settings_from
+from tests.member.host_program import run_host
 from tests.member.members import create, running
-from tests.support import timeouts
-from tests.support.daemons import CHECKOUT, CLEAN_ENV, free_ports
+from tests.support.daemons import free_ports
 from tests.support.scenario import Scenario
 from tests.support.waiting import until
-
-HOST = """
-import logging
-from quorate import AsyncMember, Machine, Member, command
-
-logging.getLogger("quorate").setLevel("ERROR")  # a busy machine causes warnings
-
-class Visits(Machine):
-    count: int
-
-    @command
-    def add(self) -> int:
-        self.count += 1
-        return self.count
-
-SETTINGS = dict(name="n1", peers="n1=127.0.0.1:{port}", data_dir="data", election_timeout_ms=400)
-"""
-
-
-def run_host(folder, program, before="", port=None):
-    """Run a program that embeds a cluster of one, and return its output. It must print nothing to stderr."""
-    source = before + HOST.format(port=port or free_ports(1)[0]) + program
-    done = timeouts.run([sys.executable, "-c", source], 60, {**CLEAN_ENV, "PYTHONPATH": str(CHECKOUT)}, folder)
-    assert (done.returncode, done.stderr) == (0, "")
-    return done.stdout
 
 
 @pytest.mark.contract("H2")
@@ -113,6 +89,21 @@ with member:
     print(sorted(call.get() for call in calls))
 """
     assert run_host(tmp_path, program, "from gevent import monkey; monkey.patch_all()\n") == "[1, 2, 3]\n"
+
+
+@pytest.mark.contract("H12")
+def test_job_that_is_a_greenlet_loses_its_tenure_in_a_forked_child(tmp_path):
+    program = """
+import os, queue, sys
+member, leads = Member(Visits, **SETTINGS), queue.Queue()
+member.while_leader(lambda lead: (leads.put(lead), lead.lost.wait(), leads.put(None)))
+member.start()
+lead = leads.get()
+if os.fork():
+    sys.exit(os.waitstatus_to_exitcode(os.waitpid(-1, 0)[1]))
+print(bool(lead.lost), leads.get(), member.calls.add(timeout=30))
+"""
+    assert run_host(tmp_path, program, "from gevent import monkey; monkey.patch_all()\n") == "True None 1\n"
 
 
 def test_members_share_the_hosts_prometheus_registry(tmp_path):
@@ -220,3 +211,12 @@ def test_busy_threads_are_reported_once_with_their_stacks(monkeypatch, logged, l
         thread.join()
 
     assert ["compute member/test_host.py" in line for line in logged if "GIL" in line] == [True] * warnings
+    assert all("switch_interval_us=500" in line for line in logged if "GIL" in line)
+
+
+@pytest.mark.parametrize(("setting_us", "interval_s"), [(None, 0.004), (500, 0.0005)])
+def test_switch_interval_changes_only_on_request(tmp_path, request, setting_us, interval_s):
+    request.addfinalizer(partial(sys.setswitchinterval, sys.getswitchinterval()))
+    sys.setswitchinterval(0.004)
+    with running(create(tmp_path, 1, switch_interval_us=setting_us)):
+        assert sys.getswitchinterval() == pytest.approx(interval_s)

@@ -6,12 +6,13 @@ import pytest
 
 from actors.runtime import background
 from actors.runtime.gevent_actor import GeventFuture
+from actors.storage.small_file import SmallFile
 from quorate import Member, MemberNotReady
-from quorate.member.joining import Joining, ProgressFile
+from quorate.daemon.membership.joining import Joining
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.driver.requests import ChangeMembership, Read
 from raft.messages import Append
-from tests.member.members import QUICK, Flags, T, create, leader_of, running, runtime_of
+from tests.member.members import QUICK, Flags, T, configuration_of, create, leader_of, peers_of, running, runtime_of
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
 from transport_zmq.refusal import SENDER
@@ -20,18 +21,10 @@ from transport_zmq.security.secret import generate
 SECRET = generate()
 
 
-def peers_of(member):
-    return member._lifecycle.settings.peers
-
-
 def newcomer(folder, name, peers, **settings):
     peers = {name: f"127.0.0.1:{free_ports(1)[0]}", **peers}
     settings = {**QUICK, "join": True, "start_timeout": T, "data_dir": folder / name, **settings}
     return Member(Flags, name=name, peers=peers, **settings)
-
-
-def configuration_of(member):
-    return background.call(lambda: runtime_of(member).actor.committed[1])
 
 
 def test_fourth_member_joins_through_a_follower_and_a_restart_undoes_no_later_change(start, tmp_path):
@@ -49,7 +42,7 @@ def test_fourth_member_joins_through_a_follower_and_a_restart_undoes_no_later_ch
         leader.cluster.demote_member("n4", T)
     with fourth:
         assert until(lambda: configuration_of(fourth).learners) == ("n4",)
-        assert fourth._lifecycle._joining._step is None
+        assert runtime_of(fourth).membership.joining._step is None
     leader.cluster.remove_member("n4", T)
 
     with newcomer(tmp_path, "n4", peers_of(fourth), secret=SECRET, wait_ready=False) as removed:
@@ -88,7 +81,7 @@ def test_restart_between_adding_and_promotion(start, tmp_path, monkeypatch, is_r
     with monkeypatch.context() as patch:
         patch.setattr(Joining, "_promote", lambda self: GeventFuture().get())
         with second:
-            until(lambda: second._lifecycle._joining._step == "promote" and second.staleness_s is not None)
+            until(lambda: runtime_of(second).membership.joining._step == "promote" and second.staleness_s is not None)
             assert not second.ready
     assert configuration_of(first).learners == ("n2",)
     if is_removed:
@@ -162,7 +155,7 @@ def test_replacement_that_stops_with_the_log_of_its_predecessor_still_joins(star
             actor.actor_ref.tell(append)
 
     with monkeypatch.context() as patch:
-        patch.setattr(ProgressFile, "write", lambda *_: GeventFuture().get())
+        patch.setattr(SmallFile, "write", lambda *_: GeventFuture().get())
         with replacement:
             actor = runtime_of(replacement).actor
             until(lambda: background.call(deliver_delayed_append) or actor._node.log.durable_index)

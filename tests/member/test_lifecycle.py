@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import json
+import logging
 import os
 import pickle
 import socket
@@ -10,6 +11,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import gevent
 import pytest
 
 from actors.runtime import background
@@ -58,7 +60,7 @@ def test_member_does_nothing_until_it_is_started(tmp_path):
     for call in (lambda: member.calls.set("dark", True), lambda: member.get("k"), member.cluster.transfer_leadership):
         with pytest.raises(MemberNotStarted, match="with member"):
             call()
-    with pytest.raises(TypeError, match="give other processes a Client"):
+    with pytest.raises(TypeError, match="cannot pickle a member"):
         pickle.dumps(member)
     member.close()
 
@@ -149,20 +151,47 @@ def test_failed_member_reports_why_and_releases_everything(tmp_path, logged):
 
 
 @pytest.mark.contract("H1")
+def test_node_that_fails_while_the_start_logs_is_reported_and_released(tmp_path, logged, monkeypatch):
+    applied = threading.Event()
+
+    class Broken:
+        def apply(self, command):
+            applied.set()
+            raise RuntimeError("boom")
+
+    def yield_to_the_node(record):  # as a handler that writes to a socket does in a monkey-patched program
+        while "listening for members" in record.getMessage() and not applied.is_set():
+            gevent.sleep(0.01)
+        return True
+
+    (member,) = create(tmp_path, 1, Broken)
+    with running([member]), pytest.raises(OutcomeUnknown):
+        member.propose(b"", timeout=T)
+    applied.clear()
+    monkeypatch.setattr(logging.getLogger("quorate"), "filters", [yield_to_the_node])
+
+    with pytest.raises(MemberFailed, match="boom"), running([member]):
+        pass
+
+    socket.create_server(runtime_of(member).settings.listen).close()
+
+
+@pytest.mark.contract("H1")
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
-def test_forked_child_cannot_use_or_close_the_parents_member(start):
+def test_forked_child_uses_the_parents_member_but_cannot_close_it(start):
     (member,) = start(1)
 
-    assert in_a_fork(lambda: member.get("k")).startswith("MemberNotStarted: member n1 runs in the parent")
+    assert in_a_fork(lambda: (member.put("k", "child", T), member.local.get("k"))[1]) == "b'child'"
     assert in_a_fork(lambda: (member.close(), member.ready)) == "(None, False)"
-    assert in_a_fork(member.start).startswith("DirectoryInUse")
+    assert in_a_fork(lambda: (member.start(), member.close())) == "(None, None)"
+    assert in_a_fork(lambda: (member.failure, member.start(), member.ready)) == "(None, None, True)"
     member.put("k", "v", timeout=T)
 
 
-def test_second_worker_is_pointed_to_the_manual(start):
+def test_second_member_in_one_process_is_refused(start):
     settings = runtime_of(start(1)[0]).settings
 
-    with pytest.raises(DirectoryInUse, match="Several workers as clients of one member"):
+    with pytest.raises(DirectoryInUse, match="another member of this process"):
         Member(name="n1", peers=settings.peers, data_dir=settings.data_dir).start()
 
 
@@ -245,11 +274,11 @@ def test_interrupted_start_releases_the_member(tmp_path, monkeypatch):
         def ring(self):
             pass
 
-    def launch_slowly(runtime):
+    def launch_slowly(settings):
         launching.set()
         time.sleep(0.1)  # does not yield to the loop, so it cannot be killed
 
-    member._lifecycle.on_start.append(launch_slowly)
+    monkeypatch.setattr("quorate.member.launcher.warn_if_only_loopback", launch_slowly)
     monkeypatch.setattr(background, "new_alarm", InterruptedAlarm)
     with pytest.raises(KeyboardInterrupt):
         member.start()

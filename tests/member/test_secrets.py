@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from quorate import Client, InvalidConfig, Member, MemberNotReady
+from quorate import Client, InvalidConfig, Member, MemberNotReady, QuorateError, Unauthorized
 from quorate.daemon import keys
 from tests.member.members import QUICK, T, runtime_of
 from tests.support.daemons import free_ports
@@ -15,6 +15,7 @@ from tests.support.waiting import until
 from transport_zmq.security.secret import Secrets
 
 NAMES = ("n1", "n2", "n3")
+PLACEHOLDER = "<replace-with-your-generated-secret>"
 
 
 class Replicas:
@@ -164,3 +165,50 @@ def test_witness_shows_a_token_only_its_status(replicas, stack):
     assert problems[:2] == [None, None]
     assert "n3 is a witness, which does not know the revoked tokens" in problems[2]
     assert not runtime_of(replicas.members["n3"]).actor.is_current
+
+
+def alone(folder, **settings):
+    return Member(name="n1", peers=f"n1=127.0.0.1:{free_ports(1)[0]}", data_dir=folder, **QUICK, **settings)
+
+
+@pytest.mark.parametrize("join", [False, "auto"])
+def test_placeholder_is_refused_for_a_new_cluster_but_not_for_an_existing_one(tmp_path, caplog, join):
+    with pytest.raises(InvalidConfig, match="looks like a placeholder"):
+        alone(tmp_path, secret=[OLD, PLACEHOLDER], join=join).start()
+    with alone(tmp_path, secret=OLD, join=join):
+        pass
+    with alone(tmp_path, secret=PLACEHOLDER, join=join):
+        until(lambda: "rotate it" in caplog.text)
+
+
+def test_empty_members_that_join_automatically_do_not_bootstrap_with_a_placeholder(replicas, caplog):
+    for name in NAMES:
+        replicas.start(name, secret=PLACEHOLDER, join="auto")
+
+    until(lambda: "it refuses to bootstrap a cluster: the secret looks like a placeholder" in caplog.text)
+
+
+def test_directory_in_quotes_is_used_only_if_it_exists(tmp_path, caplog):
+    folder = tmp_path / '"/volume"'
+    with pytest.raises((QuorateError, OSError), match="in quotes"):
+        alone(folder).start()
+    assert not folder.parent.exists()
+
+    folder.mkdir(parents=True)
+    with alone(folder):
+        until(lambda: "with the quotes" in caplog.text)
+
+
+@pytest.mark.contract("A7")
+def test_reader_cannot_write_through_a_member_that_forwards(replicas, stack):
+    replicas.endpoints.update(n1="off", n2="off")
+    for member in [replicas.start(name, secret=OLD) for name in NAMES[:2]]:
+        member.wait_until_ready(T)
+    replicas.start("n3", secret=OLD).wait_until_ready(T)
+    writer = stack.enter_context(Client(replicas.endpoints["n3"], token=token()))
+    reader = stack.enter_context(Client(replicas.endpoints["n3"], token=token("board", "reader")))
+    writer.put("k", "v", T)
+
+    with pytest.raises(Unauthorized, match="board has the reader role"):
+        reader.put("k", "other", T)
+    assert reader.get("k", T) == b"v"

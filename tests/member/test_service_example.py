@@ -50,6 +50,7 @@ class Replica:
 def replicas(tmp_path):
     ports = free_ports(6)
     settings = {
+        "QUORATE_JOIN": "auto",
         "QUORATE_PEERS": ",".join(f"n{i}=127.0.0.1:{ports[i]}" for i in range(3)),
         "QUORATE_SECRET": quorate("secret", "generate", stdout=subprocess.PIPE).communicate()[0].strip(),
     }
@@ -64,7 +65,7 @@ def test_example_has_at_most_40_lines():
 
 
 def test_readme_begins_with_the_example():
-    assert blocks((CHECKOUT / "README.md").read_text(encoding="utf-8"))[0].text == SOURCE
+    assert blocks((CHECKOUT / "README.md").read_text(encoding="utf-8"))[0].text == f"# service.py\n{SOURCE}"
 
 
 def test_machine_ignores_the_job_of_a_deposed_leader(monkeypatch, tmp_path):

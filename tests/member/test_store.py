@@ -4,20 +4,21 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from quorate import KeyValue, Lock, Unavailable
+from quorate import KeyValue, Lock, Member
 from quorate.recipes import wait_queue
-from tests.member.members import Flags, T, create, running
+from tests.member.members import QUICK, Flags, T, create, running
+from tests.support.daemons import free_ports
 from tests.support.waiting import until
 
 
 @pytest.mark.contract("C12")
-def test_store_waits_for_the_last_member_of_a_new_cluster_and_then_works_at_every_member(tmp_path):
+def test_store_works_with_a_majority_of_a_new_cluster_and_then_at_every_member(tmp_path):
     members = create(tmp_path, 3, Flags)
 
     with running(members[:2]):
         members[0].calls.set("dark", True, timeout=T)
-        with pytest.raises(Unavailable, match=r"needs feature level 5.*start every member"):
-            members[0].put("early", "1", 2)
+        with Lock(members[1], "report", ttl=T):
+            members[0].put("early", "1", T)
 
         with running(members[2:]):
             watch = members[0].watch(prefix="from/", timeout=T)
@@ -27,7 +28,7 @@ def test_store_waits_for_the_last_member_of_a_new_cluster_and_then_works_at_ever
                     assert member.local_store.get(f"from/{number}") == b"1"
 
             assert [watch.next(T).key for _ in members] == [b"from/0", b"from/1", b"from/2"]
-            assert (members[1].get("early", T), members[2].calls.all(timeout=T)) == (None, {"dark": True})
+            assert (members[1].get("early", T), members[2].calls.all(timeout=T)) == (b"1", {"dark": True})
 
 
 @pytest.mark.contract("C12")
@@ -66,12 +67,15 @@ def test_lock_without_a_timeout_warns_once_while_the_store_is_not_enabled(tmp_pa
         return [line for line in logged if line.startswith("WARNING still waiting for b'report'")]
 
     monkeypatch.setattr(wait_queue, "seconds_of", seconds_of)
-    members = create(tmp_path, 3, Flags)
-    with ThreadPoolExecutor(1) as pool, running(members[:2]):
+    peers = {f"n{number}": f"127.0.0.1:{port}" for number, port in enumerate(free_ports(3), 1)}
+    members = create(tmp_path, 3, Flags, peers=peers)
+    pinned = Member(Flags, name="n2", data_dir=tmp_path / "n2", peers=peers, wait_ready=False, feature_level=4, **QUICK)
+    with ThreadPoolExecutor(1) as pool, pinned, running(members[:1]):
         acquired = pool.submit(Lock(members[0], "report", ttl=T).acquire)
         until(lambda: len(attempts) > 3, "has the lock retried")
+        pinned.close()
 
-        with running(members[2:]):
+        with running(members[1:2]):
             assert acquired.result(T)
 
     (warning,) = warnings()

@@ -24,7 +24,7 @@ def _empty(directory):
 
 
 def _replace_with_a_copy(directory):
-    shutil.copytree(directory.rename(directory.with_name("moved")), directory)
+    shutil.copytree(directory.rename(directory.with_name("moved")), directory, ignore=shutil.ignore_patterns("socket"))
 
 
 def _delete_the_log(directory):

@@ -10,6 +10,7 @@ class Pin:
     OUT = 1
 
     def __init__(self, number, mode=0, value=0):
+        self.number = number
         self.state = value
 
     def value(self, state):
@@ -24,4 +25,16 @@ class ADC:
 
     def read_u16(self):
         return 3972  # 20 degrees
+"""
+ESP32 = """
+class ADC:
+    def __init__(self, pin):
+        if not 32 <= pin.number <= 39:
+            raise OSError("Wi-Fi occupies ADC2")
+
+    def read_u16(self):
+        return 11915  # of 1.1 V
+
+    def read_uv(self):
+        return 200_000
 """

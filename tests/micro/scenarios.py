@@ -338,8 +338,12 @@ async def board_that_first_starts_after_the_limit_was_raised_does_not_revive_a_r
     await follower.put("pump", "off")
     await raises(Refused, "full", follower.put("pump", LARGE))
     cut_power(mesh)
-    _, follower = await start(mesh, lambda: Map(1000), "ab")
+    _, follower = await start(mesh, lambda: Map(1000), "ab", feature_level=4)
     assert "1000 here, but 100 is in force: upgrade and start all boards" in follower.status()["problem"]
+    cut_power(mesh)
+    _, follower = await start(mesh, lambda: Map(1000), "ab")
+    await follower.put("large", LARGE)  # a board that has never started does not hold the new limit back
+    await follower.delete("large")
     late = mesh.start("c", Map(1000))
     assert await late.get("pump") == "off"
     await until(lambda: follower.status()["problem"] is None)

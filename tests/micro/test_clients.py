@@ -16,7 +16,7 @@ from micro.map import Map, put
 from micro.requests import Request
 from micro.values import encode
 from quorate.cli.mesh_client import MeshClient
-from quorate.client.kv_json import Json
+from quorate.client.store.as_json import Json
 from raft.errors import OutcomeUnknown, ProposalRefused, UsageError
 from raft.messages import Append
 from tests.micro.mesh import Mesh, key

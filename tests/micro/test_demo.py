@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli.demo import micropython
+from quorate.cli.demo import board_process
 from tests.micropython.interpreters import find, none_found
 from tests.support.daemons import quorate
 
@@ -75,17 +75,17 @@ def program(folder, *lines):
 
 def test_micropython_is_found_on_path_or_else_in_the_checkout(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
-    with pytest.raises(micropython.NoMicroPython, match="MicroPython was not found; install version 1.25"):
-        micropython.find(fetched=tmp_path)
+    with pytest.raises(board_process.NoMicroPython, match="MicroPython was not found; install version 1.25"):
+        board_process.find(fetched=tmp_path)
 
     fetched = Path(program(tmp_path / "amd64", "echo micropython 1 25"))
     fetched = str(fetched.rename(fetched.with_name("run")))
-    assert micropython.find(fetched=tmp_path) == fetched
+    assert board_process.find(fetched=tmp_path) == fetched
 
     on_path = program(tmp_path / "bin", "echo micropython 1 27")
-    assert micropython.find(fetched=tmp_path) == on_path
+    assert board_process.find(fetched=tmp_path) == on_path
     monkeypatch.chdir(tmp_path)
-    assert micropython.find("amd64/run") == fetched
+    assert board_process.find("amd64/run") == fetched
 
 
 @pytest.mark.parametrize(
@@ -97,5 +97,5 @@ def test_micropython_is_found_on_path_or_else_in_the_checkout(tmp_path, monkeypa
     ],
 )
 def test_interpreters_that_cannot_run_boards_are_rejected(tmp_path, line, complaint):
-    with pytest.raises(micropython.NoMicroPython, match=re.escape(complaint)):
-        micropython.find(program(tmp_path / "bin", line))
+    with pytest.raises(board_process.NoMicroPython, match=re.escape(complaint)):
+        board_process.find(program(tmp_path / "bin", line))

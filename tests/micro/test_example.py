@@ -2,7 +2,9 @@
 
 import signal
 
-from tests.micro.example import EXAMPLE, MACHINE
+import pytest
+
+from tests.micro.example import ESP32, EXAMPLE, MACHINE
 from tests.micro.mixed_cluster import mesh_of_three
 from tests.support.boards import interpreter  # noqa: F401
 from tests.support.daemons import CHECKOUT
@@ -14,9 +16,10 @@ def test_example_has_at_most_30_lines():
     assert len(EXAMPLE.read_text(encoding="utf-8").splitlines()) <= 30
 
 
-def test_example_drives_the_pump_from_one_board_at_a_time(interpreter, tmp_path, closing):  # noqa: F811
+@pytest.mark.parametrize("machine", [MACHINE, MACHINE + ESP32], ids=["Pico W", "ESP32"])
+def test_example_drives_the_pump_from_one_board_at_a_time(machine, interpreter, tmp_path, closing):  # noqa: F811
     boards = dict(zip("abc", mesh_of_three(tmp_path, interpreter, config={}), strict=True))
-    (tmp_path / "machine.py").write_text(MACHINE, encoding="utf-8")
+    (tmp_path / "machine.py").write_text(machine, encoding="utf-8")
     (tmp_path / "pump").touch()
     for board in boards.values():
         closing(board.start(f"{tmp_path}:{CHECKOUT}", [EXAMPLE]))

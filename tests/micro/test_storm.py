@@ -4,7 +4,7 @@ To run other seeds: python -m tests.micro.test_storm FIRST LAST
 """
 
 import json
-import subprocess
+import os
 import sys
 import tempfile
 from pathlib import Path
@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.micropython.interpreters import find, micropython  # noqa: F401
+from tests.support import timeouts
 from transport_sim.histories import KV, Operation, check
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -20,13 +21,8 @@ SEEDS = (3, 4)  # an upgrade with a witness, and a new mesh whose leader stalls
 
 def history(interpreter, seed, folder):
     """What the users of one run saw."""
-    ran = subprocess.run(
-        [*interpreter, "-X", "heapsize=32m", "-m", "tests.micro.storm", str(seed), str(folder)],
-        cwd=CHECKOUT,
-        capture_output=True,
-        text=True,
-        timeout=120,
-    )
+    command = [*interpreter, "-X", "heapsize=32m", "-m", "tests.micro.storm", str(seed), str(folder)]
+    ran = timeouts.run(command, 120, os.environ, CHECKOUT)
     assert ran.returncode == 0, ran.stdout[-4000:] + ran.stderr
     return [Operation(**json.loads(line)) for line in ran.stdout.splitlines()]
 

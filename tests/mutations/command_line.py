@@ -31,7 +31,7 @@ COMMAND_LINE = (
     _bug(
         "cas ignores --keep-lease",
         "commands/cas",
-        "timeout, keep_lease=True)",
+        "timeout, keep_lease=keep_lease)",
         "timeout)",
         "tests/cli/test_store_commands.py::test_cas_keeps_the_lease_only_on_request",
     ),

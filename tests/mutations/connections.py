@@ -19,7 +19,7 @@ def in_network(name: str, file: str, before: str, after: str, test: str) -> Muta
 CONNECTIONS = (
     in_network(
         "a lagging member's report replaces a client's member list",
-        "quorate/client/member_list",
+        "quorate/client/connections/member_list",
         "is_newest = report.commit_index >= self.commit_index",
         "is_newest = True",
         "tests/client/test_member_list.py",
@@ -29,7 +29,7 @@ CONNECTIONS = (
         "transport_zmq/wire/frame",
         "if version >= CLIENT_ADDRESSES and self.client_address:",
         "if False:",
-        "tests/daemon/test_client_addresses.py",
+        "tests/transport_zmq/test_codec.py",
     ),
     in_network(
         "of many silent connections the newest goes first",

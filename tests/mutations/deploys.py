@@ -25,7 +25,7 @@ DEPLOYS = (
     ),
     in_core(
         "schema waits for the class of a witness",
-        "members/schema_changes",
+        "members/machine_versions",
         " and one not in configuration.witnesses]",
         "]",
     ),

@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from .mutation import in_package
+from .mutation import Mutation, in_package
 
 _bug = partial(in_package, "quorate/member")
 
@@ -16,16 +16,14 @@ EMBEDDED = (
     ),
     _bug(
         "stays ready while its thread is blocked",
-        "lifecycle",
-        "if time.monotonic() - checked_s > IDLE_POLL_S + 2 * self.settings.election_timeout_ms / 1000:",
+        "sharing/process",
+        "if checked_ms and self._clock.now_ms() - checked_ms > limit_ms:",
         "if False:",
         "tests/member/test_calls.py::test_blocked_member_is_not_ready_and_a_write_that_it_has_taken_is_unknown",
     ),
-    _bug(
-        "abandoned write is reported as having no effect",
-        "handoff",
-        "if is_withdrawn or call.is_read:",
-        "if True:",
+    Mutation(
+        "member: abandoned write is reported as having no effect",
+        (("quorate/client/dispatch/background.py", "work.abandon() and not is_read:", "work.abandon() and False:"),),
         "tests/member/test_calls.py::test_blocked_member_is_not_ready_and_a_write_that_it_has_taken_is_unknown",
     ),
     _bug(

@@ -10,13 +10,13 @@ GATEWAY = (
     _bug(
         "served bodies keep counting against the memory limit",
         "admission",
-        "self._body_bytes -= size",
+        "self._memory.add(token, -size)",
         "pass",
         "tests/gateway/test_limits.py::test_served_bodies_free_their_memory",
     ),
     _bug(
         "page of a sibling domain may send requests",
-        "origins",
+        "admission",
         '(b"cross-site", b"same-site")',
         '(b"cross-site",)',
         "tests/gateway/test_security.py::test_foreign_page_cannot_write",
@@ -37,7 +37,7 @@ GATEWAY = (
     ),
     _bug(
         "lock's queue is in the order of lease ids",
-        "locks",
+        "../recipes/wait_queue",
         'sorted(entries, key=attrgetter("revision"))',
         "entries",
         "tests/gateway/test_leases_and_locks.py::test_holder_is_the_first_to_arrive_whatever_its_lease",

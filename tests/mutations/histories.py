@@ -40,11 +40,11 @@ HISTORIES = (
                 "actors/client/requester.py",
                 "                    return await self.loop.outcome("
                 "self._submit(member, request), attempt_timeout_s(deadline))\n"
-                "                except TimedOut:\n",
+                "                except TimedOut as silence:\n",
                 "                    same = member, repr(getattr(request, 'args', request))\n"
                 "                    asked = self._late.pop(same, None) or self._submit(member, request)\n"
                 "                    return await self.loop.outcome(asked, attempt_timeout_s(deadline))\n"
-                "                except TimedOut:\n"
+                "                except TimedOut as silence:\n"
                 "                    self._late[same] = asked\n",
             ),
         ),

@@ -18,6 +18,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 SECONDS = 6
 SEED_TIMEOUT_S = 10  # of CPU time: a bug may make one run endless, and the next seed find it at once
+ONLY_SEED_TIMEOUT_S = 120  # a recorded seed must find its bug on a slower machine too
 
 
 def edited(edits: Iterable[Sequence[str]]) -> dict[str, str]:
@@ -65,9 +66,9 @@ def _simulation(seed):
     return Simulation(seed, nodes=3 if seed % 2 else 5, seconds=SECONDS)
 
 
-def _violation(seed):
+def _violation(seed, timeout_s=SEED_TIMEOUT_S):
     signal.signal(signal.SIGPROF, _give_up)
-    signal.setitimer(signal.ITIMER_PROF, SEED_TIMEOUT_S, 1)  # again and again: an actor may swallow the first one
+    signal.setitimer(signal.ITIMER_PROF, timeout_s, 1)  # again and again: an actor may swallow the first one
     try:
         return _simulation(seed).run().violation
     finally:
@@ -92,7 +93,7 @@ def hunt(edits, seeds):
     own_error = ""
     for seed in seeds:
         try:
-            violation = _violation(seed)
+            violation = _violation(seed, SEED_TIMEOUT_S if len(seeds) > 1 else ONLY_SEED_TIMEOUT_S)
         except EndlessError:
             continue
         if violation is None:
@@ -127,6 +128,7 @@ def _features(simulation):
         "torn writes": profile.tearing and "crash" in profile.struck,
         "disk errors": "disk-error" in profile.struck,
         "locks": simulation.lock_users,
+        "embedded": simulation.embedded is not None,
         "product client": any(type(client).__name__ == "RealClient" for client in simulation.session_clients),
     }
     return [feature for feature in present if present[feature]]

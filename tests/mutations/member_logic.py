@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from .mutation import Mutation
 
+_JOINING = "quorate/daemon/membership/joining"
 _SCRIPTED = "tests/transport_sim/test_embedded.py"
 
 
@@ -14,9 +15,9 @@ def _bug(name: str, file: str, before: str, after: str, test: str = "") -> Mutat
 MEMBER_LOGIC = (
     _bug(
         "a member's write returns before it is applied there",
-        "quorate/member/core",
-        "        await self._catch_up(deadline)\n        return result",
-        "        return result",
+        "quorate/client/core",
+        "if self.links.is_behind():",
+        "if False:",
     ),
     _bug(
         "a forwarded answer carries a commit index that is too low",
@@ -25,14 +26,26 @@ MEMBER_LOGIC = (
         "stream, max(0, self.actor.commit_index - 1),",
     ),
     _bug(
+        "the parts of two forwarded answers are joined",
+        "quorate/daemon/forwarding",
+        "of = (part.number,",
+        "of = (0,",
+        _SCRIPTED,
+    ),
+    _bug(
         "a member's write waits for the commit, not for the state machine",
         "quorate/member/links",
         "actor.has_applied(unapplied[0][0])",
         "actor.commit_index >= unapplied[0][0]",
     ),
-    _bug("a restarted member serves local reads at once", "quorate/member/local", "not actor.has_replayed", "False"),
-    _bug("a joining member stays a learner", "quorate/member/joining", "name in committed.voters and ", ""),
-    _bug("a restart abandons a join", "quorate/member/joining", "step in (_ADD, _PROMOTE) and", "False and"),
+    _bug(
+        "a restarted member serves local reads at once",
+        "quorate/member/sharing/process",
+        "if node.has_replayed:",
+        "if True:",
+    ),
+    _bug("a joining member stays a learner", _JOINING, "is_granted = False  #", "return True  #"),
+    _bug("a restart abandons a join", _JOINING, "for step in (_ADD, _PROMOTE) if", "for step in () if"),
     _bug(
         "a job starts beside one of the previous tenure",
         "quorate/member/leadership",

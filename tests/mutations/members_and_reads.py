@@ -198,7 +198,7 @@ MEMBERS_AND_READS = (
         "chunks are not signed",
         "snapshots",
         "            node.outbox.send(request.receiver, chunk)\n",
-        "            node.outbox._messages.append((request.receiver, chunk))\n",
+        "            node.outbox.messages.append((request.receiver, chunk))\n",
     ),
     Mutation(
         "each leader forgets how often it handed over",

@@ -6,7 +6,7 @@ from .mutation import Mutation
 
 
 def _in_mirror(name: str, before: str, after: str, test: str = "") -> Mutation:
-    return Mutation(f"mirror: {name}", (("quorate/client/mirrors.py", before, after),), test)
+    return Mutation(f"mirror: {name}", (("quorate/client/store/mirrors.py", before, after),), test)
 
 
 MIRRORS = (

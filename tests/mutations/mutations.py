@@ -18,6 +18,7 @@ from .gateway import GATEWAY
 from .histories import HISTORIES
 from .identity import IDENTITY
 from .key_value import KEY_VALUE
+from .lives import LIVES
 from .locks import LOCKS
 from .member_logic import MEMBER_LOGIC
 from .members_and_reads import MEMBERS_AND_READS
@@ -25,11 +26,13 @@ from .mirrors import MIRRORS
 from .moving import MOVING
 from .mutation import Mutation, in_actors, in_core
 from .progress import PROGRESS
+from .queues import QUEUES
 from .races import RACES
 from .reports import REPORTS
 from .restored import RESTORED
 from .restoring import RESTORING
 from .saving import SAVING
+from .schedules import SCHEDULES
 from .sessions import SESSIONS
 from .side_store import SIDE_STORE
 from .standing import STANDING
@@ -39,6 +42,7 @@ from .tenures import TENURES
 from .typed_machines import TYPED_MACHINES
 from .untrusted import UNTRUSTED
 from .upgrades import UPGRADES
+from .workers import WORKERS
 
 __all__ = ["MUTATIONS", "Mutation"]
 
@@ -417,6 +421,10 @@ MUTATIONS = (
     *UNTRUSTED,
     *TENURES,
     *MEMBER_LOGIC,
+    *LIVES,
+    *WORKERS,
+    *QUEUES,
+    *SCHEDULES,
     *TYPED_MACHINES,
     *EMBEDDED,
     *GATEWAY,

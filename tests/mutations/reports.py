@@ -5,7 +5,7 @@ from .mutation import in_core
 REPORTS = (
     in_core("a leader reports no commits", "leader", "            self.node.tracer.committed()\n", ""),
     in_core("the status calls voters learners", "status", "node.configuration.learners", "node.configuration.members"),
-    in_core("a commit notice sets no timer", "node", "transfer, commit_notice, self", "transfer, self"),
+    in_core("a commit notice sets no timer", "node", "transfer, commit_notice, bootstrap", "transfer, bootstrap"),
     in_core("NotLeader names no leader", "node", "NotLeader(self.role.leader,", "NotLeader(None,"),
     in_core("an entry may have any timestamp", "messages", " or not 0 <= entry.stamp_ms <= LIMIT:", ":"),
     in_core("a change may name a member twice", "changes", "        seen.append(member)\n", ""),

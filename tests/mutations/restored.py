@@ -50,7 +50,13 @@ RESTORED = (
     ),
     Mutation(
         "a watch waits for revisions that only the lost cluster had",
-        (("quorate/client/watches.py", "        if revision > newest + 1 + self._allowed:\n", "        if False:\n"),),
+        (
+            (
+                "quorate/client/store/watches.py",
+                "        if revision > newest + 1 + self._allowed:\n",
+                "        if False:\n",
+            ),
+        ),
         _LOCAL,
     ),
     Mutation(

@@ -42,6 +42,8 @@ HUNT_TIMEOUT_S = 3600
 REMEMBERED = Path(__file__).with_name("found.json")
 LAST_FAILED = ".pytest_cache/v/cache/lastfailed"
 PACKAGES = ("quorate", "raft", "micro", "actors", "transport_sim", "transport_zmq", "tests")
+# Only the first failure matters, and neither its traceback nor its smallest example.
+PYTEST = ("-P", "-m", "pytest", "-xq", "--tb=no", "--hypothesis-profile=hunt", "-pno:xdist", "-pno:anyio")
 OWN_ERRORS = (AttributeError, ImportError, NameError, SyntaxError, TypeError)  # of a bug that is badly written
 
 
@@ -110,13 +112,12 @@ def ask_hunter(*request: object):
 
 
 def _hunt_by_test(mutation: Mutation, folder: Path) -> Catch:
-    """Run the test that found it the last time before the others that it names."""
-    last_failed = folder / LAST_FAILED
-    last_failed.parent.mkdir(parents=True)
-    last_failed.write_text(json.dumps({str(remembered().get(mutation.name)): True}))
-    ran = run_python(
-        folder, ["-P", "-m", "pytest", "-x", "-q", "-p", "no:random_order", "--failed-first", mutation.test]
-    )
+    """Run the test that found it the last time, and the others that it names only if that one passes or is gone."""
+    known = str(remembered().get(mutation.name))
+    for tests in dict.fromkeys([known if known.startswith(mutation.test) else mutation.test, mutation.test]):
+        ran = run_python(folder, [*PYTEST, tests])
+        if ran.returncode == 1:
+            break
     if ran.returncode not in (0, 1):
         raise RuntimeError(f"the hunt for {mutation.name!r} failed:\n{ran.stdout}{ran.stderr}")
     if not ran.returncode:
@@ -124,7 +125,7 @@ def _hunt_by_test(mutation: Mutation, folder: Path) -> Catch:
     failed = first_failed(ran)
     if failed.partition(" - ")[2].startswith(tuple(error.__name__ for error in OWN_ERRORS)):
         return Catch(mutation, None, "", failed[:200])
-    *_, test = json.loads(last_failed.read_text())  # a known one that does not exist any more stays before it
+    [test] = json.loads((folder / LAST_FAILED).read_text())
     return Catch(mutation, 0, "test", failed.partition(" ")[2][:200], test)
 
 
@@ -137,7 +138,7 @@ def first_failed(ran: subprocess.CompletedProcess[str]) -> str:
 def run_python(folder: Path, arguments: list[str], timeout_s=HUNT_TIMEOUT_S) -> subprocess.CompletedProcess[str]:
     """Run Python with the sources in a folder."""
     return subprocess.run(
-        ["nice", sys.executable, *arguments],  # tests of real daemons run at the same time
+        [sys.executable, *arguments],
         cwd=folder,
         # Cached bytecode saves each process seconds; with wide lines pytest does not shorten errors.
         env={**os.environ, "PYTHONPATH": str(folder), "PYTHONDONTWRITEBYTECODE": "", "COLUMNS": "500"},
@@ -198,7 +199,7 @@ def record(chosen: Sequence[Mutation], most: int, jobs: int | None = None) -> li
     """
     names = {mutation.name for mutation in MUTATIONS}
     known = {name: by for name, by in remembered().items() if name in names}
-    lost = [each for each in chosen if not (each.test and str(known.get(each.name)).startswith(each.test))]
+    lost = [each for each in chosen if not str(known.get(each.name)).startswith(each.test or "tests/")]
     seeds = {each.name: likely_seeds(known.get(each.name))[:most] for each in lost}
     tasks = lost
     start, stop = 0, 8

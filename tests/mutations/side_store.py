@@ -38,7 +38,7 @@ SIDE_STORE = (
     ),
     Mutation(
         "side store reissues fencing tokens after a restore",
-        (("actors/storage/store_section.py", "    store.skip_numbers(count, floor)\n", ""),),
+        (("actors/storage/new_cluster.py", "\n    store.skip_numbers(count, floor)\n", "\n"),),
         UNIT,
     ),
 )

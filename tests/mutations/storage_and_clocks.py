@@ -117,7 +117,7 @@ STORAGE_AND_CLOCKS = (
         "storage that syncs at intervals never does",
         (
             (
-                "actors/storage/background_sync.py",
+                "actors/storage/batches.py",
                 "                self._alarm = self._alarms.after(interval_ms * 1000, self._sync)\n",
                 "                pass\n",
             ),

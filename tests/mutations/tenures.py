@@ -28,7 +28,7 @@ TENURES = (
     ),
     _bug("a member without jobs appends entries for its tenures", "self._is_used and has_jobs", "self._is_used"),
     _bug("a leader extends its tenure without hearing a majority", "leader.quorum_heard_ms(node.now)", "node.now"),
-    _bug("a tenure continues during a transfer", "if node.transfer is not None:", "if False:"),
+    _bug("a tenure continues during a transfer", "node.transfer is not None or ", ""),
     _bug(
         "a tenure that expired during a pause resumes",
         "self.current is not None and self.current.holds(now)",

@@ -38,6 +38,13 @@ def test_recording_tries_the_known_seed_first_and_similar_seeds_next(hunted, kno
     assert lost == ([] if found >= 25 else [NAME])
 
 
+def test_recording_does_not_search_for_a_bug_that_only_a_test_finds(hunted):
+    run.REMEMBERED.write_text(json.dumps({NAME: "tests/raft/test_elections.py::test_majority"}))
+
+    assert run.record([mutation for mutation in MUTATIONS if mutation.name == NAME], 200) == []
+    assert hunted == []
+
+
 def test_recording_drops_bugs_that_no_longer_exist(hunted):
     run.REMEMBERED.write_text(json.dumps({NAME: 30, "deleted": 1}))
 

@@ -10,14 +10,14 @@ TYPED_MACHINES = (
     _bug(
         "wall time follows a new leader's clock backwards",
         "wall_time",
-        "max(self._floor_ms, self._replica.now_ms + self._offset_ms)",
-        "self._replica.now_ms + self._offset_ms",
+        "max(self._floor_ms, self.now_ms + self._offset_ms)",
+        "self.now_ms + self._offset_ms",
         "tests/typed/test_helpers.py::test_now_waits_for_a_new_leader_whose_clock_is_behind",
     ),
     _bug(
         "restore restarts the sequence of random values",
         "wall_time",
-        "self._seed, self._replica.entries] if",
+        "self._seed, self.entries] if",
         "self._seed, 0] if",
         "tests/typed/test_helpers.py::test_restored_machine_draws_the_same_values",
     ),

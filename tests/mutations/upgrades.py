@@ -8,14 +8,21 @@ UPGRADES = (
     in_core(
         "feature level raised before every member has reported",
         "features",
-        "        for member in configuration.members:\n            level = min(",
-        "        for member in configuration.members[:-1]:\n            level = min(",
+        "for member in self._leader.node.configuration.members])",
+        "for member in self._leader.node.configuration.members[:-1] or (self._leader.node.id,)])",
+    ),
+    in_core(
+        "feature level waits for a member that has never joined",
+        "membership",
+        "        return member in self.incarnations or not self.is_bootstrapped\n",
+        "        return True\n",
+        "tests/transport_sim/test_scenarios_first_level.py",
     ),
     in_core(
         "feature level in force before it is committed",
         "features",
-        "            level = log.configurations.at(log.appliable_index).feature_level\n",
-        "            level = log.configurations.newest.feature_level\n",
+        "        level = log.configurations.at(log.appliable_index).feature_level\n",
+        "        level = log.configurations.newest.feature_level\n",
     ),
     in_core(
         "feature level lost in a joint configuration",

@@ -1,5 +1,7 @@
 """The backend's compare-and-set semantics and errors. `test_patroni.py` runs these with Patroni's interpreter."""
 
+import resource
+
 import pytest
 from patroni.dcs import get_dcs
 from patroni.exceptions import DCSError, PatroniFatalException
@@ -195,3 +197,17 @@ def test_member_without_a_majority_starts_but_cannot_read(connect, tmp_path):
 def test_misspelled_setting_stops_patroni(connect):
     with pytest.raises(PatroniFatalException, match="did you mean 'data_dir'"):
         connect("a", quorate={"datadir": "data"})
+
+
+def test_failed_member_stops_patroni(connect, tmp_path):
+    backend = connect("a", quorate={"peers": {"a": f"127.0.0.1:{free_ports(1)[0]}"}, "data_dir": tmp_path})
+    assert backend.take_leader()
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (0, limits[1]))
+    try:
+        assert not backend.touch_member({})
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+
+    with pytest.raises(PatroniFatalException, match="member a has failed"):
+        backend.get_cluster()

@@ -35,7 +35,7 @@ def test_empty_member_probes_all_peers_and_retries_unresponsive_peers():
 
     assert [to for to, _ in member.time_out()] == ["c"]
     member.hear(answer("c", asked))
-    assert member.node.eligibility.deadline is None
+    assert getattr(member.node.eligibility.bootstrapper, "deadline", None) is None
 
 
 @pytest.mark.contract("M12")

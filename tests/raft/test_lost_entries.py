@@ -179,7 +179,8 @@ def test_member_that_lost_entries_is_fenced_if_loss_is_not_allowed():
     assert member.node.log.entry(5).kind == CONFIGURATION
     bound = Configuration.decode(member.node.log.entry(5).data).incarnations
     assert list(bound) == ["b"] and bound["b"] > 0
-    assert [entry.index for entry in only(Append, sent)[0].entries] == [3, 4, 5]
+    assert bound["b"] == 4, "the incarnation, here 0, XOR the acknowledged index (M21)"
+    assert [entry.index for entry in only(Append, sent)[0].entries] == [5], "a faulty disk is not refilled"
     answers = member.hear(AppendAccepted("b", 2, 5, round + 1))
     assert answers == [("b", WrongIncarnation("a", 2, bound["b"]))], "and told why nobody listens to it"
 

@@ -136,6 +136,15 @@ def test_long_backlog_is_delivered_in_batches():
     assert not node.has_work
 
 
+def test_unsent_message_counts_as_work():
+    node = Member("a", term=1).node
+    node.step(Append("b", 1, 0, 0, 0, ()), 0)
+
+    assert node.has_work
+    assert node.ready().messages
+    assert not node.has_work
+
+
 def test_backlog_of_large_entries_is_delivered_in_smaller_batches():
     large = [Entry(index, 1, COMMAND, bytes(100_000)) for index in range(1, 9)]
     node = Node("a", ABC, restored=Restored(1, None, large))

@@ -8,7 +8,6 @@ from raft.changes import REMOVED, VOTER, Change
 from raft.config import Config
 from raft.driver.actor import Persisted, RaftActor, SpaceLeft, StorageBroke, Tick
 from raft.driver.requests import Propose
-from raft.driver.restoring import Restoring
 from raft.driver.snapshot_schedule import SnapshotScheduler
 from raft.errors import InvalidConfig, StorageFailed
 from raft.events.null_tracer import NullTracer
@@ -70,6 +69,7 @@ from raft.messages import (
 )
 from raft.node import Node
 from raft.snapshot import Snapshot
+from raft.status import Restoring
 from tests.raft.keeper import Keeper
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, signed
 

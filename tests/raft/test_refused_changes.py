@@ -100,6 +100,11 @@ REFUSALS = {
         InvalidChange,
     ),
     "too many members": (leading, [Change(f"l{i}", LEARNER) for i in range(MAX_MEMBERS)], InvalidChange),
+    "too many members in the joint configuration": (
+        leading,
+        [Change("b", REMOVED), Change("c", REMOVED), *[Change(f"l{i}", LEARNER) for i in range(MAX_MEMBERS - 1)]],
+        InvalidChange,
+    ),
 }
 
 

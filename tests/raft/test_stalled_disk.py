@@ -2,6 +2,8 @@
 
 import pytest
 
+from raft.changes import REMOVED, Change
+from raft.errors import SilentVoters
 from raft.messages import Append, Heartbeat, HeartbeatEcho, PreVoteRequest, TimeoutNow, VoteRequest
 from raft.writes import Writes
 from tests.raft.cluster import Cluster
@@ -44,6 +46,20 @@ def test_stalled_leader_keeps_leadership_if_no_follower_is_further_ahead(voters)
     member.propose(b"x")
 
     assert keep_beating(member, 50 * ELECTION_TIMEOUT_MS, echoing=voters[1:]) is None
+
+
+@pytest.mark.contract("M17")
+def test_stalled_leader_does_not_count_itself_among_the_new_voters():
+    member = leading("ab")
+    member.stalled, member.answers_roll_calls = True, False
+    member.propose(b"x")
+    keep_beating(member, 2 * ELECTION_TIMEOUT_MS, echoing="b")
+
+    ticket = member.change(Change("b", REMOVED))
+    keep_beating(member, 2 * ELECTION_TIMEOUT_MS, echoing="b")
+
+    assert member.answered(ticket) == [SilentVoters]
+    assert member.node.configuration.voters == ("a", "b")
 
 
 @pytest.mark.contract("D4")

@@ -1,10 +1,13 @@
 """Which members' state digests a leader compares."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from raft.changes import REMOVED, Change
 from raft.entries import COMMAND
 from raft.machines.state_digest import StateDigest
+from raft.members.checksum_comparison import RESULTS, ChecksumComparison, ChecksumReport
 from raft.members.state_comparison import PROMPT_LEVEL, DigestReport, StateComparison
 from tests.raft.member import Member, leading
 
@@ -29,6 +32,21 @@ def test_removed_leader_still_compares_the_other_members():
         comparison.on_digest_report(DigestReport(member, node.term, 1, digest), leader.now)
 
     assert node.log.entry(node.log.last_index).data == state.outcome(1, 7)
+
+
+@pytest.mark.contract("M16")
+def test_member_is_listed_as_diverged_until_it_reports_matching_checksums():
+    leader = leading("abc")
+    comparison = ChecksumComparison(leader.node, Mock(**{"hooks.checksums.disputes": {}}))
+
+    def diverged_after(index, **tables):
+        for id, table in tables.items():
+            comparison.on_checksum_report(ChecksumReport(id, leader.node.term, RESULTS, index, table), leader.now)
+        return comparison.diverged
+
+    assert diverged_after(1, a=b"..1", b=b"..1", c=b"..2") == ["c"]
+    assert diverged_after(2, a=b"..3", b=b"..3") == ["c"]
+    assert diverged_after(2, c=b"..3") == []
 
 
 def test_digest_report_is_validated_like_any_other_message():

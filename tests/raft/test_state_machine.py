@@ -136,7 +136,8 @@ class AnythingHappens(RuleBasedStateMachine):
             if id not in cluster.nodes:
                 cluster.start(id)
             cluster.complete(id)
-        cluster.run_until_leader()
+        cluster.run(2000)  # a leader that has already lost its followers steps down (E5)
+        cluster.run_until_leader(18)
         cluster.run(5000)
         assert {len(cluster.applied[id]) for id in cluster.ids} == {cluster.nodes[cluster.leader].log.last_index}
 
@@ -219,7 +220,7 @@ class MembersChangeToo(AnythingHappens):
         for id in leader.configuration.members:
             assert len(cluster.applied[id]) == leader.log.last_index, f"{id} has not applied everything"
             assert cluster.nodes[id].configuration == leader.configuration
-        assert not any(node.reads.wait for node in cluster.nodes.values())
+        assert not any(node.reads.pending for node in cluster.nodes.values())
         for answers in cluster.answers.values():
             tickets = [answer.ticket for answer in answers]
             assert len(tickets) == len(set(tickets)), "something was answered twice"

@@ -18,8 +18,8 @@ from quorate import (
     Semaphore,
     StoreFull,
 )
-from quorate.client import held_keys, lease_keepalive
-from quorate.client.kv_calls import AsyncKeyValueCalls
+from quorate.client.store import held_keys, lease_keepalive
+from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.recipes.barrier import AsyncBarrier
 from quorate.recipes.wait_queue import WaitQueue
 from tests.support.waiting import T, until

@@ -7,9 +7,9 @@ import pytest
 
 from actors import Compacted, OutOfBounds, Unavailable
 from actors.runtime.loop import run
-from quorate.client import lease_keepalive
-from quorate.client.kv_calls import AsyncKeyValueCalls
-from quorate.client.watches import AsyncWatch
+from quorate.client.store import lease_keepalive
+from quorate.client.store.calls import AsyncKeyValueCalls
+from quorate.client.store.watches import AsyncWatch
 from quorate.recipes import (
     AlreadyHeld,
     Barrier,
@@ -24,8 +24,8 @@ from quorate.recipes import (
     wait_queue,
 )
 from quorate.recipes import barrier as barrier_module
-from quorate.recipes.front_waiter import FrontWaiter
 from quorate.recipes.prefix_cache import PrefixCache
+from quorate.recipes.wait_queue import FrontWaiter
 from raft.errors import InvalidConfig, OutcomeUnknown
 from tests.support.local_clusters import others
 from tests.support.waiting import T, until
@@ -633,3 +633,14 @@ def test_key_left_by_a_failed_barrier_entry_is_not_counted_as_a_party(cluster):
     cluster.put(barrier._barrier._key, b"")
 
     assert barrier.enter(0.5) is False
+
+
+def test_lock_does_not_read_the_users_keys_under_its_name(cluster, monkeypatch):
+    for key in ("l/0", "l/17", "l/report"):
+        cluster.put(key, "mine")
+    read = []
+    is_place = wait_queue.is_place
+    monkeypatch.setattr(wait_queue, "is_place", lambda prefix, item: read.append(item.value) or is_place(prefix, item))
+
+    with Lock(cluster, "l"):
+        assert read and b"mine" not in read

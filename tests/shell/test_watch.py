@@ -82,3 +82,21 @@ def test_signal_ends_the_watch_and_a_command_that_ignores_its_input(shell, clien
 
     assert exit_code(process) == code
     until(lambda: not any(map(state_of, pids)), "is the group dead", T)
+
+
+@pytest.mark.parametrize(
+    ("flags", "expected"), [(("--prefix", "--initial"), ["1", "2", "3"]), (("--latest",), ["1", "3"])]
+)
+def test_changes_during_a_command_are_queued_or_skipped(shell, client, name, flags, expected):
+    script = 'echo "$QUORATE_WATCH_VALUE" >> seen; until test -e go; do sleep 0.05; done'
+    (shell.folder / "seen").touch()
+    client.put(name, "1", T)
+    shell.start(*WATCH, *flags, name, "--", "sh", "-c", script)
+    until(lambda: shell.read("seen"), "did the command run at the start", T)
+
+    client.put(name, "2", T)
+    client.put(name, "3", T)
+    (shell.folder / "go").touch()
+
+    until(lambda: "3" in shell.read("seen"), "did the command get the last value", T)
+    assert shell.read("seen").split() == expected

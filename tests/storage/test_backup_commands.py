@@ -254,9 +254,10 @@ def test_data_from_a_newer_version_is_reported(made, tmp_path):
         (member, "snapshot", "export", member, tmp_path / "other"),
         (member, "snapshot", "ls", member),
         (member, "snapshot", "verify", member),
-        (member, "wal", "verify", member, "--json"),
+        (member, "wal", "verify", member),
     ):
         refused(run(*command), 2, f"{source}: {problem}")
+    assert problem in json.loads(run("wal", "verify", member, "--json").stdout)["message"]
 
 
 @pytest.mark.long

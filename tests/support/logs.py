@@ -2,6 +2,7 @@
 
 import logging
 from contextlib import contextmanager
+from unittest.mock import patch
 
 import pytest
 
@@ -18,7 +19,8 @@ def captured_log():
     logger.setLevel(logging.DEBUG)
     logger.addHandler(handler)
     try:
-        yield lines
+        with patch("actors.log.is_direct", True):  # as the pytest plugin does for `caplog`
+            yield lines
     finally:
         logger.removeHandler(handler)
         logger.setLevel(level)

@@ -9,7 +9,7 @@ import pytest
 from raft.machines import kv, kv_history
 from tests.support.seeds import first_run
 from transport_sim import Simulation
-from transport_sim.workloads import store, store_clients, store_model
+from transport_sim.workloads import store, store_model, workload
 from transport_sim.world.rng import RandomSource
 
 
@@ -17,8 +17,8 @@ from transport_sim.world.rng import RandomSource
 @pytest.mark.contract("C6", "C7")
 def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_share, monkeypatch):
     monkeypatch.setattr(store, "SMALL_SHARE", small_share)
-    monkeypatch.setattr(store_clients, "SHARE", 1.0)
-    monkeypatch.setattr(store_clients, "QUOTA_SHARE", 1.0)
+    monkeypatch.setattr(workload, "SHARE", 1.0)
+    monkeypatch.setattr(workload, "QUOTA_SHARE", 1.0)
 
     def uses_everything(simulation):
         oracle = simulation.workload._oracle

@@ -3,8 +3,7 @@
 import pytest
 
 from transport_sim import Simulation
-from transport_sim.world.decision_log import DecisionLog
-from transport_sim.world.rng import RandomSource
+from transport_sim.world.rng import DecisionLog, RandomSource
 
 
 def run(seed, only=None, seconds=3, **settings):

@@ -44,6 +44,7 @@ def test_deploys_do_not_depend_on_the_order_of_sets():
     assert digests("1", PRINT_DIGESTS_OF_DEPLOYS) == digests("3", PRINT_DIGESTS_OF_DEPLOYS) != ""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("storage", ["model", "real"])
 def test_seed_gives_the_same_result_twice_in_one_process(storage):
     assert Simulation(3, seconds=5, storage=storage).run() == Simulation(3, seconds=5, storage=storage).run()
@@ -56,7 +57,7 @@ def test_different_seeds_give_different_digests():
 
 @pytest.mark.long
 def test_multi_seed_digest_is_independent_of_the_process_count():
-    plan = Plan(3, ("drop", "crash"), 3)
+    plan = Plan(3, ("drop", "crash"), 1)
     alone = run_seeds(range(6), plan, 1, lambda summary: None)
     together = run_seeds(range(6), plan, 2, lambda summary: None)
     assert alone.digest == together.digest

@@ -8,6 +8,8 @@ from transport_sim import Simulation, simulation
 from transport_sim.faults.operator import Operator
 from transport_sim.faults.replacement import Replacement
 from transport_sim.workloads.embedded import EmbeddedMembers
+from transport_zmq.wire import calls
+from transport_zmq.wire.frame import Header, split
 
 E = 1000
 
@@ -22,9 +24,9 @@ def cluster():
 def programs(cluster):
     """The programs on the hosts, which only read locally. n1 leads."""
     inner = cluster._cluster
-    parts = inner.scheduler, inner.rng.fork("operator"), inner.hosts
-    operator = Operator(*parts, (), inner.leader, inner.record)
-    replacement = Replacement(*parts, inner.checker, operator, inner.leader, E * 1000)
+    parts = inner, inner.rng.fork("operator")
+    operator = Operator(*parts, ())
+    replacement = Replacement(*parts, operator)
     members = EmbeddedMembers(inner, operator, replacement, lambda: members.acknowledged_position)
     members.is_stopped = True
     cluster.elect("n1")
@@ -57,6 +59,26 @@ def test_late_messages_do_not_open_local_reads_after_a_restart(cluster, programs
     assert not programs["n2"].actor.has_replayed
     cluster.heal()
     cluster.run_until(lambda: not programs["n2"].state.why_not_ready())
+
+
+@pytest.mark.contract("H3")
+def test_parts_of_two_answers_are_never_joined(programs, monkeypatch):
+    leader, connection = programs["n1"].forwarding, programs["n2"].forwarding.connection("n1")
+    frames, answers = [], []
+
+    def send_call(kind, member, stream, commit_index, frame, number):
+        header = Header(kind, 0, 0, "n1", member)
+        frames.append(calls.frames_of(header, stream, commit_index, frame, len(frame) // 2, number))
+
+    monkeypatch.setattr(leader.transport, "send_call", send_call)
+    monkeypatch.setattr(connection, "_receive", answers.append)
+    for answer in (b"aaaa", b"bbbb", b"cccc"):
+        leader._answer("n2", connection._carrier.stream, None, answer)
+
+    for frame in (frames[0][0], frames[1][1], *frames[2]):
+        programs["n2"].forwarding.transport._receive(*split(frame))
+
+    assert answers == [b"cccc"]
 
 
 @pytest.mark.contract("M6")

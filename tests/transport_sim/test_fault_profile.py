@@ -5,8 +5,7 @@ from collections import Counter
 import pytest
 
 from transport_sim import Simulation
-from transport_sim.faults.fault_profile import CLIMATES, STRUCK, THEMES, draw_climate, draw_profile
-from transport_sim.faults.focus import focus_of
+from transport_sim.faults.fault_profile import CLIMATES, STRUCK, THEMES, draw_climate, draw_profile, focus_of
 from transport_sim.faults.kinds import FAULTS, KINDS
 from transport_sim.world.rng import RandomSource
 

@@ -9,7 +9,7 @@ import pytest
 
 from quorate import Machine, command
 from transport_sim import Simulation
-from transport_sim.hash_seeds.process import PROCESSES
+from transport_sim.hash_seeds.comparison import PROCESSES
 from transport_sim.result import NotVaried
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -50,13 +50,10 @@ class SavesAny(Queue):
     """Its results are right; only its snapshots differ."""
 
     def snapshot(self):
-        return [b" ".join({*self.jobs})]
+        return [b" ".join({*sorted(self.jobs)})]  # sorted, or the order of insertion would show within one process
 
     def apply(self, command):
-        if command == b"take":
-            self.jobs.clear()
-            return None
-        self.jobs[command] = command
+        self.jobs[command] = command  # nothing is taken: small sets often have the same order under two hash seeds
         return len(self.jobs)
 
 

@@ -6,6 +6,8 @@ import pytest
 
 from raft.events.observer import FollowerHealth
 from raft.membership import Configuration
+from raft.messages import AppendAccepted
+from tests.support.scenario import Scenario
 from transport_sim.checks.health import Health
 from transport_sim.world.checker_state import InvariantError
 
@@ -36,6 +38,24 @@ def test_checker_accepts_a_response_just_after_several_stuck_follower_reports():
 def test_response_of_an_unbound_follower_is_not_progress():
     # Seed 58001573: the leader bound the follower because of this response, and had to drop the response itself.
     report_after_an_answer(advanced_ms=0, is_bound=False)
+
+
+def test_follower_with_every_entry_is_stuck_until_it_is_bound():
+    # Seeds 900009 and 900255: the checker counted acknowledgements that the leader must drop (M6).
+    with Scenario(3) as cluster:
+        cluster.cut(("n3", "n1"), ("n3", "n2"))
+        uncommitted = cluster.drop(AppendAccepted, matches=lambda message: message.sender != "n3")
+        cluster.run_until(lambda: cluster.leader() is not None)
+        leader = cluster.node(cluster.leader())
+        cluster.heal()
+        cluster.run(3 * cluster.election_timeout_ms)
+
+        assert cluster.node("n3").log.durable_index == leader.log.last_index
+        assert "n3" not in leader.configuration.incarnations
+        assert leader.leading.follower_statuses()[-1].stuck
+
+        cluster.release(uncommitted)
+        cluster.run_until(lambda: not leader.leading.follower_statuses()[-1].stuck)
 
 
 def test_leader_that_ignores_responses_is_detected():

@@ -1,33 +1,41 @@
 """Many 8-second runs of five nodes under all faults find no violation. `make nightly` runs a thousand."""
 
-import json
 import os
-import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 
 from tests.support.work import Work
 from transport_sim import Simulation
+from transport_sim.checks.situations import SITUATIONS
+from transport_sim.faults.kinds import KINDS
+from transport_sim.soaking.runner import Plan, run_seeds
 
-ROOT = Path(__file__).resolve().parents[2]
-SEEDS = int(os.environ.get("QUORATE_SEEDS", "200"))  # the simulator finds every deliberate bug within so many
+PLAN = Plan(nodes=5, faults=tuple(KINDS), seconds=8)
+FIRST_SEEDS = 60  # three for each focus
+SEEDS = int(os.environ.get("QUORATE_SEEDS", "200"))
 
 
+def situations_of(seeds, jobs=1):
+    """Run these seeds, which must pass, and return the situations that they reach."""
+    summary = run_seeds(seeds, PLAN, jobs, lambda summary: None)
+    assert (summary.runs, summary.violations) == (len(seeds), [])
+    return {name for name, count in summary.situations.items() if count}
+
+
+@pytest.mark.background
 @pytest.mark.contract("S1", "S2", "S3", "S4", "S5", "S6", "S7", "S8", "E1", "E2", "E5", "E6", "R1", "R2", "R3", "R9")
-def test_many_seeds_pass_under_all_faults():
-    command = ["nice", sys.executable, "-m", "quorate", "sim", "run", "--seeds", str(SEEDS), "--nodes", "5"]
-    command += ["--faults", "all", "--seconds", "8", "--jobs", "2", "--json"]
+def test_seeds_pass_under_all_faults_and_reach_every_situation():
+    never = set(SITUATIONS) - situations_of(range(FIRST_SEEDS))
+    for seed in range(FIRST_SEEDS, SEEDS):
+        if never:
+            never -= situations_of([seed])
 
-    ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
-
-    assert ran.returncode == 0, ran.stderr[-5000:]
-    summary = json.loads(ran.stdout.splitlines()[-1])
-    assert summary["runs"] == SEEDS
-    assert summary["violations"] == []
-    never = {name for name, count in summary["situations"].items() if count == 0}
     assert never == set(), "a situation that is never reached is never tested: the faults or the workload are too tame"
+
+
+@pytest.mark.extended
+def test_further_seeds_pass_under_all_faults():
+    assert situations_of(range(FIRST_SEEDS, SEEDS), os.cpu_count())
 
 
 def test_function_calls_per_event_are_bounded():

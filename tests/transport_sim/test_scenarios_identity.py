@@ -129,7 +129,7 @@ def test_first_leader_binds_every_member_that_answered(seed):
 @pytest.mark.contract("M12", "S4")
 @pytest.mark.parametrize("joins", [False, True])
 def test_first_write_survives_disk_loss_on_the_only_member_aware_of_the_commit(seed, joins):
-    with Scenario(seed=seed) as cluster:
+    with Scenario(seed=seed, feature_level=1) as cluster:  # otherwise the command would wait for the first commit
         cluster.slow_disk("n1", 100)  # so that n2 has the command before anything is committed
         cluster.drop(PreVoteRequest, sender="n2")
         rules = [

@@ -49,7 +49,7 @@ def final_quotas(cluster):
         (False, False, DEFAULT_BYTES),
         (False, True, DEFAULT_BYTES),
         (True, False, DEFAULT_BYTES),
-        (True, True, None),  # a known limit (ADR 62): snapshots below level 5 do not record that the cluster is new
+        (True, True, None),  # a known limit (ADR 0019): snapshots below level 5 do not record that the cluster is new
     ],
 )
 def test_setup_with_a_member_that_starts_late(snapshots, restarts, quota):

@@ -6,8 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.storage.background_sync import IDLE_US
-from actors.storage.batches import MAX_BATCHES
+from actors.storage.batches import IDLE_US, MAX_BATCHES
 from raft.driver.actor import Persisted, SpaceLeft, StorageBroke
 from raft.entries import COMMAND, NOOP, Entry
 from raft.membership import Configuration
@@ -20,7 +19,9 @@ from raft.storage.fingerprint import EMPTY, extended
 from raft.storage.log import Log
 from raft.storage.segment import number_of
 from tests.support.scenario import Scenario
+from tests.support.seeds import first_run
 from transport_sim import Simulation
+from transport_sim.checks.durability import Durability
 from transport_sim.world import byte_disk
 from transport_sim.world.byte_disk import SEGMENT_BYTES
 from transport_sim.world.checker_state import InvariantError
@@ -474,3 +475,12 @@ def test_members_with_corrupt_disks_on_the_real_storage_are_replaced():
         if rotten > 5 and replaced > 1:
             return
     raise AssertionError(f"{replaced} of {rotten} replaced")
+
+
+@pytest.mark.long
+def test_checker_follows_a_disk_that_falls_back_from_an_unfinished_install(monkeypatch):
+    fallbacks, fell_back = [], Durability.fell_back
+    monkeypatch.setattr(Durability, "fell_back", lambda *args: fallbacks.append(fell_back(*args)))
+
+    # About one run in a thousand gets here, which is too rare to search for.
+    first_run(lambda seed: Simulation(seed, nodes=5, seconds=6), lambda _: fallbacks, seeds=[700268])

@@ -164,12 +164,15 @@ def test_deposed_leader_may_commit_an_entry_already_lost_to_a_power_loss():
         cluster.run(6000)
 
 
-def test_witness_may_be_ahead_of_the_sole_full_voter_after_a_power_loss():
+@pytest.mark.parametrize("nodes", [2, 3], ids=["alone", "beside a voter that is not bound yet"])
+def test_witness_may_be_ahead_of_the_sole_full_voter_after_a_power_loss(nodes):
     with (
         pytest.raises(CommittedLost, match=r"no full voter has the entry \d+ that n2 has acknowledged"),
-        Scenario(nodes=2, witnesses=["n2"], sync="interval(100)") as cluster,
+        Scenario(nodes=nodes, witnesses=["n2"], sync="interval(100)") as cluster,
     ):
-        cluster.elect()
+        late = ["n3"][: nodes - 2]
+        cluster.isolate(*late)
+        cluster.elect("n1", without=late)
         cluster.expect_success(cluster.propose())
         cluster.run(2000)
         cluster.drop(AppendAccepted, sender="n2")

@@ -478,7 +478,7 @@ def test_shrinking_can_leave_commands_out():
 def test_user_machine_trace_can_be_read_but_not_replayed_without_the_machine(tmp_path):
     from transport_sim.replay.replaying import replay
     from transport_sim.traces.reading import MalformedTrace, opened
-    from transport_sim.traces.writing import trace_file
+    from transport_sim.traces.recording import trace_file
 
     path = tmp_path / "run.ndjson"
     with trace_file(path) as write:

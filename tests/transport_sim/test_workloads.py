@@ -11,8 +11,7 @@ from transport_sim import Simulation
 from transport_sim.histories.files import read_history
 from transport_sim.histories.operation import Operation
 from transport_sim.workloads.store import CheckedStore, Oracle
-from transport_sim.workloads.verdict import allowance_s, judge
-from transport_sim.workloads.workload import Workload
+from transport_sim.workloads.workload import Workload, allowance_s, judge
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.rng import RandomSource
 

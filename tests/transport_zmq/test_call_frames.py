@@ -3,7 +3,7 @@
 import pytest
 
 from transport_zmq.refusal import MALFORMED, TOO_LARGE, TRUNCATED, Refusal
-from transport_zmq.wire.calls import CALLS, MAX_TOTAL_BYTES, RESULTS, Part, frames_of, part_in
+from transport_zmq.wire.calls import CALLS, MAX_TOTAL_BYTES, NUMBERED_RESULTS, RESULTS, Part, frames_of, part_in
 from transport_zmq.wire.frame import Header, split
 
 CALL = (
@@ -29,6 +29,15 @@ def test_format_is_stable():
     assert list(map(decoded, RESULT_PARTS)) == [Part(41, 7, 0, 3, b"ab"), Part(41, 7, 2, 3, b"c")]
 
 
+def test_only_an_answer_of_several_frames_carries_its_number():
+    header = Header(RESULTS, 0xC1, 1, "n1", "n2")
+    numbered = [each.replace("01 07", "01 08").replace("6e32", "6e32 0000000000000005 ") for each in RESULT_PARTS]
+
+    assert frames_of(header, 41, 7, b"abc", 2, 5) == list(map(bytes.fromhex, numbered))
+    assert list(map(decoded, numbered)) == [Part(41, 7, 0, 3, b"ab", 5), Part(41, 7, 2, 3, b"c", 5)]
+    assert frames_of(header, 41, 7, b"abc", 3, 5) == frames_of(header, 41, 7, b"abc", 3)
+
+
 @pytest.mark.parametrize(
     ("kind", "offset", "total", "data", "reason"),
     [
@@ -36,8 +45,9 @@ def test_format_is_stable():
         (RESULTS, 2, 3, b"ab", MALFORMED),
         (RESULTS, 0, MAX_TOTAL_BYTES + 1, b"a", TOO_LARGE),
         (CALLS, 0, 3, b"ab", MALFORMED),
+        (NUMBERED_RESULTS, 0, 1, b"a", TRUNCATED),
     ],
-    ids=["empty", "beyond the end", "too large", "part of a call"],
+    ids=["empty", "beyond the end", "too large", "part of a call", "no number"],
 )
 def test_malformed_body_is_refused(kind, offset, total, data, reason):
     with pytest.raises(Refusal) as caught:

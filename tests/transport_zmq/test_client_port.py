@@ -14,7 +14,8 @@ from quorate import StoreFull
 from raft.changes import VOTER, Change
 from raft.errors import NotLeader
 from raft.machines import kv_commands, kv_history, kv_quota, result_codec
-from raft.machines.session_commands import in_session, plain
+from raft.machines.session_commands import in_session, plain, register
+from raft.machines.session_table import CROWDED, REGISTERED, SessionLimits
 from tests.support.keyring import Keyring
 from tests.support.nodes import CONFIG
 from tests.support.ports import UnknownPeer
@@ -44,15 +45,16 @@ from transport_zmq.refusal import (
     UNKNOWN_KEY,
     VERSION,
 )
-from transport_zmq.server import client_port, client_session
+from transport_zmq.server import admission, client_port, client_session
 from transport_zmq.sockets import listener
 from transport_zmq.statistics import SLOW_CLIENT, TOO_LATE
-from transport_zmq.wire.client_answers import DONE, error_in
+from transport_zmq.wire.client_answers import DONE, OUTCOMES, error_in
 from transport_zmq.wire.client_codec import (
     ANSWERS,
     CHANGE,
     CONTEXT,
     HELLO,
+    LEAVE,
     MAX_GRACE_MS,
     PROPOSE,
     READ,
@@ -129,6 +131,55 @@ def counted(nodes, reason):
 
 
 # Who may do what
+
+WATCH_K = WATCH, result_codec.encode(kv_history.changes(b"k", False, 1))
+
+
+def reader_and_writer(tmp_path, closing, **limits):
+    ring = Keyring(tmp_path, ["n1"])
+    keys = ring.add("board", "board", "reader"), ring.add("web", "web", "client")
+    ring.write()
+    node = one_node(tmp_path, closing, ring=ring, limits=ClientLimits(frame_bytes=MEBIBYTE, **limits))
+    return node, *(closing(RawClient(node.port.address, each, ring.keys["n1"].public)) for each in keys)
+
+
+@pytest.mark.contract("A7")
+def test_reader_adds_nothing_to_the_log_even_with_the_session_of_another(tmp_path, closing):
+    _, reader, writer = reader_and_writer(tmp_path, closing)
+    writer.ask((PROPOSE, register()))
+    session, put = writer.answers(1)[0].value, kv_commands.put(b"k", b"v")
+
+    reader.ask(*[(PROPOSE, in_session(session, number, 1, put)) for number in (1, 2)])  # a batch
+    reader.ask((PROPOSE, plain(put)), (PROPOSE, register()), (LEAVE, session), (TRANSFER, None), WATCH_K)
+    assert [type(error_in(answer)) for answer in reader.answers(6)] == [Unauthorized] * 6
+
+    writer.ask((PROPOSE, in_session(session, 1, 1, kv_commands.put(b"k", b"allowed"))))
+    assert b"allowed" in reader.answers(1)[0].value
+
+
+@pytest.mark.parametrize("limit", ["all_watches", "all_requests"])
+def test_key_that_has_filled_a_pool_leaves_a_bounded_reserve_for_another(tmp_path, closing, limit):
+    node, greedy, other = reader_and_writer(tmp_path, closing, **{limit: 32})
+
+    for client, asked, admitted in (greedy, 33, 32), (other, 3, 34):
+        client.ask(*[WATCH_K] * asked, grace_ms=MAX_GRACE_MS)
+        assert type(error_in(client.answers(1)[0])) is PortOverloaded
+        assert node.port.watches == admitted
+
+
+@pytest.mark.parametrize(("idle_ms", "last"), [(3_600_000, CROWDED), (0, REGISTERED)], ids=["in use", "idle"])
+def test_key_with_many_sessions_leaves_room_for_another(tmp_path, closing, monkeypatch, idle_ms, last):
+    monkeypatch.setattr(admission, "RECOUNT_S", 0)
+    ring = Keyring(tmp_path, ["n1"])
+    keys = [ring.add(name, name, "client") for name in ("greedy", "other")]
+    ring.write()
+    node = one_node(tmp_path, closing, ring=ring, session_limits=SessionLimits(sessions=16, idle_ms=idle_ms))
+    until(lambda: node.actor.feature_level > 1)
+    greedy, other = (closing(RawClient(node.port.address, each, ring.keys["n1"].public)) for each in keys)
+
+    for client, outcome in [*[(greedy, REGISTERED)] * 14, (greedy, last), (other, REGISTERED)]:
+        client.ask((PROPOSE, register()))
+        assert OUTCOMES[client.answers(1)[0][1]] == outcome
 
 
 def test_client_role_allows_data_calls_and_admin_role_allows_all(curve_nodes, ring, closing, logged, tmp_path):
@@ -348,8 +399,8 @@ def test_client_that_never_reads_does_not_block_other_clients(tmp_path, closing)
     raw = closing(UnknownPeer("127.0.0.1:1", kind=zmq.DEALER))
     raw.socket.set(zmq.RCVHWM, 1)
     raw.socket.connect(f"tcp://{node.port.address}")
-    encode, encoded = node.port._translator._encode, []
-    node.port._translator._encode = lambda result: (encoded.append(result), encode(result))[1]
+    encode, encoded = node.port.translator._encode, []
+    node.port.translator._encode = lambda result: (encoded.append(result), encode(result))[1]
 
     for number in range(1, 301):
         raw.send(frame_of(REQUESTS, 0, [RowPacker().pack(Request(READ, number, TIMEOUT_MS, GET))]))
@@ -509,7 +560,7 @@ def test_expired_requests_are_dropped(tmp_path, closing, monkeypatch):
     until(lambda: leader.port._callers, timeout=5)
 
     until(lambda: not leader.port._callers, timeout=5)
-    assert (leader.port._admission.requests, leader.port._admission.bytes) == (0, 0)
+    assert (leader.port.requests, leader.port.load()["request_bytes"]) == (0, 0)
     for node in rest:
         node.start(None)
     until(lambda: leader.statistics.dropped[TOO_LATE] == 1, timeout=10)
@@ -542,7 +593,7 @@ def test_draining_port_answers_in_flight_requests_and_redirects_new_requests(pla
 
     def receive_and_drain(connection, frame):
         receive(connection, frame)
-        if leader.port._admission.requests >= 100 and not draining:
+        if leader.port.requests >= 100 and not draining:
             draining.append(gevent.spawn(leader.port.drain, 5.0))
 
     monkeypatch.setattr(leader.port._listener, "_on_request", receive_and_drain)
@@ -583,15 +634,15 @@ def test_batched_requests_in_the_mailbox_are_rejected_when_the_node_stops(
 @pytest.mark.contract("A3")
 def test_slow_result_encoding_is_spread_over_loop_iterations(plain_nodes, closing, monkeypatch):
     leader = leading(plain_nodes)
-    encode, turns = leader.port._translator.encode, [0]
+    encode, turns = leader.port.translator.encode, [0]
 
     def encode_slowly(result):
         time.sleep(2 * MAX_TURN_S)
         turns[-1] += 1
         return encode(result)
 
-    monkeypatch.setattr(leader.port._translator, "encode", encode_slowly)
-    monkeypatch.setattr(leader.actor, "on_turn", lambda: turns.append(0))
+    monkeypatch.setattr(leader.port.translator, "encode", encode_slowly)
+    leader.actor.signals.batch.add(lambda: turns.append(0))
     raw = closing(RawClient(leader.port.address))
 
     raw.ask(*[(READ, GET)] * 5)

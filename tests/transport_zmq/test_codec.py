@@ -30,7 +30,7 @@ from transport_zmq.refusal import (
 from transport_zmq.wire.codec import END, MessagePacker, MessageUnpacker
 from transport_zmq.wire.frame import HEAD_BYTES, PEER, Header, split
 from transport_zmq.wire.limits import Limits
-from transport_zmq.wire.versions import SENT_FROM
+from transport_zmq.wire.versions import CLIENT_ADDRESSES, SENT_FROM
 
 EXAMPLES = 2000
 UNPACKER = MessageUnpacker(wire.LIMITS)
@@ -273,3 +273,10 @@ def test_limits_admit_the_largest_message_a_node_sends():
     largest = Append("n1", 3, 0, 0, 0, (Entry(1, 3, COMMAND, b"x" * 1000, 5),))
 
     assert MessageUnpacker(limits).unpack(MessagePacker().pack(largest)[0] + END, UNSIGNED) == [largest]
+
+
+def test_header_carries_the_client_address_from_its_wire_version_on():
+    header = HEADER._replace(client_address="example:7200")
+
+    assert split(header.encode(CLIENT_ADDRESSES))[0] == header
+    assert split(header.encode(CLIENT_ADDRESSES - 1))[0] == HEADER

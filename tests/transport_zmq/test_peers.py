@@ -100,6 +100,24 @@ def test_broken_connection_is_not_reported_as_a_process_exit(closing):
     assert n1.messages == []
 
 
+@pytest.mark.contract("E13")
+@pytest.mark.parametrize(("own_leader", "reported"), [(None, ["n2"]), ("n2", [])])
+def test_leader_that_connects_is_reported_only_if_it_has_restarted(closing, own_leader, reported):
+    n1, n2 = closing(Port("n1")), closing(Port("n2"))
+    members = configuration(n1=n1.address, n2=n2.address)
+    n1.transport.follow(members)
+    n1.transport.follow_leader("n2")
+    n2.transport.signature = lambda: (7, 77)
+    n2.transport.follow_leader(own_leader)
+
+    n2.transport.follow(members)
+    until(lambda: n2.is_connected_to("n1"))
+    n2.transport.send([("n1", HeartbeatEcho("n2", 3, 7, 4))])  # follows all that it sent on connecting
+    until(lambda: HeartbeatEcho in map(type, n1.messages))
+
+    assert [message.member for message in n1.messages if type(message) is MemberDown] == reported
+
+
 def test_messages_to_unconnected_or_unknown_peers_are_dropped_immediately(closing):
     n1 = closing(Port("n1"))
     n1.transport.follow(configuration(n1=n1.address, n2="127.0.0.1:1", n3=""))

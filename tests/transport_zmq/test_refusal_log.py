@@ -2,15 +2,15 @@
 
 import pytest
 
-from transport_zmq import refusal_log
+from transport_zmq import statistics
 from transport_zmq.refusal import HANDSHAKE, REASONS, REMEDIES, UNKNOWN_KEY
-from transport_zmq.refusal_log import AGAIN_S, EVERY_S, MAX_SENDERS, RefusalLog
+from transport_zmq.statistics import AGAIN_S, EVERY_S, MAX_SENDERS, RefusalLog
 
 
 @pytest.fixture
 def at(monkeypatch):
     """Sets the clock."""
-    return lambda now_s: monkeypatch.setattr(refusal_log.time, "monotonic", lambda: now_s)
+    return lambda now_s: monkeypatch.setattr(statistics.time, "monotonic", lambda: now_s)
 
 
 def test_persistent_sender_is_rate_limited_without_hiding_others(at, logged):

@@ -46,7 +46,7 @@ def test_rejected_frames_are_counted_by_reason(closing, pair, logged):
         (good + b"x", MALFORMED),
         (header.encode() + b"\xc1", MALFORMED),
         (header.encode() + b"\x92\x63\x01\xc0", MESSAGE_KIND),
-        (wire.frame_of(header._replace(kind=9), [beat]), FRAME_KIND),
+        (wire.frame_of(header._replace(kind=99), [beat]), FRAME_KIND),
         (wire.frame_of(header._replace(receiver="n3"), [beat]), RECEIVER),
         (wire.frame_of(header._replace(cluster=8), [beat]), CLUSTER),
         (good + bytes(LIMITS.frame_bytes), TOO_LARGE),

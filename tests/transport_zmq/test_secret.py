@@ -335,3 +335,47 @@ def test_symlink_swap_of_a_kubernetes_volume_is_detected(tmp_path):
     (tmp_path / "..data_tmp").replace(tmp_path / "..data")
 
     assert [watched.poll(), watched.poll()] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("text", "mistake"),
+    [
+        ("/run/secrets/quorate_cluster_secret", "path"),
+        ("/run/secrets/quorateclustersecretkey", "path"),
+        (r"C:\ProgramData\Quorate\cluster.secret", "path"),
+        ("${QUORATE_CLUSTER_SHARED_SECRET}", "variable"),
+        ("$QUORATE_CLUSTER_SHARED_SECRET_V2", "variable"),
+        ("%QUORATE_CLUSTER_SHARED_SECRET_V2%", "variable"),
+        ("{{.Values.quorate.clusterSharedSecret}}", "variable"),
+        ("<replace-with-your-generated-secret>", "placeholder"),
+        ("vault:secret/data/quorate/prod#cluster_secret", "reference"),
+        ("arn:aws:secretsmanager:eu-west-1:4711:secret:quorate", "reference"),
+        ('"x9Kq2mVt7LpZ4wRb8NcY3hJd6FsG1aE5"', "quotes"),
+    ],
+)
+def test_mistake_is_recognized_and_keys_still_derive_from_its_exact_text(text, mistake):
+    (secret,) = Secrets(text)
+
+    assert mistake in secret.mistake
+    assert secret.derive(b"member") == hkdf(text.encode(), b"quorate 1", b"member", 32)
+
+
+def test_random_secret_is_no_mistake_even_if_it_begins_with_a_slash():
+    rng = random.Random(1)
+    for size in [23, 31, 47] * 30:
+        data = b"\xfc" + rng.randbytes(size)
+        texts = [OLD, data.hex(), base64.b64encode(data).decode(), base64.urlsafe_b64encode(data).decode()]
+        assert not any(secret.mistake for secret in Secrets(texts))
+
+
+def test_readable_file_is_accepted_only_where_the_service_manager_provides_it(tmp_path, monkeypatch):
+    file = write_private(tmp_path / "secret", OLD)
+    file.chmod(0o444)
+    with pytest.raises(KeyFileError, match="under /run/secrets"):
+        Secrets.load(file)
+
+    monkeypatch.setenv("CREDENTIALS_DIRECTORY", str(tmp_path))
+    assert Secrets.load(file).fingerprints == Secrets(OLD).fingerprints
+    file.chmod(0o446)
+    with pytest.raises(KeyFileError):
+        Secrets.load(file)

@@ -3,7 +3,7 @@
 import gevent
 import pytest
 
-from quorate.client import node_connection
+from quorate.client.connections import node as node_connection
 from raft.entries import COMMAND, Entry
 from raft.messages import Append, SnapshotChunk
 from raft.snapshot import Snapshot

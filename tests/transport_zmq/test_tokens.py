@@ -13,8 +13,8 @@ from click.testing import CliRunner
 
 from actors.runtime import background
 from quorate import AsyncClient, Client, Lock, NotAdmitted, OutcomeUnknown, Unauthorized, Unavailable
-from quorate.cli.commands.asking import _PlainClient
 from quorate.cli.main import cli
+from quorate.cli.plain_client import PlainClient
 from tests.support.keyring import Keyring
 from tests.support.ports import UnknownPeer, refused
 from tests.support.served import cluster, endpoints_of, leading
@@ -231,7 +231,7 @@ def test_rotation_keeps_the_cluster_and_running_clients_working(trio, closing):
     step(OLD, NEW, clients=[running])
     reissued = token(secrets=[OLD, NEW])
     renewed = closing(Client(endpoints_of(trio), token=reissued))
-    until(lambda: len(running._core.token.server_keys) == 2)
+    until(lambda: len(running._settings.token.server_keys) == 2)
     step(NEW, OLD, clients=[running, renewed])
     until(lambda: all(status.node for status in running.status(T)))
     assert closing(pickle.loads(pickle.dumps(running))).get("k", T) == b"v"
@@ -287,7 +287,7 @@ def test_watches_and_locks_last_until_the_secret_is_retired(node, closing):
 @pytest.mark.contract("A8")
 def test_client_that_slept_through_a_change_of_key_is_not_refused(node):
     set_secrets(node, OLD, NEW)
-    with _PlainClient(node.port.address, token=token()) as client:  # its loop runs only during calls
+    with PlainClient(node.port.address, token=token()) as client:  # its loop runs only during calls
         in_thread(lambda: client.put("k", "v", T))
 
         set_secrets(node, NEW, OLD)
@@ -337,8 +337,10 @@ def test_restarted_leader_takes_no_write_from_a_token_before_it_has_replayed_the
     node.stop()
     node.start(configuration)
     grant, states = TokenGrant("web", frozenset(["client"])), []
-    node.actor.on_turn = lambda: states.append((node.port._may_be_revoked(grant), "web" in node.actor.revocations))
-    node.actor.on_turn()
+    node.actor.signals.batch.add(
+        lambda: states.append((node.port._may_be_revoked(grant), "web" in node.actor.revocations))
+    )
+    node.actor.signals.batch.fire()
 
     until(lambda: (False, True) in states)
 

@@ -23,13 +23,13 @@ from pydantic import (
 )
 
 from quorate import Machine, WrongArgument
-from quorate.typed.addresses import MAX_ADDRESS_LENGTH
 from quorate.typed.annotations import Kinds
 from quorate.typed.description import DESCRIBE_STATE
 from quorate.typed.encoding import REQUEST_2, VALUE_2, Misfit
 from quorate.typed.hooks import Hooks
 from quorate.typed.json_snapshots import snapshot_as_json
 from quorate.typed.packing import unpack
+from quorate.typed.scalars import MAX_ADDRESS_LENGTH
 from tests.typed.json_calls import call, described, echo_machine, validator
 
 Colour = Enum("Colour", {"RED": "red", "BLUE": "blue"})

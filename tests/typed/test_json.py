@@ -106,6 +106,11 @@ def test_each_type_has_a_json_form(annotation, value, form):
     validator(description).validate(form)
 
 
+def test_null_argument_is_an_empty_list_unless_it_is_optional():
+    assert call(echo_machine(list[int])[0], "echo", {"value": None}) == []
+    assert call(echo_machine(list[int] | None)[0], "echo", {"value": None}) is None
+
+
 MISFITS = [
     (int, True, "value must be an integer"),
     (int, 1.5, "value must be an integer"),

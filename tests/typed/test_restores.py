@@ -13,7 +13,7 @@ import pytest
 
 from quorate import InvalidMachine, Machine, Refused, Since, UnknownCommand, WrongState, command
 from quorate.typed import references, replica
-from quorate.typed.difference import first_difference
+from quorate.typed.hooks import first_difference
 from quorate.typed.packing import pack
 from quorate.typed.type_names import canonical
 from tests.typed import generated

@@ -49,6 +49,8 @@ def add(cluster, *ids):
 @HALVES
 def test_members_start_late_and_all_restart_on_the_other_version(old, released, tmp_path, closing):
     cluster = Cluster(tmp_path, closing, dict.fromkeys(old, released))
+    if "n3" not in old:  # without a pin, the two would raise the level, and n1 would have to be upgraded
+        cluster.members["n3"] = cluster.member("n3", cluster.ports("n3"), cluster.peers, "--feature-level", "1")
     cluster.start("n3", "n2")
     cluster.write()
     cluster.ready("n3", "n2")

@@ -9,13 +9,10 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from raft.messages import Heartbeat
 from transport_sim.world.checker_state import InvariantError
-
-if TYPE_CHECKING:
-    from transport_sim.world.host import Host
+from transport_sim.world.host import Host
 
 
 class Known:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from raft.changes import Change
 from raft.driver.requests import STALE
@@ -11,20 +11,17 @@ from raft.driver.snapshot_schedule import SnapshotScheduler
 from raft.events.observer import CampaignWon, Event, FollowerHealth, TransferBegun, TransferEnded
 from raft.messages import AppendAccepted, Heartbeat, Message, SnapshotReceived
 from transport_sim.world.checker_state import InvariantError
+from transport_sim.world.host import Host
 
 from .ages import Ages
 from .evidence import Evidence
 from .health import Health
 from .invariants import Checker
 from .membership_requests import MembershipRequests
-from .reasons import is_true
-from .reports import SAMPLE_EVENTS, Reports
+from .reports import Reports, is_true
 from .rules import Rules
 from .storage_rules import REPORTS, StorageRules
 from .transfers import Transfers
-
-if TYPE_CHECKING:
-    from transport_sim.world.host import Host
 
 Reply = Callable[[Exception | None, object], None]
 
@@ -53,11 +50,6 @@ class Audit:
         self._health = Health(hosts, timeout_ms, longest_pause_ms)
         self._owed: dict[int, tuple[Host, int, str]] = {}  # pending requests: host, start count, promise
         self._asked = 0
-        self._by_message: dict[type[Message], Callable[[Host, Any], None]] = {
-            Heartbeat: self._ages.heard,
-            AppendAccepted: self._health.answers,
-            SnapshotReceived: self._health.answers,
-        }
         self._by_event: dict[type[Event], Callable[[Host, Any], None]] = {
             CampaignWon: self._transfers.won,
             TransferBegun: self._transfers.begun,
@@ -79,15 +71,16 @@ class Audit:
 
     def handle(self, host: Host, message: object, receive: Callable[[object], None]) -> None:
         """Pass a mailbox message to a node's `receive`, and check what the node does with it."""
+        if type(message) is AppendAccepted or type(message) is SnapshotReceived:
+            self._health.answers(host, message)
         self._rules[host.id].handle(message, receive)
         if type(message) in REPORTS and (storage := self._storage[host.id]):
             storage.reported(message)
 
     def delivered(self, host: Host, message: Message) -> None:
         self._evidence.delivered(host, message)
-        look = self._by_message.get(type(message))
-        if look is not None:
-            look(host, message)
+        if type(message) is Heartbeat:
+            self._ages.heard(host, message)
 
     def observe(self, host: Host, event: Event) -> None:
         self._reports[host.id].events.append(event)
@@ -105,7 +98,7 @@ class Audit:
         self._requests.turn_ended()
         self._transfers.turn_ended(host)
         self._health.turn_ended(host)
-        if len(self._reports[host.id].events) >= SAMPLE_EVENTS:
+        if self._reports[host.id].is_due:
             self._reports[host.id].check()
 
     def failed(self, host: Host, request: object, error: Exception, asked_ms: int) -> None:

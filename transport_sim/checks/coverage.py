@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from raft.driver.requests import LEASE, STALE
 from raft.entries import CONFIGURATION
@@ -38,13 +38,11 @@ from raft.machines.session_table import AHEAD, EXPIRED, FULL, NOT_KEPT, Reply
 from raft.membership import Configuration
 from raft.messages import Append, HigherTerm, Message, NoRoom, PreVoteReply, SnapshotChunk
 from raft.reads import UNCONFIRMED
+from transport_sim.world.host import Host
 from transport_sim.world.stored_disk import StoredDisk
 
 from .quorums import is_quorum, voter_sets_of
 from .situations import Situations
-
-if TYPE_CHECKING:
-    from transport_sim.world.host import Host
 
 FAR_BEHIND = 20  # committed entries that are not applied yet
 

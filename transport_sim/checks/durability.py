@@ -11,20 +11,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from actors.storage.policy import ALWAYS
-from raft.entries import CONFIGURATION
+from raft.entries import CONFIGURATION, Entry
+from raft.ready import Write
 from transport_sim.world.checker_state import CheckerState, CommittedLost, InvariantError
+from transport_sim.world.host import Host
 from transport_sim.world.membership import Membership, MembershipHistory
 
-from .chains import Chains
+from .committed import Chains
 from .quorums import VoterSets, is_quorum
-
-if TYPE_CHECKING:
-    from raft.entries import Entry
-    from raft.ready import Write
-    from transport_sim.world.host import Host
 
 
 @dataclass(frozen=True)
@@ -103,20 +99,22 @@ class Durability:
     def check_electable_member_exists(self) -> None:
         """Raise `CommittedLost` if power loss has left no electable member.
 
-        That happens when a committed entry is missing from every full voter. It also happens when they all lack an
-        entry that a witness holds, because the witness then refuses to vote for them.
+        That happens when a committed entry is missing from every full voter. It also happens when all that are bound
+        lack an entry that a witness holds, because the witness then refuses to vote for them.
         """
         index = len(self._committed) - 1
         membership = self._memberships.newest
         full = {id for half in membership.voter_sets for id in half if id not in membership.witnesses}
         if any(self._lost_power(id, index) for id in full) and not any(self._holds(id, index) for id in full):
             raise CommittedLost(f"committed entry {index} is no longer on any full voter")
-        if is_quorum(full, membership.voter_sets):
-            return
         for witness in membership.witnesses:
-            chain = self._states[witness].disk_chain
-            took = any(chain[-1] in self._states[id].lost_power for id in full)
-            if took and not any(chain[-1] in self._states[id].disk_chain for id in full):
+            chain, known = self._states[witness].disk_chain, self._states[witness].disk_memberships
+            incarnations = {*membership.incarnations, *(() if known is None else known.newest.incarnations)}
+            bound = full & incarnations if incarnations else full
+            if is_quorum(bound, membership.voter_sets):
+                continue
+            took = any(chain[-1] in self._states[id].lost_power for id in bound)
+            if took and not any(chain[-1] in self._states[id].disk_chain for id in bound):
                 raise CommittedLost(f"no full voter has the entry {len(chain) - 1} that {witness} has acknowledged")
 
     # Disks
@@ -133,6 +131,15 @@ class Durability:
         for entry in disk.entries:
             self._follow_entry(host, state, entry)
         state.synced_index = len(state.disk_chain) - 1
+
+    def fell_back(self, host: Host, known: MembershipHistory | None) -> None:
+        """Record a disk that has its earlier log again, because the snapshot of an unfinished install is corrupt."""
+        state = self._states[host.id]
+        hard_state = state.disk_term, state.disk_vote
+        state.disk_chain, state.installed_index = [0], 0
+        self.began(host, known)
+        state.disk_term, state.disk_vote = hard_state
+        self._check_leader_completeness(len(self._committed) - 1)
 
     def changed(self, host: Host, write: Write) -> None:
         """Check a write that has just become durable on a node's disk."""
@@ -164,7 +171,7 @@ class Durability:
                 )
             state.disk_memberships = MembershipHistory(index, membership)
             lost, state.disk_chain = state.disk_chain[index + 1 :], self._committed[: index + 1]
-            state.synced_index = index
+            state.synced_index = state.installed_index = index
             self._check_lost(index + 1, lost)
 
     def _follow_disk(self, host: Host, state: CheckerState, write: Write) -> None:
@@ -215,7 +222,7 @@ class Durability:
         state = self._states[host.id]
         state.lost_chain = state.disk_chain
         state.disk_chain = [0]
-        state.synced_index = 0
+        state.synced_index = state.installed_index = 0
         state.disk_term = 0
         state.disk_vote = None
         state.disk_memberships = known

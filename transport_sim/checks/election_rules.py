@@ -7,6 +7,7 @@ from collections.abc import Iterable
 
 from raft import messages as wire
 from raft.candidate import Candidate, PreCandidate
+from raft.events.observer import VoteAnswered
 from raft.follower import Follower
 from raft.members.leader_loss import MemberDown
 
@@ -66,6 +67,19 @@ class ElectionRules:
         else:
             self._require(self._step.changed_nothing(), "E13", "reacts to the exit of a member that is not its leader")
 
+    def is_quiescent(self) -> bool:
+        """Whether the node is a follower that would wait longer than an election timeout for its leader."""
+        role = self._node.role
+        return type(role) is Follower and role.hears_leader(self._heard_ms + self._timeout_ms)
+
+    def check_awake(self) -> None:
+        """Check a follower that was quiescent when it received a proposal or a pre-vote request."""
+        node = self._node
+        if not node.identity.removal.is_removed:
+            self._require(not self.is_quiescent(), "L4", "stays quiescent, although its leader may be gone")
+            if node.role.leader is not None and not node.reads._asked:  # a request in flight wakes the leader too
+                self._step.owed[node.role.leader, wire.ReadRequest] = "L4"
+
     def _check_timer_restarted(self, quiet_ms: int = 0) -> None:
         node = self._node
         if node.role.deadline is None:
@@ -116,6 +130,18 @@ class ElectionRules:
             objections.append(objection or ("E6", "while it may have a leader"))
         if node.outbox.hard_state_is_durable:
             step.owed[message.sender, wire.PreVoteReply] = "E5"
+            self._check_reason(message)
+
+    def _check_reason(self, message: wire.PreVoteRequest) -> None:
+        """Check the reason that the node gives its observer for the answer to a pre-vote."""
+        node, step = self._node, self._step
+        if node.tracer.events and type(event := node.tracer.events[-1]) is VoteAnswered:
+            is_true = {
+                "the term is not higher": message.term <= step.term,
+                "leader is heard": step.role.leader is not None,
+                "promised to elect nobody": node.now < node.eligibility.promised_until_ms,
+            }.get(event.reason, True)
+            self._require(is_true, "reports", "denies a pre-vote for a false reason: {}", event.reason)
 
     def on_vote_request(self, message: wire.VoteRequest) -> None:
         node, step = self._node, self._step

@@ -8,18 +8,15 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from raft.driver.requests import LEASE
 from raft.messages import Heartbeat, HeartbeatEcho, Message, ReadReply, TimeoutNow
 from transport_sim.world.checker_state import InvariantError
+from transport_sim.world.host import Host, Reply
 
+from .invariants import Checker
 from .quorums import FOREVER, NEVER, reached
-
-if TYPE_CHECKING:
-    from transport_sim.world.host import Host, Reply
-
-    from .invariants import Checker
 
 ROUNDING_US = 3_000  # clocks count whole milliseconds
 

@@ -7,15 +7,12 @@ the follower's messages to the leader. A follower is exempt while it installs a 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from raft.events.observer import FollowerHealth
 from raft.membership import Configuration
 from raft.messages import AppendAccepted, SnapshotReceived
 from transport_sim.world.checker_state import InvariantError
-
-if TYPE_CHECKING:
-    from transport_sim.world.host import Host
+from transport_sim.world.host import Host
 
 
 class Follower:
@@ -44,7 +41,7 @@ class Reign:
         round: the last observed round of heartbeats.
         last_index: the leader's last log index as of that round.
         configuration: the leader's configuration as of its last batch.
-        answers: responses received but not yet handled, each with whether its sender was bound on arrival.
+        answers: the responses of bound members in this batch that the checker has not counted yet.
         answered: the followers whose responses the leader handles in this batch.
     """
 
@@ -54,7 +51,7 @@ class Reign:
         self.last_index = 0
         self.configuration: Configuration | None = None
         self.followers: dict[str, Follower] = {}
-        self.answers: list[tuple[AppendAccepted | SnapshotReceived, bool]] = []
+        self.answers: list[AppendAccepted | SnapshotReceived] = []
         self.answered: set[str] = set()
 
 
@@ -72,9 +69,11 @@ class Health:
         self._reigns: dict[str, Reign] = {}  # by leader
 
     def answers(self, host: Host, message: AppendAccepted | SnapshotReceived) -> None:
+        """Record a response that a node is about to handle. It counts only if its sender is bound by now (M6)."""
         reign = self._reigns.get(host.id)
-        if reign is not None and message.term == reign.term:
-            reign.answers.append((message, host.node.configuration.has(message.sender, message.incarnation)))
+        is_bound = host.node.configuration.has(message.sender, message.incarnation)
+        if reign is not None and message.term == reign.term and is_bound:
+            reign.answers.append(message)
 
     def reported(self, host: Host, event: FollowerHealth) -> None:
         """Check a leader's report that a follower is stuck, or no longer stuck."""
@@ -128,7 +127,7 @@ class Health:
         now_ms = host.node.now
         members = host.node.configuration.members
         bound = host.node.configuration.incarnations
-        for answer, was_bound in reign.answers:
+        for answer in reign.answers:
             reign.answered.add(answer.sender)
             if answer.sender not in members or bound.get(answer.sender, answer.incarnation) != answer.incarnation:
                 continue  # may be a late response from a removed member that is later added again
@@ -138,8 +137,7 @@ class Health:
             elif answer.match_index > follower.match_index:
                 follower.match_index = answer.match_index
                 follower.advanced_ms = now_ms
-                if was_bound:  # otherwise the leader drops the response, unless it binds the sender first (M6)
-                    follower.matched_ms = now_ms
+                follower.matched_ms = now_ms
         reign.answers.clear()
 
     def _check(self, host: Host, reign: Reign, id: str) -> None:

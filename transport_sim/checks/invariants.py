@@ -1,6 +1,6 @@
 """Checks the contract's safety guarantees after every event: S1-S8, and those visible in a single message.
 
-The checker keeps its own record of every node's log and disk, as chains (`chains.py`), and compares the node with that
+The checker keeps its own record of every node's log and disk, as chains (see `Chains`), and compares the node with that
 record. The cost of checking an event is therefore proportional to what the event changed. `durability.py` checks the
 disks of all nodes together.
 """
@@ -8,19 +8,19 @@ disks of all nodes together.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
-from raft.entries import CONFIGURATION
+from raft.entries import CONFIGURATION, Entry
 from raft.follower import Follower
 from raft.leader import Leader
 from raft.membership import Configuration
 from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, Message, VoteReply, VoteRequest
+from raft.ready import Write
 from transport_sim.world.checker_state import CheckerState, InvariantError
+from transport_sim.world.host import Host
 from transport_sim.world.membership import Membership, MembershipHistory
 
 from .committed import CommittedLog, InheritedState
 from .durability import Durability, Election
-from .failover import check_campaign_slot
 from .parts import (
     check_finishes_removal,
     check_may_campaign,
@@ -33,11 +33,6 @@ from .parts import (
 )
 from .quorums import is_quorum
 from .session_model import SessionModel
-
-if TYPE_CHECKING:
-    from raft.entries import Entry
-    from raft.ready import Write
-    from transport_sim.world.host import Host
 
 _RECOUNT_EVERY = 16  # batches between recounts of a node's pending bytes, which take linear time
 
@@ -110,6 +105,8 @@ class Checker:
         self._hosts[host.id] = host
         if host.starts == 1:
             self._durability.began(host, self._initial_membership(host))
+        elif host.disk.base[0] < state.installed_index:
+            self._durability.fell_back(host, self._initial_membership(host))
         if node.term != state.disk_term or node.vote != state.disk_vote:
             raise InvariantError(
                 "S6", f"{host.id} restarts with term {node.term} and vote {node.vote}, which do not match its disk"
@@ -140,12 +137,12 @@ class Checker:
 
     def delivered(self, host: Host, message: Message) -> None:
         state = self._states[host.id]
-        if isinstance(message, (Heartbeat, Append)):
+        if type(message) is Heartbeat or type(message) is Append:
             if message.sender == state.down and message.term >= state.term:
                 state.down = None
-        elif isinstance(message, VoteReply) and message.granted:
+        elif type(message) is VoteReply and message.granted:
             state.granted.add((message.sender, message.term, message.incarnation))
-        elif isinstance(message, HeartbeatEcho) and message.term == state.leads:
+        elif type(message) is HeartbeatEcho and message.term == state.leads:
             state.echoes[message.sender] = max(host.now_ms, host.node.now)
 
     def reported_down(self, host: Host, member: str) -> None:
@@ -163,7 +160,7 @@ class Checker:
             self._follow_membership(host, state)
         if state.leads is not None and not state.votes:
             check_takes_part(host, state)
-        if state.misses_commands_of(host):
+        if _has_unseen_commands(state, host):
             self._check_applied(host, state)
         if state.down is not None:
             check_campaign_slot(host, state.down)
@@ -372,11 +369,11 @@ class Checker:
     def sent(self, host: Host, receiver: str, message: Message) -> None:
         """Check that the term, vote or entries that an outgoing message vouches for are on the sender's disk."""
         state = self._states[host.id]
-        if message.binds_term and message.term > state.disk_term:
+        if message.term > state.disk_term and message.binds_term:
             raise InvariantError("E1", f"{host.id} sends {message!r} while its durable term is {state.disk_term}")
-        if isinstance(message, VoteReply):
+        if type(message) is VoteReply:
             self._check_vote(host, state, receiver, message)
-        elif isinstance(message, VoteRequest):
+        elif type(message) is VoteRequest:
             chain = state.disk_chain
             if state.disk_term != message.term or state.disk_vote != host.id:
                 raise InvariantError(
@@ -385,7 +382,7 @@ class Checker:
             advertised = self._chains.ending_at(message.last_index, message.last_term)
             if message.last_index >= len(chain) or chain[message.last_index] != advertised:
                 raise InvariantError("E1", f"{host.id} advertises entry {message.last_index}, which is not durable")
-        elif isinstance(message, AppendAccepted):
+        elif type(message) is AppendAccepted:
             leader_chain = self._leader_chains.get(message.term)
             index = message.match_index
             if index >= len(state.disk_chain):
@@ -394,7 +391,7 @@ class Checker:
                 index >= len(leader_chain) or state.disk_chain[index] != leader_chain[index]
             ):
                 raise InvariantError("R2", f"{host.id} acknowledges entry {index}, which differs from its leader's")
-        elif isinstance(message, HeartbeatEcho):
+        elif type(message) is HeartbeatEcho:
             # Checked at the end of the batch, which may still commit entries.
             state.reported.append((message.commit, state.disk_chain[message.commit : message.commit + 1]))
 
@@ -420,3 +417,46 @@ class Checker:
                     "S7", f"{host.id} reports entry {commit} as committed, but its disk lacks the entry"
                 )
         state.reported.clear()
+
+
+def _has_unseen_commands(state: CheckerState, host: Host) -> bool:
+    """Whether the host has applied commands that the checker has not seen; after a restore, all are unseen."""
+    if host.node.snapshots.restoring is not None:
+        if host.node.leading is not None:
+            raise InvariantError("N7", f"{host.id} leads while its state machine is being restored")
+        state.is_restoring = True
+        state.applied_commands = 0
+        return False
+    if state.is_restoring:
+        state.is_restoring = False
+        return True
+    return host.node.log.applied_index != state.applied_index or len(host.machine.commands) != state.applied_commands
+
+
+def check_campaign_slot(host: Host, down: str) -> None:
+    """Check that a follower that campaigns early after a leader failure lets higher-ranked members go first.
+
+    This checks the planned time, not the outcome: lost messages and clock drift may spoil any single election.
+    """
+    node = host.node
+    role = node.role
+    if not isinstance(role, Follower) or role.leader != down or not node.eligibility.may_campaign:
+        return
+    if role.deadline is None or role.deadline >= role.timer_start_ms + role.timeout_ms:
+        return
+    configuration = node.configuration
+    order = sorted(configuration.voters, key=lambda id: (-configuration.priority(id), id))
+    if host.id not in order:
+        return
+    ahead = [
+        id
+        for id in order[: order.index(host.id)]
+        if id != down and id in configuration.incarnations and id not in configuration.witnesses
+    ]
+    left_ms = role.deadline - node.eligibility.promised_until_ms
+    if ahead and left_ms < len(ahead) * node.config.heartbeat_interval_ms:
+        raise InvariantError(
+            "E13",
+            f"{host.id} plans to campaign too soon after the lease promises expire, "
+            f"leaving no slot for {', '.join(ahead)} to campaign first",
+        )

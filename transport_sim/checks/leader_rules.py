@@ -116,7 +116,9 @@ class LeaderRules:
         if node.configuration is not self._configuration:
             level = node.configuration.feature_level
             is_known = level <= self._configuration.feature_level
-            is_known = is_known or all(peer.feature_level >= level for peer in self._peers.values())
+            bound = self._configuration.incarnations  # empty before bootstrap; later, the members that have joined
+            joined = [peer for id, peer in self._peers.items() if id in bound or not bound]
+            is_known = is_known or all(peer.feature_level >= level for peer in joined)
             self._require(is_known, "M10", "raises the feature level to {} before every member has reported it", level)
             self._follow_configuration()
         if node.transfer is not None and message is not None and log.last_index > step.log_end[1]:

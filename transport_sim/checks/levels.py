@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from raft.entries import CONFIGURATION
 from raft.features import BASE_LEVEL
 from raft.membership import Configuration
 from raft.node import Node
 from transport_sim.world.checker_state import InvariantError
+from transport_sim.world.host import Host
 from transport_sim.world.membership import Membership
-
-if TYPE_CHECKING:
-    from transport_sim.world.host import Host
 
 
 class Levels:
@@ -89,7 +86,7 @@ class Levels:
             self._committed.append(level)
 
     def _check_raise(self, host: Host) -> None:
-        """Check that a leader raises the level only if all members support it; members with a new disk are exempt."""
+        """Check that a leader raises the level only if all members support it, except those with an unbound disk."""
         node = host.node
         known = node.log.configurations
         index, newest = known.newest_index, known.newest

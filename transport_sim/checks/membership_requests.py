@@ -7,15 +7,12 @@ as done must be in the committed configuration at the reported index.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from raft.changes import LEARNER, REMOVED, VOTER, Change
 from raft.errors import MemberTooOld, NotCaughtUp, OutcomeUnknown, ProposalRefused, SilentVoters
 from transport_sim.world.checker_state import InvariantError
+from transport_sim.world.host import Host
 from transport_sim.world.membership import Membership, MembershipHistory
-
-if TYPE_CHECKING:
-    from transport_sim.world.host import Host
 
 
 class MembershipRequest:
@@ -80,13 +77,13 @@ class MembershipRequests:
             for membership in self._memberships.behind(self._seen):
                 self._check_asked_for(self._seen, membership)
                 self._seen = membership
-        for host, changes, request, index in self._successes:
+        while self._successes:
+            host, changes, request, index = self._successes.pop(0)
             self._check_done(host, changes, index)
             if index > request.since and request in self._open:
                 # Earlier requests that are no longer pending have taken effect by now, or never will.
                 asked = self._open.index(request)
                 self._open = [one for one in self._open[:asked] if not one.is_over] + self._open[asked:]
-        self._successes.clear()
 
     def _check_asked_for(self, before: Membership, after: Membership) -> None:
         for member in {*before.members, *after.members}:

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from transport_sim.world.checker_state import CheckerState, InvariantError
+from transport_sim.world.host import Host
 from transport_sim.world.membership import Membership, MembershipHistory
 
 from .quorums import VoterSets, is_quorum
-
-if TYPE_CHECKING:
-    from transport_sim.world.host import Host
 
 
 def check_understood(host: Host, membership: Membership) -> None:

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TypeAlias
 
 from raft.membership import Configuration
+from transport_sim.world.host import Host
 from transport_sim.world.membership import Membership
-
-if TYPE_CHECKING:
-    from transport_sim.world.host import Host
 
 VoterSets: TypeAlias = tuple[tuple[str, ...], ...]
 

@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from transport_sim.world.checker_state import InvariantError
+from transport_sim.world.host import Host
 
 from .invariants import Checker
-
-if TYPE_CHECKING:
-    from transport_sim.world.host import Host
 
 
 class Removals:

@@ -2,7 +2,10 @@
 
 from typing import Any
 
+from raft import errors
+from raft.entries import OVERHEAD_BYTES
 from raft.events import observer as events
+from raft.node import Node
 from transport_sim.world.host import Host
 
 from .step import Step
@@ -18,6 +21,13 @@ class Reports:
         self._host, self._node, self._require = host, host.node, Step(host.node).require
         self._values, self._counts = self._state()
         self._campaigns = 0  # those that have begun and not ended
+        self._restore_index = 0  # of the last restore reported
+
+    @property
+    def is_due(self) -> bool:
+        """Whether to check after this batch: regularly, and in states too rare for a sample to find."""
+        node = self._node
+        return len(self.events) >= SAMPLE_EVENTS or bool(node.outbox.messages) or node.snapshots.restoring is not None
 
     def _state(self) -> tuple[dict[type, dict[str, object]], dict[tuple[type, type | None], int]]:
         """Return the fields of the latest event of each type, and numbers that one type raises and another lowers."""
@@ -51,6 +61,7 @@ class Reports:
         for (up, down), count in counts.items():
             missing = count - self._counts[up, down] - kinds.count(up) + kinds.count(down)
             self._require(not missing, "reports", "miscounts {.__name__} by {}", up, missing)
+        self._check_progress(latest)
         self._values, self._counts = values, counts
         self._check_timer()
         if events.RoleChanged in latest or events.ConfigurationChanged in latest:
@@ -61,12 +72,22 @@ class Reports:
         self._require(self._campaigns == self._node.role.name.endswith("candidate"), "reports", "miscounts campaigns")
         self.events = []
 
+    def _check_progress(self, latest: dict[Any, Any]) -> None:
+        """Check that each step forward is reported only once, and a restore from its start."""
+        for kind, name in (events.WriteCompleted, "number"), (events.Committed, "index"):
+            numbers = [self._values[kind][name], *[getattr(each, name) for each in self.events if type(each) is kind]]
+            self._require(len(set(numbers)) == len(numbers), "reports", "repeats {.__name__}: {}", kind, numbers)
+        if events.RestoreProgress in latest:
+            self._restore_index = latest[events.RestoreProgress].index
+        if (restoring := self._node.snapshots.restoring) is not None:
+            self._require(restoring.snapshot.index == self._restore_index, "reports", "does not report its restore")
+
     def _check_timer(self) -> None:
         """A late timer seldom shows, because the next message wakes the actor anyway."""
         host, node, reads, set_ms = self._host, self._node, self._node.reads, self._host.timer.deadline_ms
         oldest = [*reads._fresh[:1], *reads._asked[:1], *reads._leased[:1], *reads._confirmed[:1]]
         due = [each.deadline for each in (node.role, node.transfer, node.eligibility.bootstrapper, *oldest) if each]
-        due.append(node.now if node.log.has_committed or reads.can_serve else None)
+        due.append(node.now if node.log.has_committed or reads.can_serve or bool(node.outbox.messages) else None)
         log_timer = host.actor and host.actor.behaviour._log_timer
         due.append(log_timer._deadline if log_timer else None)
         due.append(node.now if host.replay and host.replay.sessions.hooks.checksums.unreported else None)
@@ -85,3 +106,46 @@ class Reports:
         followers = [id for id in members.members if leads and id != node.id]
         due = node.id in members.learners, node.id in members.witnesses, leads and bool(members.witnesses), followers
         self._require(shown == due, "reports", "has a status that contradicts its configuration: {}", own)
+
+
+def is_true(error: Exception, node: Node, request: Any, waited_ms: int) -> bool:
+    """Judge an error at the moment of the reply.
+
+    Args:
+        request: the command, the membership changes, the target of a transfer, or the consistency of a read.
+        waited_ms: an upper bound on how long the node has had the request, by its clock.
+    """
+    config, log, space, members = node.config, node.log, node.disk_space, node.configuration
+    timeouts = waited_ms / config.election_timeout_ms
+    holds = True
+    match error:
+        case errors.NotLeader():
+            hint = node.role.leader, members.addresses.get(node.role.leader or "")
+            holds = (error.leader, error.address) == hint and node.leading is None
+            holds = holds and isinstance(error, errors.MemberRemoved) == node.identity.removal.is_removed
+        case errors.EntryTooLarge():
+            holds = len(request) == error.size_bytes > error.limit_bytes == config.max_entry_bytes
+        case errors.Overloaded():
+            holds = log.pending_bytes == error.pending_bytes > error.limit_bytes - OVERHEAD_BYTES - len(request)
+        case errors.NoSpace():
+            holds = space.is_full and OVERHEAD_BYTES + len(request) == error.size_bytes > error.room_bytes
+        case errors.TransferInProgress():
+            holds = node.transfer is not None and node.transfer.target == error.target
+        case errors.TransferRefused() if request != node.id and members.may_lead(request) and node.transfer is None:
+            holds = node.leading is not None and node.leading.progress[request].says_restoring
+        case errors.TransferRefused() | errors.TransferFailed():
+            holds = request in (None, error.target) and (timeouts >= 1 or "in time" not in str(error))
+        case errors.TermNotCommitted():
+            holds = log.term_at(log.commit_index) != node.term
+        case errors.ChangeInProgress() if error.index:
+            holds = error.index == log.configurations.newest_index and (members.joint or error.index > log.commit_index)
+        case errors.SilentVoters():
+            holds = timeouts >= 1 and error.member in members.members
+        case errors.NotCaughtUp():
+            holds = timeouts >= 10 and error.member != node.id and error.match_index <= error.last_index
+        case errors.TooManyReads():
+            holds = error.pending == error.limit == config.max_pending_reads
+        case errors.ReadFailed():
+            holds = timeouts >= 4 or not str(error).endswith("in time; try again")
+    # A message has two parts: what happened, and why or what to do.
+    return holds and (not isinstance(error, errors.ProposalRefused) or "; " in str(error) or ": " in str(error))

@@ -27,6 +27,7 @@ _MESSAGES = frozenset(wire.MESSAGES)
 _FROM_LEADER = {wire.Append, wire.Heartbeat, wire.SnapshotChunk}
 _REQUESTS = {*_FROM_LEADER, wire.PreVoteRequest, wire.VoteRequest, wire.TimeoutNow, *wire.REFUSALS}
 _WITHOUT_TERM = {wire.PreVoteRequest, wire.PreVoteReply, *wire.REFUSALS}
+_WAKING = {ProposeAll, wire.PreVoteRequest}
 _IDENTITY_DROPS = ("no member", "another cluster", "stranger", "wrong incarnation", "not bound yet")
 
 
@@ -60,6 +61,7 @@ class Rules:
         """Pass a mailbox message to the node's `receive`, and check what it does."""
         step, kind = self._step, type(message)
         step.message = message
+        must_wake = kind in _WAKING and self._elections.is_quiescent()
         if kind in _FROM_LEADER:
             self._follower.prepare(message)
         elif kind is ProposeAll:
@@ -73,6 +75,9 @@ class Rules:
             self._check_message(message)
         else:
             step.require(step.changed_nothing(), "M6", "acts on a message that it has refused")
+            must_wake = False
+        if must_wake:
+            self._elections.check_awake()
         self._end_step()
         step.message = None
 
@@ -86,15 +91,15 @@ class Rules:
 
     def _admit(self, message: wire.Message, receive: Callable[[object], None]) -> bool:
         """Deliver a message, check the node's judgement of the sender, and return whether it was admitted (M6, M9)."""
-        node, require = self._node, self._step.require
+        node, sender = self._node, message.sender
         configuration, cluster = node.configuration, node.identity.cluster
-        is_foreign = cluster and message.cluster not in (0, cluster)
-        bound = configuration.incarnations.get(message.sender)
-        is_member = bound == message.incarnation if configuration.cluster else message.sender in configuration.members
-        if is_member and not is_foreign and message.sender != node.id:
+        is_foreign = cluster and message.cluster != cluster and message.cluster != 0
+        bound = configuration.incarnations.get(sender)
+        is_member = bound == message.incarnation if configuration.cluster else sender in configuration.members
+        if is_member and not is_foreign and sender != node.id:
             receive(message)
             return True
-        dropped = dict(node.dropped)
+        dropped, require = dict(node.dropped), self._step.require
         receive(message)
         reasons = [reason for reason in _IDENTITY_DROPS if node.dropped.get(reason) != dropped.get(reason)]
         if is_foreign:
@@ -113,8 +118,8 @@ class Rules:
             if kind in _FROM_LEADER or kind is wire.VoteRequest:
                 step.owed[message.sender, wire.HigherTerm] = "E6"
             return
-        if kind not in _WITHOUT_TERM and kind is not wire.VoteRequest:
-            step.require(node.term >= message.term, "E4", "ignores a higher term")
+        if node.term < message.term and kind not in _WITHOUT_TERM and kind is not wire.VoteRequest:
+            step.require(False, "E4", "ignores a higher term")
         if kind in _FROM_LEADER:
             self._elections.heard_leader(message)
         elif self._leader is not None and kind in _REQUESTS:
@@ -146,7 +151,7 @@ class Rules:
         if kind in _FROM_LEADER or kind is wire.TimeoutNow or kind is wire.ReadReply:
             if self._leader is not None and message.term == step.term:
                 self._leader.sent(receiver, message)
-        elif isinstance(message, (wire.AppendAccepted, wire.AppendRejected)):
+        elif type(message) is wire.AppendAccepted or type(message) is wire.AppendRejected:
             self._follower.sent(receiver, message)
         elif type(message) is wire.ReadRequest:
             if message.number != self._read_request:
@@ -166,6 +171,8 @@ class Rules:
         is_writing = node.log.writes.done < node.log.writes.issued
         if not is_writing:
             self._durable_term = node.term
+        if not step.owed:
+            return
         for (receiver, kind), promise in step.owed.items():
             may_wait = is_writing and (kind is not wire.HeartbeatEcho or self._durable_term < node.term)
             step.require(may_wait, promise, "does not send {} the {.__name__} that is due", receiver, kind)

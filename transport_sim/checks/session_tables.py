@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from operator import itemgetter
 
 from raft.machines.revocations import Revocations, names_in
 from raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionTable
 from transport_sim.world.checker_state import InvariantError
+from transport_sim.world.host import Host
 
 from .session_model import SessionModel
-
-if TYPE_CHECKING:
-    from transport_sim.world.host import Host
 
 
 class SessionTables:
@@ -64,5 +62,5 @@ def _check_bookkeeping(where: str, table: SessionTable) -> None:
         total += kept
     if table.reply_bytes != total:
         raise InvariantError("C5", f"{where} keeps {total} reply bytes, but counts {table.reply_bytes}")
-    if immortal := table._sessions.keys() - {id for _, id in table._by_use}:
+    if immortal := set(table._sessions).difference(map(itemgetter(1), table._by_use)):
         raise InvariantError("C5", f"{where} would never expire session {min(immortal)}")

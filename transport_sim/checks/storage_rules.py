@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from raft.driver.actor import SnapshotSaved
 from raft.driver.restoring import MachineRestored
 from raft.driver.snapshot_schedule import SnapshotAborted, SnapshotScheduler
@@ -18,7 +16,6 @@ class StorageRules:
     """The rules for one node that takes snapshots on a server, from its start until it stops; see `rules.py`."""
 
     def __init__(self, host: Host, scheduler: SnapshotScheduler) -> None:
-        self._is_allowed: Callable[[bool], bool] = scheduler.is_allowed
         self._host, self._node, self._scheduler = host, host.node, scheduler
         self._require = Step(host.node).require
         self._covered = self._applied = host.snapshot_index
@@ -84,6 +81,7 @@ class StorageRules:
         node, config = self._node, self._node.config
         is_free = not self._is_saving and node.now >= self._retry_ms[0] and node.snapshots.installing is None
         self._require(is_free, "N8", "begins a snapshot during another one, or during its backoff")
+        self._require(self._is_allowed(), "T5", "takes a snapshot with a class that may yet be refused")
         is_requested = self._covered < node.snapshots.goal
         self._require(multiple or is_requested, "N1", "takes a snapshot before the threshold")
         if is_requested or multiple >= 8 or self._scheduler.is_last:
@@ -107,8 +105,11 @@ class StorageRules:
             or (multiple < 8 and (is_deferred or self._is_sending()))
         ):
             return
-        is_possible = self._is_allowed(False) and node.log.configurations.at(self._applied).members
+        is_possible = self._is_allowed() and node.log.configurations.at(self._applied).members
         self._require(not is_possible or node.snapshots.installing, "N1", "does not take the snapshot that is due")
+
+    def _is_allowed(self) -> bool:
+        return self._host.replay is None or self._host.replay.allows_snapshot(False)
 
     def _is_sending(self) -> bool:
         node = self._node

@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from raft.driver.actor import Tick
 from raft.members.tenure import Tenure, Tenures
+from raft.node import Node
 from transport_sim.world.checker_state import InvariantError
+from transport_sim.world.host import Host
 
 from .invariants import Checker
-
-if TYPE_CHECKING:
-    from raft.node import Node
-    from transport_sim.world.host import Host
 
 
 @dataclass

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from raft.errors import TransferFailed
 from raft.events.observer import CampaignWon, TransferBegun, TransferEnded
 from transport_sim.world.checker_state import InvariantError
-
-if TYPE_CHECKING:
-    from transport_sim.world.host import Host
+from transport_sim.world.host import Host
 
 
 @dataclass(frozen=True)

@@ -63,7 +63,7 @@ class Bounds:
         max_duplicates: number of messages that are delivered but stay in the network, to be delivered again.
         past_terms: number of terms before the exploration begins; they do not count towards `max_terms`. The
             exploration starts from empty disks, and from every disk state that these terms can produce (see
-            `initial_states.py`).
+            `space.py`).
         append_entries: maximum number of entries in an append. With 1, a follower needs one step for each missing
             entry.
 

@@ -152,7 +152,7 @@ def _moments(node: Node) -> list[tuple[str, int]]:
     Clocks may run at any speed between inputs: a node only sees which of its timers have expired. Every node has its
     deadline. A follower also has the end of leader stickiness. A leader has two more times: when it starts granting
     votes, because it has not heard from a quorum for an election timeout, and when it steps down. The timer for a
-    stalled local disk is omitted: see docs/adr/0016.
+    stalled local disk is omitted: see docs/adr/0026.
     """
     now, role, timeout_ms = node.now, node.role, node.config.election_timeout_ms
     deadline = role.deadline

@@ -6,17 +6,22 @@ first violation is a shortest one.
 
 from __future__ import annotations
 
+import json
+import sys
 from array import array
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from .history import History
 from .space import Space
-from .visited import Visited
-from .wire import packed, unpacked
 from .world import World, Worlds
 
 NOWHERE = (1 << 32) - 1  # the parent of initial worlds
 _CACHE = 1 << 18  # size of the cache of digests recently sent to other partitions; it avoids most duplicate sends
+
+_SMALLEST = 1 << 12  # slots
+
+_LENGTH_BYTES = 4
 
 
 class Partition:
@@ -218,3 +223,100 @@ class Partition:
                 return False
             at = end
         return True
+
+
+class Visited:
+    """A set of 64-bit numbers that needs 12 to 25 bytes per number: a hash table with open addressing.
+
+    The lower bits of the numbers must be evenly distributed, as in digests. The set cannot contain 0.
+    """
+
+    def __init__(self) -> None:
+        self._count = 0
+        self._slots = array("Q", bytes(8 * _SMALLEST))
+
+    def __len__(self) -> int:
+        return self._count
+
+    def __iter__(self) -> Iterator[int]:
+        return filter(None, self._slots)
+
+    def __contains__(self, number: int) -> bool:
+        return self._slots[self._slot_of(number)] != 0
+
+    def add(self, number: int) -> bool:
+        """Add a number; return whether it is new."""
+        slot = self._slot_of(number)
+        if self._slots[slot]:
+            return False
+        self._slots[slot] = number
+        self._count += 1
+        if self._count * 3 > len(self._slots) * 2:
+            self._grow()
+        return True
+
+    def _slot_of(self, number: int) -> int:
+        slots = self._slots
+        last = len(slots) - 1
+        slot = number & last
+        while True:
+            there = slots[slot]
+            if there == number or not there:
+                return slot
+            slot = (slot + 1) & last
+
+    def _grow(self) -> None:
+        old = self._slots
+        self._slots = array("Q", bytes(16 * len(old)))
+        for number in old:
+            if number:
+                self._slots[self._slot_of(number)] = number
+
+
+# Serializes arrays of numbers with a header, for pipes between processes and for files.
+
+
+def packed(header: Mapping[str, Any], **arrays: array[int]) -> bytes:
+    """Serialize a header, which can be any JSON object, and named arrays."""
+    sections = [(name, numbers.typecode, len(numbers)) for name, numbers in arrays.items()]
+    head = json.dumps({"header": header, "sections": sections}).encode()
+    parts = [len(head).to_bytes(_LENGTH_BYTES, "little"), head]
+    for numbers in arrays.values():
+        parts.append(_little(numbers).tobytes())
+    return b"".join(parts)
+
+
+def unpacked(data: bytes) -> tuple[dict[str, Any], dict[str, array[int]]]:
+    """Return the header and the arrays from the result of `packed`.
+
+    Raises:
+        ValueError: the data is invalid.
+    """
+    view = memoryview(data)
+    at = _LENGTH_BYTES + int.from_bytes(view[:_LENGTH_BYTES], "little")
+    try:
+        head = json.loads(bytes(view[_LENGTH_BYTES:at]))
+        header, sections = head["header"], head["sections"]
+        arrays = {}
+        for name, kind, length in sections:
+            numbers = array(kind)
+            end = at + length * numbers.itemsize
+            if end > len(view):
+                raise ValueError("the data is truncated")
+            numbers.frombytes(view[at:end])
+            arrays[name] = _little(numbers)
+            at = end
+    except (KeyError, TypeError) as error:
+        raise ValueError(f"the header is invalid: {error}") from None
+    if at != len(view):
+        raise ValueError("the data is longer than its header says")
+    return header, arrays
+
+
+def _little(numbers: array[int]) -> array[int]:
+    """Convert numbers to or from little-endian byte order."""
+    if sys.byteorder == "little":
+        return numbers
+    turned = array(numbers.typecode, numbers)
+    turned.byteswap()
+    return turned

@@ -9,24 +9,28 @@ names. Together these form its *symmetry hash*; the first, for the original name
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+import struct
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import combinations, permutations, product
 
+from raft.entries import NOOP, Entry
 from raft.errors import CommittedEntryConflict
 from raft.messages import Message
 from transport_sim.world.checker_state import InvariantError
 
 from . import promises
 from .bounds import COUNTED, Bounds
-from .canonical import Log, digest, message_value
-from .history import History
-from .initial_states import initial_states
-from .member import Member, started
-from .symmetry_hash import SymmetryHash
+from .canonical import Log, Names, digest, message_value
+from .history import Elected, History
+from .member import Disk, Member, items, started
 from .turn import COMMAND, CRASH, DURABLE, MOMENT, SMALLEST_MESSAGE, START, Turn, take_turn
 
 UNCOUNTED = -1
 COMMANDS = COUNTED.index("commands")
 _CRASHES = COUNTED.index("crashes")
+
+_MASK = (1 << 64) - 1
 
 
 @dataclass(slots=True)
@@ -265,3 +269,126 @@ def as_broken(id: str, error: Exception) -> InvariantError:
         if colon and len(promise) <= 3:
             return InvariantError(promise, f"{id}: {message}")
     return InvariantError("failure", f"{id} failed with {type(error).__name__}: {error}")
+
+
+# Hashes that depend neither on the order of the parts nor on the names of the members.
+#
+# A part has one 64-bit hash for each permutation of the members' names. They are packed into one large integer, its
+# symmetry hash, so that one addition adds them all. The symmetry hash of a world is the sum over its parts, and its
+# digest is the smallest hash in it: worlds that differ only in names have the same hashes in another order, and so the
+# same digest.
+
+
+class SymmetryHash:
+    """Hashes cluster states under every permutation of the member names, for symmetry reduction.
+
+    Args:
+        ids: the member ids.
+        symmetric: whether members are interchangeable; if not, there is only one permutation and one hash.
+
+    Attributes:
+        own: the original names.
+        others: the names in each other permutation.
+    """
+
+    def __init__(self, ids: tuple[str, ...], symmetric: bool) -> None:
+        ways = list(permutations(ids)) if symmetric else [ids]
+        namings: list[Names] = [dict(zip(ids, way, strict=True)) for way in ways]
+        self.own, *self.others = namings
+        self._struct = struct.Struct("<" + "Q2x" * len(namings))
+
+    def of(self, numbers: Sequence[int]) -> int:
+        """Pack one 64-bit hash per name permutation into a single integer, the symmetry hash."""
+        return int.from_bytes(self._struct.pack(*numbers), "little")
+
+    def each(self, hashes: int) -> tuple[int, ...]:
+        """Unpack a symmetry hash into its 64-bit hashes, one per name permutation."""
+        return self._struct.unpack(hashes.to_bytes(self._struct.size, "little"))
+
+    def least(self, hashes: int) -> int:
+        """Return the smallest of the 64-bit hashes packed in a symmetry hash."""
+        least: int = min(self._struct.unpack(hashes.to_bytes(self._struct.size, "little")))
+        return least
+
+    def difference(self, given: int, taken: int) -> int:
+        """Return the change in a state's symmetry hash when the component hash `given` replaces `taken`."""
+        pairs = zip(self.each(given), self.each(taken), strict=True)
+        return self.of([(plus - minus) & _MASK for plus, minus in pairs])
+
+
+# Initial states: the disk contents that a restarted cluster may have after some earlier terms.
+#
+# Most bugs need diverged logs, which a new cluster reaches only after many steps. Starting from every state that the
+# rules of Raft allow (paper sections 5.2 to 5.4) makes those bugs reachable within small bounds.
+
+
+@dataclass(frozen=True)
+class InitialState:
+    """A starting point for an exploration: the members' disks, and the history that produced them.
+
+    Attributes:
+        disks: the disk of every member.
+        history: the elections, and the entries that may have been committed and must never be lost.
+    """
+
+    disks: tuple[Disk, ...]
+    history: History = History()
+
+
+def initial_states(ids: tuple[str, ...], terms: int) -> Iterator[InitialState]:
+    """Yield every disk state possible after `terms` terms, each with no leader or one that appended one entry."""
+    found = [InitialState(tuple([Disk() for _ in ids]))]
+    for term in range(1, terms + 1):
+        found = [after for before in found for after in (before, *_after_term(ids, before, term))]
+    yield from found
+
+
+def _after_term(ids: tuple[str, ...], past: InitialState, term: int) -> Iterator[InitialState]:
+    """Yield the possible states after one more term with a leader."""
+    everybody = range(len(ids))
+    for leader in everybody:
+        grant = [member for member in everybody if _end(past.disks[member]) <= _end(past.disks[leader])]
+        for count in range(len(ids) // 2 + 1, len(ids) + 1):
+            for voters in combinations(grant, count):
+                if leader in voters:
+                    yield from _after_election(ids, past, term, leader, voters)
+
+
+def _after_election(
+    ids: tuple[str, ...], past: InitialState, term: int, leader: int, voters: tuple[int, ...]
+) -> Iterator[InitialState]:
+    before = past.disks[leader].entries
+    log = (*before, Entry(len(before) + 1, term, NOOP, b""))
+    elected = (*past.history.elected, Elected(term, ids[leader], items(before)))
+    others = [member for member in range(len(ids)) if member != leader]
+    for received in product(range(len(log) + 1), repeat=len(others)):
+        disks = list(past.disks)
+        for voter in voters:
+            disks[voter] = replace(disks[voter], term=term, vote=ids[leader])
+        disks[leader] = replace(disks[leader], entries=log)
+        for member, count in zip(others, received, strict=True):
+            if count:
+                disks[member] = _after_append(disks[member], term, log[:count])
+        yield InitialState(tuple(disks), _with_committed(replace(past.history, elected=elected), disks, log, term))
+
+
+def _after_append(disk: Disk, term: int, log: tuple[Entry, ...]) -> Disk:
+    """Return a follower's disk after it has received a prefix of the leader's log."""
+    vote = disk.vote if disk.term == term else None
+    if items(disk.entries[: len(log)]) == items(log):
+        log = disk.entries
+    return Disk(term, vote, log)
+
+
+def _with_committed(history: History, disks: list[Disk], log: tuple[Entry, ...], term: int) -> History:
+    """Return the history with every entry that a majority holds marked as committed."""
+    whole = items(log)
+    holders = [disk for disk in disks if items(disk.entries[: len(log)]) == whole]
+    if 2 * len(holders) <= len(disks):
+        return history
+    led = history.committed_in + (term,) * (len(log) - len(history.committed))
+    return replace(history, committed=whole, committed_in=led)
+
+
+def _end(disk: Disk) -> tuple[int, int]:
+    return (disk.entries[-1].term, len(disk.entries)) if disk.entries else (0, 0)

@@ -14,8 +14,6 @@ from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.network import NetworkConditions
 from transport_sim.world.rng import RandomSource
 
-from .focus import NEEDS
-
 STRUCK = (
     "partition",
     "one-way",
@@ -38,6 +36,48 @@ THEMES = ("elections", "replication", "snapshots", "reads", "membership", "lease
 
 RACING = 0.6
 """Fraction of runs that provoke races. Runs with periods of constant conditions never do."""
+
+FOCUSES = (
+    ("elections", "replication", "failover"),
+    ("snapshots", "membership"),
+    ("hostile",),
+    ("reads", "leases"),
+    ("elections", "disks", "real", "interval"),
+    ("lasting", "witness"),
+    ("membership", "upgrades"),
+    ("turnover", "moves", "disks", "model"),
+    ("calm",),
+    ("snapshots", "replication", "deploys"),
+    ("usurper", "leases"),
+    ("replication", "disks", "real"),
+    ("idle", "moves", "upgrades"),
+    ("membership", "reads", "deploys"),
+    ("snapshots", "real", "interval"),
+    ("lasting", "witness", "slow", "model"),
+    ("elections", "turnover", "witness", "failover"),
+    (),
+    ("disks", "model", "interval", "failover"),
+    ("elections", "leases", "idle"),
+)
+"""Each word is one of `fault_profile.THEMES`, or:
+
+- calm, hostile: the fault profile, with nothing else decided.
+- real, model: the storage. interval: disks sync at intervals.
+- lasting: periods of constant conditions. slow: all disks are slow in them.
+- usurper: lease attacks. idle: the leader may become quiescent.
+- failover: frequent heartbeats and no leases, so that a refused connection speeds up the election.
+- turnover: members start late and are replaced. witness: one initial member is a witness.
+- moves: machines change their addresses. upgrades: members begin with older releases.
+- deploys: a typed machine runs beside the store, see `deploys.py`.
+"""
+
+NEEDS = {
+    "disks": ("crash", "disk-error", "disk-full"),
+    "turnover": ("crash",),
+    "moves": ("crash",),
+    "upgrades": ("rolling-restart",),
+}
+"""The kinds of faults that a feature depends on."""
 
 
 @dataclass(frozen=True)
@@ -190,7 +230,7 @@ class FaultProfile:
         usurper: whether there are lease attacks, where possible.
         lasting: whether there are periods of constant conditions, see `lasting.py`.
         themes: the `THEMES` that the run targets.
-        focus: the features that the run has for certain, see `focus.py`.
+        focus: the features that the run has for certain, see `FOCUSES`.
     """
 
     climate: str
@@ -298,3 +338,15 @@ def _draw_conditions(rng: RandomSource, climate: Climate, kinds: Sequence[str]) 
         network_conditions.reorder = rng.pick(climate.reorder)
         network_conditions.late_us = rng.pick(climate.late_us)
     return network_conditions
+
+
+# The focus of a run: the features that it has for certain. Everything else is drawn at random.
+#
+# A rare state needs several features at once, and independent draws seldom bring them together. So the seeds take the
+# combinations below in rotation, and any 40 consecutive seeds have each of them twice, with an odd and an even seed.
+# Runs of a user's state machine have no focus.
+
+
+def focus_of(seed: int) -> tuple[str, ...]:
+    """Return the focus of a seed."""
+    return FOCUSES[seed // 2 % len(FOCUSES)]

@@ -4,25 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from transport_sim.cluster import Cluster
 from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
+
+from .source import FaultSource
 
 
-class IdlePeriods:
+class IdlePeriods(FaultSource):
     """Schedules periods without requests: calls `silence(True)` at the start of each, `silence(False)` at the end."""
 
-    def __init__(
-        self, scheduler: Scheduler, rng: RandomSource, timeout_us: int, silence: Callable[[bool], None]
-    ) -> None:
-        self._scheduler = scheduler
-        self._rng = rng
-        self._timeout_us = timeout_us
+    def __init__(self, cluster: Cluster, rng: RandomSource, silence: Callable[[bool], None]) -> None:
+        super().__init__(cluster, rng)
         self._silence = silence
-        self._stopped = False
-
-    def stop(self) -> None:
-        """Start no more idle periods. One that has already started is not cut short."""
-        self._stopped = True
 
     def begin(self) -> None:
         """Schedule the first idle period."""
@@ -30,7 +23,7 @@ class IdlePeriods:
 
     def _fall_silent(self) -> None:
         length_us = self._timeout_us * self._rng.between(6, 24)
-        if self._stopped:
+        if self.is_stopped:
             return
         if self._rng.acts("lull"):
             self._silence(True)

@@ -7,18 +7,17 @@ from collections.abc import Callable, Sequence
 from raft.quorum import majority
 from raft.storage.disk import RENAME, SYNC, SYNC_DIRECTORY
 from transport_sim.checks.quorums import suffices
+from transport_sim.cluster import Cluster
 from transport_sim.world.host import Host
 from transport_sim.world.membership import Membership
-from transport_sim.world.network import Network
 from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
 from transport_sim.world.stored_disk import StoredDisk
 
 from . import partitions
 from .fault_profile import FaultProfile
-from .refusals import Refusals
 from .replacement import Replacement
 from .rolling import RollingRestart
+from .source import FaultSource
 
 MAX_STALL_US = 1_000_000
 MAX_PAUSE_US = 1_000_000
@@ -29,40 +28,27 @@ _STOPS = ("rolling-restart", "disk-error", "disk-full")  # stop machines even if
 _MIN_BRIDGE_MEMBERS = 3
 _MIN_RING_MEMBERS = 4
 
+RECONNECT_US = 100_000  # ZeroMQ's reconnect interval
+LATE = 0.1  # fraction of reports that are delayed, possibly until the process has restarted
+KILLED_LEADERS, KILLED_OTHERS = 0.5, 0.1  # share of crashes that kill only the process
 
-class Injector:
+
+class Injector(FaultSource):
     """Crashes hosts, cuts links and breaks disks, including during and right after elections.
 
     Setting `held` suspends new faults.
     """
 
-    def __init__(
-        self,
-        scheduler: Scheduler,
-        rng: RandomSource,
-        network: Network,
-        hosts: Sequence[Host],
-        profile: FaultProfile,
-        timeout_us: int,
-        leader: Callable[[], Host | None],
-        replacement: Replacement,
-    ) -> None:
-        self._scheduler = scheduler
-        self._rng = rng
-        self._network = network
-        self._hosts = hosts
-        self._ids = [host.id for host in hosts]
+    def __init__(self, cluster: Cluster, rng: RandomSource, profile: FaultProfile, replacement: Replacement) -> None:
+        super().__init__(cluster, rng)
+        self._ids = [host.id for host in cluster.hosts]
         self._profile = profile
-        self._timeout_us = timeout_us
-        self._leader = leader
         self._replacement = replacement
-        self._rolling = RollingRestart(scheduler, hosts, timeout_us)
-        self._refusals = Refusals(scheduler, rng.fork(" refusals"), network, hosts, timeout_us)
+        self._rolling = RollingRestart(cluster)
+        self._refusals = Refusals(cluster, rng.fork(" refusals"))
         self._faults = rng.decision_log.faults
-        self._stopped = False
-        self.held = False
-        self._forget = hosts[0].disk.forgets  # whether restarted machines have lost their disks
-        for host in hosts:
+        self._forget = cluster.hosts[0].disk.forgets  # whether restarted machines have lost their disks
+        for host in cluster.hosts:
             host.disk.tearing = profile.tearing
         actions = {
             "partition": self._partition,
@@ -81,30 +67,30 @@ class Injector:
             actions[kind]
             for kind in profile.struck
             if not (self._forget and kind in _STOPS)
-            if len(hosts) >= most.get(kind, 2)
+            if len(cluster.hosts) >= most.get(kind, 2)
             for _ in range(_WEIGHTS.get(kind, 1))
         ]
         if self._actions:
             if profile.rot and profile.worst_moments:
                 self._actions += [self._lose_disk] * _WEIGHTS["bit-rot"]
             if "crash" in profile.struck:
-                self._actions.append(lambda: self._refusals.refuse_falsely(leader()))
-            if {"crash", "partition"} <= set(profile.struck) and hosts[0].disk.policy.interval_ms:
+                self._actions.append(lambda: self._refusals.refuse_falsely(cluster.leader()))
+            if {"crash", "partition"} <= set(profile.struck) and cluster.hosts[0].disk.policy.interval_ms:
                 self._actions += [self._lose_power] * _WEIGHTS["crash"]
-            if network.places is not None:
+            if cluster.network.places is not None:
                 self._actions += [self._move] * _WEIGHTS["crash"]
-            if "crash" in profile.struck and isinstance(hosts[0].disk, StoredDisk):
+            if "crash" in profile.struck and isinstance(cluster.hosts[0].disk, StoredDisk):
                 self._actions += [self._crash_during_io] * _WEIGHTS["crash"]
             self._again()
 
-    def stop(self, configurations: Sequence[Membership], is_changing: bool = False) -> None:
+    def repair(self, configurations: Sequence[Membership], is_changing: bool = False) -> None:
         """Stop injecting faults, heal all links, and start either all hosts or just enough to elect a leader.
 
         Args:
             configurations: all configurations that may be in force.
             is_changing: whether a pending change may still add a configuration whose quorum is not known yet.
         """
-        self._stopped = True
+        self.stop()
         self._rolling.stop()
         self._network.heal()
         for hold in list(self._network.holds):
@@ -137,16 +123,6 @@ class Injector:
 
     # Targeted faults
 
-    @property
-    def is_stopped(self) -> bool:
-        """Whether injection has stopped permanently."""
-        return self._stopped
-
-    @property
-    def is_active(self) -> bool:
-        """Whether new faults may be injected now."""
-        return not self._stopped and not self.held
-
     def cut(self, links: partitions.Links, duration_us: int | None = None) -> None:
         """Cut network links, by default for a random duration."""
         if self.is_active:
@@ -159,17 +135,12 @@ class Injector:
 
     def role_changed(self, host: Host, role: str) -> None:
         """Possibly inject a fault when a node has become candidate or leader."""
-        if (
-            role not in ("candidate", "leader")
-            or self._stopped
-            or self.held
-            or not self._rng.strikes("worst-moment", self._profile.worst_moments)
-        ):
-            return
-        self._scheduler.after(self._rng.between(0, 5_000), self._hit, host)
+        may_hit = role in ("candidate", "leader") and self.is_active
+        if may_hit and self._rng.strikes("worst-moment", self._profile.worst_moments):
+            self._scheduler.after(self._rng.between(0, 5_000), self._hit, host)
 
     def _hit(self, host: Host) -> None:
-        if self._stopped or host.actor is None:
+        if self.is_stopped or host.actor is None:
             return
         others = [other for other in self._ids if other != host.id]
         blow = self._rng.between(0, 5 if self._profile.rot else 4)
@@ -192,7 +163,7 @@ class Injector:
         self._scheduler.after(self._rng.long_tailed(50_000, self._profile.pace_us), self._inject)
 
     def _inject(self) -> None:
-        if self._stopped:
+        if self.is_stopped:
             return
         if not self.held:
             self._rng.pick(self._actions)()
@@ -200,7 +171,7 @@ class Injector:
 
     def _victim(self) -> Host:
         """Return a random host, with a bias towards the leader."""
-        leader = self._leader()
+        leader = self._cluster.leader()
         if leader is not None and self._rng.happens(0.4):
             return leader
         return self._rng.pick(self._hosts)
@@ -213,7 +184,7 @@ class Injector:
     # The network
 
     def _partition(self) -> None:
-        leader = self._leader()
+        leader = self._cluster.leader()
         links = partitions.split(self._rng, self._ids, self._victim().id, None if leader is None else leader.id)
         self._maybe_cut("partition", links)
 
@@ -273,11 +244,7 @@ class Injector:
         share = self._rng.unit()
         duration_us = self._duration()
         if isinstance(victim.disk, StoredDisk) and self._rng.strikes("crash"):
-            victim.disk.interrupt(kind, share, lambda: self._interrupt(victim, duration_us))
-
-    def _interrupt(self, host: Host, duration_us: int) -> None:
-        if not self._stopped and not self.held:
-            self._switch_off(host, duration_us)
+            victim.disk.interrupt(kind, share, lambda: self.switch_off(victim, duration_us))
 
     def _switch_off(self, host: Host, duration_us: int) -> None:
         if host.actor is None:
@@ -295,7 +262,7 @@ class Injector:
             self._replacement.begin(host, comes_back=self._rng.happens(0.5))
 
     def _restart(self, host: Host) -> None:
-        if host.actor is not None or self._stopped:
+        if host.actor is not None or self.is_stopped:
             return
         share = self._rng.unit()
         comes_back = self._rng.happens(0.5)
@@ -350,7 +317,7 @@ class Injector:
         order = self._rng.shuffle(self._hosts)
         learning_us = self._rng.between(self._timeout_us // 2, 2 * self._timeout_us)
         duration_us = self._rng.between(2 * self._timeout_us, 6 * self._timeout_us)
-        leader = self._leader()
+        leader = self._cluster.leader()
         if leader is None:
             return
         voters = leader.node.log.configurations.newest.voters
@@ -367,12 +334,12 @@ class Injector:
         self._scheduler.after(learning_us, hit, victim, meeting, duration_us)
 
     def _power_cycle(self, host: Host, meeting: partitions.Links, duration_us: int) -> None:
-        if not self._stopped and self._rng.strikes("crash"):
+        if not self.is_stopped and self._rng.strikes("crash"):
             self._cut(meeting, duration_us)
             self._switch_off(host, self._timeout_us // 10)
 
     def _come_back(self, host: Host, meeting: partitions.Links, duration_us: int) -> None:
-        if self._stopped or not self._replacement.may_begin(host) or not self._rng.strikes("bit-rot"):
+        if self.is_stopped or not self._replacement.may_begin(host) or not self._rng.strikes("bit-rot"):
             return
         host.crash()
         self._cut(meeting, duration_us)
@@ -387,3 +354,47 @@ class Injector:
         if not self._forget and self._rng.strikes("disk-full"):
             victim.disk.space.fill()
             self._scheduler.after(duration_us, victim.disk.make_space)
+
+
+class Refusals(FaultSource):
+    """Kills processes, and reports refused connections to the other members: promptly, late, or falsely."""
+
+    def crash(self, host: Host) -> None:
+        """Kill a host's process or cut its power. Only a machine that is still up refuses connections."""
+        if self._rng.strikes("kill", KILLED_OTHERS if host.node.leading is None else KILLED_LEADERS):
+            host.crash(loses_power=False)
+            self.process_ended(host)
+        else:
+            host.crash()
+
+    def process_ended(self, ended: Host) -> None:
+        """Make the other members try to reconnect to a host whose process has exited."""
+        for host in self._hosts:
+            if host is not ended:
+                self._scheduler.after(self._rng.between(0, RECONNECT_US), self._reconnect, host, ended, ended.starts)
+
+    def refuse_falsely(self, leader: Host | None) -> None:
+        """Refuse some members' connections to a leader that is running, as a firewall may."""
+        refused = self._rng.shuffle(self._hosts)[: self._rng.between(1, len(self._hosts))]
+        if leader is not None and self._rng.strikes("false-refusal"):
+            for host in refused:
+                self._report(host, leader)
+
+    def _reconnect(self, host: Host, ended: Host, starts: int) -> None:
+        if ended.starts != starts or not _follows(host, ended):
+            return
+        if (host.id, ended.id) not in self._network.cut:
+            delay_us = self._rng.between(0, 2 * self._timeout_us)
+            self._scheduler.after(delay_us if self._rng.strikes("late-refusal", LATE) else 0, self._report, host, ended)
+        self._scheduler.after(RECONNECT_US, self._reconnect, host, ended, starts)
+
+    def _report(self, host: Host, leader: Host) -> None:
+        if not _follows(host, leader):  # the transport reports refusals only for the leader
+            return
+        if leader.actor is not None:
+            self._network.changes += 1  # a false refusal counts as a link fault, so it may cause an election (P2)
+        host.report_peer_down(leader.id)
+
+
+def _follows(host: Host, leader: Host) -> bool:
+    return host is not leader and host.actor is not None and host.node.role.leader == leader.id

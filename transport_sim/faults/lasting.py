@@ -5,16 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from transport_sim.checks.conditions import MAX_LATE, MAX_LOST
-from transport_sim.checks.liveness import STEPS
+from transport_sim.checks.liveness import MAX_LATE, MAX_LOST, STEPS
+from transport_sim.cluster import Cluster
 from transport_sim.world.byte_disk import ByteDisk
 from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.host import Host
-from transport_sim.world.network import Network
 from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
 
 from . import partitions
+from .source import FaultSource
 
 LASTS = 3 * STEPS
 """Length of a constant-condition period, in multiples of an election timeout plus a write to the slowest disk.
@@ -28,37 +27,21 @@ SLOW = 0.5
 HANGS_US = 3_600_000_000
 
 
-class Lasting:
+class Lasting(FaultSource):
     """Injects persistent faults: for a period, some hosts, usually a minority, keep the same fault.
 
     `hold` suspends or resumes all other faults.
     """
 
-    def __init__(
-        self,
-        scheduler: Scheduler,
-        rng: RandomSource,
-        network: Network,
-        hosts: Sequence[Host],
-        leader: Callable[[], Host | None],
-        timeout_us: int,
-        hold: Callable[[bool], None],
-        focus: Sequence[str],
-    ) -> None:
-        self._scheduler = scheduler
-        self._rng = rng
-        self._network = network
-        self._hosts = hosts
-        self._leader = leader
-        self._timeout_us = timeout_us
+    def __init__(self, cluster: Cluster, rng: RandomSource, hold: Callable[[bool], None], focus: Sequence[str]) -> None:
+        super().__init__(cluster, rng)
         self._hold = hold
         self._focus = focus
-        self._stopped = False
         self._is_in_flight = False
         self._broken: list[Host] = []  # machines to restart when the period ends
         self._slowed: set[Host] = set()
-        self._speeds = {host.id: host.disk.speed for host in hosts}
-        self._conditions = network.network_conditions
+        self._speeds = {host.id: host.disk.speed for host in cluster.hosts}
+        self._conditions = cluster.network.network_conditions
         self._fault_actions = (
             self._fill,
             self._hang,
@@ -72,7 +55,7 @@ class Lasting:
 
     def stop(self) -> None:
         """End the current period and start no more."""
-        self._stopped = True
+        self.is_stopped = True
         if self._is_in_flight:
             self._end()
         for host in self._hosts:
@@ -85,9 +68,9 @@ class Lasting:
 
     def _begin(self) -> None:
         """Heal all faults, then inject one persistent fault on each of a few machines."""
-        if self._stopped or not self._rng.strikes("lasting"):
+        if self.is_stopped or not self._rng.strikes("lasting"):
             return
-        if self._focus and self._leader() is None:  # the victims are chosen from a leader's configuration
+        if self._focus and self._cluster.leader() is None:  # the victims are chosen from a leader's configuration
             self._scheduler.after(self._timeout_us, self._begin)
             return
         self._is_in_flight = True
@@ -121,7 +104,7 @@ class Lasting:
 
     def _victims(self) -> list[Host]:
         """Return a minority of the voters, often including the leader. Full voters are chosen before witnesses."""
-        leader = self._leader()
+        leader = self._cluster.leader()
         if leader is None:
             return []
         configuration = leader.node.configuration
@@ -133,7 +116,7 @@ class Lasting:
         return victims[: self._rng.between(min(1, (len(voters) - 1) // 2), (len(voters) - 1) // 2)]
 
     def _end_unless_stopped(self) -> None:
-        if not self._stopped:
+        if not self.is_stopped:
             self._end()
             self._again()
 
@@ -178,7 +161,7 @@ class Lasting:
 
     def _strand_favourite(self) -> bool:
         """Connect the top-priority voter only to the next in priority, so that transfers to the former keep failing."""
-        leader = self._leader()
+        leader = self._cluster.leader()
         if leader is None or not leader.node.configuration.priorities or len(leader.node.configuration.voters) < 2:
             return False
         configuration = leader.node.configuration

@@ -18,11 +18,13 @@ from raft.quorum import majority
 from transport_sim.cluster import Cluster
 from transport_sim.world.host import Host
 
+from .source import FaultSource
+
 LOOK_US = 2_000  # polling interval
 READS = 100  # lease reads at the old leader per attack
 
 
-class LeaseAttack:
+class LeaseAttack(FaultSource):
     """Periodically tries to provoke a stale lease read by electing a new leader without the old one's knowledge.
 
     Args:
@@ -40,27 +42,18 @@ class LeaseAttack:
         pause: Callable[[bool], None],
         hold: Callable[[bool], None],
     ) -> None:
-        self._cluster = cluster
-        self._scheduler = cluster.scheduler
-        self._rng = cluster.rng.fork("usurper")
-        self._network = cluster.network
-        self._hosts = cluster.hosts
-        self._timeout_us = cluster.setting.config.election_timeout_ms * 1000
+        super().__init__(cluster, cluster.rng.fork("usurper"))
         self._read = read
         self._propose = propose
         self._pause = pause
         self._hold = hold
-        self._stopped = False
         self._again()
-
-    def stop(self) -> None:
-        self._stopped = True
 
     def _again(self) -> None:
         self._scheduler.after(self._timeout_us * self._rng.between(1, 4), self._prepare)
 
     def _prepare(self) -> None:
-        if self._stopped:
+        if self.is_stopped:
             return
         if not self._rng.strikes("usurper"):
             self._again()
@@ -71,7 +64,7 @@ class LeaseAttack:
 
     def _isolate(self) -> None:
         """Choose the member that will become the new leader, and the variant of the lease attack."""
-        if self._stopped:
+        if self.is_stopped:
             return
         leader = self._cluster.leader()
         voters = leader.node.configuration.voters if leader is not None else ()
@@ -121,7 +114,7 @@ class LeaseAttack:
 
     def _strike(self, leader: Host, usurper: Host) -> None:
         """Cut off the old leader and restart the other voters."""
-        if self._stopped or leader.actor is None or leader.node.leading is None:
+        if self.is_stopped or leader.actor is None or leader.node.leading is None:
             self._end(leader)
             return
         others = [host for host in self._hosts if host is not leader]
@@ -135,7 +128,7 @@ class LeaseAttack:
     def _await_order(self, leader: Host, usurper: Host, latest_us: int) -> None:
         """Isolate the leader once it has sent `TimeoutNow` to its successor (contract L3)."""
         leading = leader.node.leading
-        if self._stopped or leader.actor is None or leading is None or self._scheduler.now_us > latest_us:
+        if self.is_stopped or leader.actor is None or leading is None or self._scheduler.now_us > latest_us:
             self._end(leader)
         elif leading.transfers.sent_timeout_now:
             self._network.cut = {(host.id, leader.id) for host in self._hosts if host is not leader}
@@ -157,6 +150,6 @@ class LeaseAttack:
             self._network.in_time(leader.id)
         self._pause(False)
         self._hold(False)
-        if not self._stopped:
+        if not self.is_stopped:
             self._network.heal()
             self._again()

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from raft.changes import LEARNER, REMOVED, VOTER, Change
+from transport_sim.cluster import Cluster
 from transport_sim.world.host import Host, Reply
 from transport_sim.world.repeated import Repeated
 from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
 
 JOIN_CRASH_PROBABILITY = 0.1  # probability that a joining machine crashes at once, so that it never catches up
 
@@ -19,37 +19,27 @@ class Operator(Repeated):
     It also counts the requests that succeed.
 
     Args:
-        hosts: all hosts, members or not.
         kinds: the enabled actions: "membership", "transfer".
-        record: called with every reply.
 
     Attributes:
         paused, held: whether new requests are suspended.
         is_busy: whether a machine is being replaced, which blocks other changes.
     """
 
-    def __init__(
-        self,
-        scheduler: Scheduler,
-        rng: RandomSource,
-        hosts: Sequence[Host],
-        kinds: Sequence[str],
-        leader: Callable[[], Host | None],
-        record: Callable[..., None],
-    ) -> None:
-        super().__init__(scheduler, rng, 0, least_pause_us=50_000)
+    def __init__(self, cluster: Cluster, rng: RandomSource, kinds: Sequence[str]) -> None:
+        super().__init__(cluster.scheduler, rng, 0, least_pause_us=50_000)
         self.changes = 0
         self.transfers = 0
-        self._hosts = hosts
-        self._leader = leader
-        self._record = record
+        self._hosts = cluster.hosts
+        self._leader = cluster.leader
+        self._record = cluster.record
         self.held = False
         self.is_busy = False
         # Pending requests by number: the receiving host, its start count, and the affected members.
         self._asked: dict[int, tuple[Host, int, set[str]]] = {}
         self._number = 0
         actions = {"membership": self._change, "transfer": self._transfer}
-        self._actions = [actions[kind] for kind in actions if kind in kinds and len(hosts) > 1]
+        self._actions = [actions[kind] for kind in actions if kind in kinds and len(cluster.hosts) > 1]
         self._mean_pause_us = rng.pick((300_000, 1_000_000, 5_000_000))
         if self._actions:
             self._again()

@@ -7,25 +7,19 @@ their old id, and the other members must not trust them. Assumption numbers refe
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
-
 from raft.changes import REMOVED, VOTER, Change
-from transport_sim.checks.invariants import Checker
 from transport_sim.checks.quorums import suffices
+from transport_sim.cluster import Cluster
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import WITNESS_DISKS, Host
 from transport_sim.world.places import initial_address
 from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
 
 from .operator import Operator
-
-if TYPE_CHECKING:
-    from .injector import Injector
+from .source import FaultSource
 
 
-class Replacement:
+class Replacement(FaultSource):
     """Replaces hosts with new ones, one at a time.
 
     Attributes:
@@ -33,25 +27,12 @@ class Replacement:
         joiners: the incarnations of the embedded members that were started with `join=True`.
     """
 
-    def __init__(
-        self,
-        scheduler: Scheduler,
-        rng: RandomSource,
-        hosts: Sequence[Host],
-        checker: Checker,
-        operator: Operator,
-        leader: Callable[[], Host | None],
-        timeout_us: int,
-    ) -> None:
+    def __init__(self, cluster: Cluster, rng: RandomSource, operator: Operator) -> None:
+        super().__init__(cluster, rng)
         self.waiting: Host | None = None
         self.joiners: set[int] = set()
-        self._scheduler = scheduler
-        self._rng = rng
-        self._hosts = hosts
-        self._checker = checker
+        self._checker = cluster.checker
         self._operator = operator
-        self._leader = leader
-        self._timeout_us = timeout_us
         self._lost = 0  # the incarnation that is being replaced
 
     def may_begin(self, host: Host) -> bool:
@@ -76,7 +57,7 @@ class Replacement:
             host.start()
         self._scheduler.after(self._timeout_us // 2, self._look, host)
 
-    def wipe_regularly(self, injector: Injector) -> None:
+    def wipe_regularly(self, injector: FaultSource) -> None:
         """Now and then, restart a voter with an empty disk and `join=True`, so that it replaces itself."""
         host = self._rng.pick(self._hosts)
         may_begin = injector.is_active and self.may_begin(host) and self._is_bound(host)
@@ -94,7 +75,7 @@ class Replacement:
 
     def _remove_if_moved(self, host: Host, joiner: int) -> None:
         """Remove the old member, as the manual asks: a host replaces itself only at the same address."""
-        leader = self._leader()
+        leader = self._cluster.leader()
         if host is not self.waiting or host.disk.incarnation != joiner:
             return
         if leader is not None and not self._operator.waits:
@@ -124,12 +105,12 @@ class Replacement:
         )
 
     def _may_bootstrap(self, host: Host) -> bool:
-        """Whether a wiped host may start as an initial member: empty disks must remain a minority (assumption 3)."""
+        """Whether a wiped host may start with `join=False` (assumption 3). `tests/lives` goes beyond that."""
         empty = [other for other in self._hosts if other is host or not (other.joins or other.disk.cluster)]
         return not host.joins and 2 * len(empty) <= len(self._checker.memberships.all[0].voters)
 
     def _look(self, host: Host) -> None:
-        leader = self._leader()
+        leader = self._cluster.leader()
         if leader is not None and not self._operator.waits:
             if any(host.id in membership.members for membership in self._checker.configurations()):
                 self._operator.ask(leader, [Change(host.id, REMOVED)])

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from transport_sim.cluster import Cluster
 from transport_sim.world.host import Host
-from transport_sim.world.scheduler import Scheduler
 
 POLL_US = 5_000
 
@@ -16,16 +16,10 @@ class RollingRestart:
     `install` is called with each machine while it is down.
     """
 
-    def __init__(
-        self,
-        scheduler: Scheduler,
-        hosts: Sequence[Host],
-        timeout_us: int,
-        install: Callable[[Host], None] = Host.upgrade,
-    ) -> None:
-        self._scheduler = scheduler
+    def __init__(self, cluster: Cluster, install: Callable[[Host], None] = Host.upgrade) -> None:
+        self._scheduler = cluster.scheduler
         self._install = install
-        self._timeout_us = timeout_us
+        self._timeout_us = cluster.timeout_us
         self._left: list[Host] = []
         self._is_graceful = True
         self._down_us = 0

@@ -41,6 +41,7 @@ from . import partitions
 from .fault_profile import FaultProfile
 from .injector import Injector
 from .operator import Operator
+from .source import FaultSource
 
 CHOSEN = 0.8  # share of a theme's races that a run uses
 LEASE_READS = 30  # reads sent around the time that a lease expires
@@ -68,7 +69,7 @@ class Race:
     due_us: int = 0
 
 
-class TargetedFaults:
+class TargetedFaults(FaultSource):
     """Injects faults when a node reaches a vulnerable protocol state, such as an unsynced vote.
 
     Nodes are inspected after each batch, while `injector` is active.
@@ -87,11 +88,7 @@ class TargetedFaults:
         read: Callable[[Host, str], object],
         propose: Callable[[Host], Callable[[], None]],
     ) -> None:
-        self._cluster = cluster
-        self._scheduler = cluster.scheduler
-        self._network = cluster.network
-        self._rng = cluster.rng.fork("aim")
-        self._timeout_us = cluster.setting.config.election_timeout_ms * 1000
+        super().__init__(cluster, cluster.rng.fork("aim"))
         self._injector = injector
         self._operator = operator
         self._read = read
@@ -243,34 +240,37 @@ class TargetedFaults:
             "started": host.starts,
             "overtaken": host.disk.is_overtaken,
             "configuration": log.configurations.newest_index,
-            "read": "read" in self._races and node.reads.wait,
+            "read": "read" in self._races and node.reads.pending > 0,
             "unsynced batch": log.last_index > log.durable_index + 2,
         }
         if leading is None:
-            moments["no leader"] = node.role.leader is None and node.term
-            moments["campaign"] = node.role.name == "candidate" and node.term
-            moments["joint campaign"] = moments["campaign"] and node.configuration.joint
+            if node.role.leader is None:
+                moments["no leader"] = node.term
+                moments["campaign"] = node.role.name == "candidate" and node.term
+                moments["joint campaign"] = moments["campaign"] and node.configuration.joint
             has_voted = node.vote not in (None, node.id)
             moments["unsynced vote"] = has_voted and not node.outbox.hard_state_is_durable
             moments["unsynced entries"] = log.last_index > log.durable_index
             moments["download"] = node.snapshots.download is not None
             moments["unsynced acknowledgement"] = host.disk.has_unsynced and log.durable_index
             moments["chunk"] = node.snapshots.download
-            moments["votes"] = isinstance(node.role, Candidate) and len(node.role.votes)
+            if isinstance(node.role, Candidate):
+                moments["votes"] = len(node.role.votes)
             moments["voted"] = has_voted and not moments["unsynced vote"] and node.term
             if "rivals" in self._races and node.role.leader is None and node.vote:
                 asked = self._network.past(host.id, VoteRequest)
                 moments["rivals"] = any(at.message.term == node.term and at.link[0] != node.vote for at in asked)
-            moments["promise"] = node.eligibility.promised_until_ms > node.now and node.eligibility.promised_until_ms
+            if "promise" in self._races and node.eligibility.promised_until_ms > node.now:
+                moments["promise"] = node.eligibility.promised_until_ms
             moments["install"] = node.snapshots.installing is not None
             return moments
         timeout_ms = node.config.election_timeout_ms
         moments["elected"] = node.term
         moments["uncommitted"] = leading.first_index <= log.commit_index < log.last_index
         moments["change"] = log.configurations.newest_index > log.commit_index and log.configurations.newest_index
-        moments["settled"] = leading.has_committed and not moments["change"]
+        moments["settled"] = "settled" in self._races and leading.has_committed and not moments["change"]
         moments["lease"] = "lease" in self._races and leading.lease_holds(node.now) and leading.round
-        moments["applied"] = log.applied_index == log.last_index and leading.round
+        moments["applied"] = "applied" in self._races and log.applied_index == log.last_index and leading.round
         moments["roll call"] = leading.reconfiguration.roll_call
         moments["joint"] = node.configuration.joint
         moments["transfer"] = node.transfer is not None

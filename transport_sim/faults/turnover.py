@@ -13,13 +13,14 @@ from transport_sim.world.rng import RandomSource
 from . import partitions
 from .injector import Injector
 from .replacement import Replacement
+from .source import FaultSource
 
 LATE_STARTS = 0.25  # share of the runs in which some initial members miss the first election
 REPLACEMENTS = 0.5  # share of the runs in which healthy machines are replaced
 MAX_TIMEOUTS = 20  # election timeouts after which a stalled scenario is abandoned
 
 
-class Turnover:
+class Turnover(FaultSource):
     """Starts initial members late and, if `loses_disks`, replaces hosts while another member is down."""
 
     def __init__(
@@ -31,12 +32,9 @@ class Turnover:
         loses_disks: bool,
         focus: tuple[str, ...],
     ) -> None:
-        self._cluster = cluster
-        self._scheduler = cluster.scheduler
-        self._rng = rng
+        super().__init__(cluster, rng)
         self._injector = injector
         self._replacement = replacement
-        self._timeout_us = cluster.setting.config.election_timeout_ms * 1000
         if rng.happens(LATE_STARTS) or "turnover" in focus:
             self._scheduler.after(0, self._delay_minority)
         if ("turnover" in focus if focus else rng.happens(REPLACEMENTS)) and loses_disks:

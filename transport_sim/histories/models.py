@@ -7,13 +7,11 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import cache, partial
 from typing import Any
 
-from .operation import ADD, APPEND, CAS, DELETE, GET, PUT, Operation
+from .operation import ADD, APPEND, CAS, DELETE, GET, PUT, Operation, frozen
 from .problem import Problem
-from .pruning import CounterPruning, GrowingPruning, Pruning, RegisterPruning, WordPruning
+from .pruning import CounterPruning, GrowingPruning, Pruning, RegisterPruning, WordPruning, Words
 from .steps import ABSENT, EXTEND, KEEP, SET, UNSEEN, State, Step
 from .validation import COUNTER, KV, LIST, REGISTER, in_order
-from .values import frozen
-from .words import Words
 
 NOWHERE: frozenset[State] = frozenset()  # the accepted states of a read that can never succeed
 _NEVER_APPENDED = 0  # the letter that stands for any list element that was never appended

@@ -29,8 +29,7 @@ from operator import le
 
 from .budget import Budget
 from .problem import Problem
-from .steps import ABSENT, EXTEND, KEEP, SET, UNSEEN, State, Step
-from .unknown_steps import UnknownSteps, Used
+from .steps import ABSENT, EXTEND, KEEP, SET, UNSEEN, State, Step, UnknownSteps, Used
 
 
 class Configuration:

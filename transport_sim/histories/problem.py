@@ -6,8 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from .pruning import Pruning
-from .steps import State, Step
-from .unknown_steps import UnknownSteps
+from .steps import State, Step, UnknownSteps
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from .moves import Configuration, Moves, uses_no_more
 from .problem import Problem
 from .steps import State, Step
 
-DIVE = 16  # configurations per step for the depth-first search; see docs/adr/0015-linearizability.md
+DIVE = 16  # configurations per step for the depth-first search; see docs/adr/0026-beyond-simulation.md
 
 
 @dataclass(frozen=True)

@@ -25,8 +25,7 @@ from typing import Any
 from raft.driver.requests import LINEARIZABLE, STALE
 from raft.errors import PortableError
 
-from .operation import ADD, APPEND, CAS, CONSISTENCIES, DELETE, GET, PUT, Operation
-from .values import NotJson, frozen
+from .operation import ADD, APPEND, CAS, CONSISTENCIES, DELETE, GET, PUT, NotJson, Operation, frozen
 
 REGISTER = "register"
 KV = "kv"

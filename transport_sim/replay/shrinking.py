@@ -1,6 +1,6 @@
 """Shrinking: finds the fewest members, fault kinds and individual decisions that still reproduce a violation.
 
-Every fault and every command of a run is a decision with a key (`decision_log.py`), and a run can be restricted to some
+Every fault and every command of a run is a decision with a key (`DecisionLog`), and a run can be restricted to some
 of them. Delta debugging finds the necessary ones (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing
 Input", IEEE TSE 2002): it removes smaller and smaller parts, as long as the same violation still occurs.
 """

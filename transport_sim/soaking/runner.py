@@ -17,8 +17,7 @@ from transport_sim.histories.files import write_history
 from transport_sim.histories.operation import Operation
 from transport_sim.result import COUNTED, Counters, Result, Violation
 from transport_sim.simulation import Simulation
-from transport_sim.traces.recording import Line
-from transport_sim.traces.writing import UnwritableTrace, check_writable, trace_file
+from transport_sim.traces.recording import Line, UnwritableTrace, check_writable, trace_file
 from transport_sim.workers import NoAnswer, Workers
 
 

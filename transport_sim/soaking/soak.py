@@ -11,8 +11,7 @@ from time import monotonic
 
 from transport_sim.simulation import Result
 from transport_sim.traces.reading import MAX_EVENTS
-from transport_sim.traces.recording import Line
-from transport_sim.traces.writing import UnwritableTrace, trace_file
+from transport_sim.traces.recording import Line, UnwritableTrace, trace_file
 from transport_sim.workers import NoAnswer, TimeIsUpError, Workers
 
 from .journal import Failure, Journal, Progress, run_command

@@ -13,27 +13,6 @@ from typing import Any
 
 from .reading import Event, Trace
 
-NAMES = (
-    "InitState",
-    "BecomeCandidate",
-    "BecomeFollower",
-    "BecomeLeader",
-    "Commit",
-    "Replicate",
-    "ChangeConf",
-    "ApplyConfChange",
-    "Ready",
-    "SendAppendEntriesRequest",
-    "ReceiveAppendEntriesRequest",
-    "SendAppendEntriesResponse",
-    "ReceiveAppendEntriesResponse",
-    "SendRequestVoteRequest",
-    "ReceiveRequestVoteRequest",
-    "SendRequestVoteResponse",
-    "ReceiveRequestVoteResponse",
-)
-"""The events in a translation. etcd also lists SendSnapshot and ReceiveSnapshot, but never writes them."""
-
 NOBODY = "0"
 _EPOCH_S = 1_000_000_000  # etcd's scripts sort lines by time as text, so all times need the same number of digits
 _LIBRARY_ROLES = {

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from raft.driver.requests import LEASE, LINEARIZABLE
-from raft.errors import EntryTooLarge, NotLeader, ProposalRefused
+from raft.errors import EntryTooLarge, NotLeader, OutcomeUnknown, ProposalRefused, ReadFailed
 from raft.machines import result_codec, session_table
 from raft.machines.revocations import LIST, REINSTATE, REVOKE, token_command
 from raft.machines.session_commands import (
@@ -21,9 +21,9 @@ from raft.machines.session_commands import (
     register,
 )
 from raft.machines.session_table import AHEAD, APPLIED, CROWDED, EXPIRED, FULL, NOT_KEPT, REGISTERED, UNSUPPORTED, Reply
+from transport_sim.world.agreement import Answer
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
-from transport_sim.world.machine import Answer
 from transport_sim.world.repeated import Repeated
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
@@ -31,7 +31,6 @@ from transport_sim.world.scheduler import Scheduler
 from . import malformed
 from .ledger import Ledger
 from .links import Done
-from .readings import Readings
 
 RETRY_US = 50_000  # typical pause before a retry
 LATE_COPY = 0.02  # share of the commands with a duplicate that arrives later
@@ -331,3 +330,61 @@ class HostileClient(Repeated, Ledger):
     def _forget(self, pending: _Pending) -> None:
         del pending.session.pending[pending.sequence]
         self._waiting -= 1
+
+
+class Readings:
+    """Sends reads and checks every answer.
+
+    Args:
+        acknowledged: returns the highest position of an acknowledged command.
+        record: called with every answer.
+
+    Attributes:
+        answered: number of reads that succeeded.
+    """
+
+    def __init__(self, acknowledged: Callable[[], int], record: Callable[..., None]) -> None:
+        self.answered = 0
+        self._acknowledged = acknowledged
+        self._record = record
+        self._waiting: dict[int, tuple[Host, int]] = {}  # read number -> the host and its start count
+        self._asked = 0
+
+    @property
+    def unanswered(self) -> str:
+        """The id of a host that left a read unanswered without crashing, or "". A node must never drop a read."""
+        for host, run in self._waiting.values():
+            if host.actor is not None and host.starts == run:
+                return host.id
+        return ""
+
+    def read(self, host: Host, consistency: str, done: Callable[[Exception | None, object], None]) -> bool:
+        """Read from a host and pass the answer on; return False if the node is down."""
+        seen = self._acknowledged()
+        self._asked += 1
+        number = self._asked
+        answers: list[Exception | None] = []
+
+        def reply(error: Exception | None, result: object) -> None:
+            answers.append(error)
+            if len(answers) > 1:
+                raise InvariantError("L1", f"a read at {host.id} is answered twice: {error!r}, {result!r}")
+            self._waiting.pop(number, None)
+            self._record("read", host.id, consistency, error, result)
+            if error is None:
+                self.answered += 1
+                assert isinstance(result, int)
+                if result < seen:
+                    raise InvariantError(
+                        "L2" if consistency == LEASE else "L1",
+                        f"a {consistency} read at {host.id} sees {result} commands, "
+                        f"but {seen} were acknowledged before the read began",
+                    )
+            elif not isinstance(error, (ReadFailed, OutcomeUnknown)):
+                raise InvariantError("L1", f"a read at {host.id} failed with {error!r}")
+            done(error, result)
+
+        asked = host.read(consistency, reply)
+        if asked:
+            self._waiting[number] = (host, host.starts)
+        return asked

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from actors.client.deadline import Deadline
 from actors.client.requester import Requester
@@ -16,13 +16,11 @@ from raft.errors import OutcomeUnknown, ReadFailed
 from raft.machines.kv import KeyValue
 from raft.machines.session_commands import HEADER_BYTES, STORE_SESSION, StoreBytes, numbers_in
 from raft.machines.session_table import ANSWERED, APPLIED, Reply
+from transport_sim.cluster import Cluster
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 from transport_sim.world.machine import Query
 from transport_sim.world.rng import RandomSource
-
-if TYPE_CHECKING:
-    from transport_sim.cluster import Cluster
 
 LATE = 0.03  # share of commands that arrive late, possibly after a retry was answered
 MAX_DELAY_US = 3_000_000

@@ -8,13 +8,13 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
 from actors.errors import ResultNotKept, StoreFull, TooManyLeases, Unavailable
-from quorate.client.lease_keepalive import WATCH_DELAY_S
+from quorate.client.store.lease_keepalive import WATCH_DELAY_S
 from quorate.recipes import AsyncSemaphore
 from raft.errors import OutcomeUnknown
 from raft.machines.session_commands import StoreBytes, plain
+from transport_sim.cluster import Cluster
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 from transport_sim.world.machine import addressed
@@ -23,9 +23,6 @@ from transport_sim.world.rng import RandomSource
 from .real_client import RealClient
 from .store import Oracle
 from .store_model import Item
-
-if TYPE_CHECKING:
-    from transport_sim.cluster import Cluster
 
 SHARE = 0.2  # share of runs with these clients
 NAME = b"lock"

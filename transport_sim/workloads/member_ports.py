@@ -1,4 +1,4 @@
-"""What the shipped parts of an embedded member run on in the simulator: a loop, a node, peer connections and a file."""
+"""What the shipped parts of an embedded member run on in the simulator: a loop, a node, peer connections and files."""
 
 from __future__ import annotations
 
@@ -10,9 +10,15 @@ from typing import Any
 from actors.runtime.loop import Stop
 from actors.supervision.node_view import NodeView
 from actors.supervision.state_lock import StateLock
+from actors.supervision.supervisor import Supervisor
+from quorate.daemon.forwarding import Forwarding
+from quorate.daemon.membership import Membership
+from quorate.daemon.membership.origin import Parts
+from quorate.daemon.state import State
 from quorate.member.leadership import BaseJobs, Job, Lead, TenureWatch
 from raft.driver.actor import Tick
-from raft.driver.requests import ChangeMembership, Propose, ProposeAll, Read
+from raft.driver.requests import ChangeMembership, Propose, ProposeAll, Read, ReadAll
+from raft.events.observer import SnapshotFailed
 from raft.machines.session_commands import FIRST_CHOSEN, OPEN, open_as
 from raft.members.tenure import Tenure
 from transport_sim.cluster import Cluster
@@ -20,10 +26,82 @@ from transport_sim.faults.operator import Operator
 from transport_sim.world.host import Host
 from transport_sim.world.loop import SimLoop
 from transport_sim.world.rng import RandomSource
-from transport_zmq.wire import calls
+from transport_zmq.server.client_port import ClientPort
+from transport_zmq.statistics import Statistics
+from transport_zmq.wire import calls, reports
 from transport_zmq.wire.frame import Header, split
+from transport_zmq.wire.limits import ClientLimits
 
 PAUSED_S = 0.02  # how often a paused process checks whether it may continue
+
+
+class SimMember:
+    """One run of a host's process. To the member's parts, it is the `MemberRuntime`.
+
+    Args:
+        files: the small files on the host's disk, by name; they outlive this run.
+        transports: the `SimPeers` of each host's latest run.
+        node_class: takes the place of `SimNode`.
+        settings: `join` and `peers`, and any others that differ from the defaults.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        host: Host,
+        operator: Operator,
+        files: dict[str, str],
+        transports: dict[str, SimPeers],
+        node_class: type[SimNode] | None = None,
+        **settings: Any,
+    ) -> None:
+        config = host.node.config
+        self.host, self.files = host, files
+        self.rng = cluster.rng.fork(f"member {host.id}.{host.starts}")
+        self.loop = loop = ProcessLoop(cluster, host)
+        self.settings: Any = SimpleNamespace(
+            name=host.id,
+            witnesses=(),
+            is_embedded=True,
+            # For readiness. Real members cannot be made quiescent, so it does not allow for those pauses.
+            election_timeout_ms=config.election_timeout_ms * (1 + config.quiescent_timeouts),
+            stop_timeout_ms=config.election_timeout_ms,
+            config=config,
+            spelled=str,
+            **{"remove_absent_after_ms": 0, **settings},
+        )
+        untyped: Any = self
+        actor: Any = (node_class or SimNode)(cluster, host, self.rng.fork(" sessions"), operator)
+        transport: Any = SimPeers(cluster, host, self.rng.fork(" calls"), loop, transports, self)
+        network: Any = SimpleNamespace(loop=loop, statistics=Statistics(), security=None)
+        no_addresses: Any = {}
+        file: Any = partial(SimFile, loop, files)
+
+        self.actor = self.clock = actor
+        self.supervisor = Supervisor(host.id, lambda on_down: actor, lambda id: None)
+        self.supervisor.start()
+        port = ClientPort(network, host.id, None, ClientLimits.of(config), cluster.setting.limits)
+        port.open(actor, actor.machine)
+        self.forwarding = Forwarding(network, transport, port, no_addresses, self.supervisor)
+        actor.signals.role.add(self.forwarding.follow_role)
+        host.on_event = lambda event: None if type(event) is SnapshotFailed else self.supervisor.observe(event)
+        parts = Parts(untyped.settings, network.loop, actor, self.supervisor, self.forwarding, lambda id: "")
+        self.membership = Membership(parts, file, loop.now_s)
+        joining = partial(getattr, self.membership.joining, "problem")
+        self.state = State(
+            parts.settings, network.statistics, transport, str, self.supervisor, joining, host.is_witness
+        )
+        for task in self.membership.tasks:
+            loop.spawn(task)
+
+    def after_batch(self) -> None:
+        if not self.actor.has_replayed:
+            self.actor.check_replayed()
+        self.actor.signals.after_batch(self.host.node)
+
+    def close(self) -> None:
+        self.loop.close()
+        self.forwarding.close()
 
 
 class ProcessLoop(SimLoop):
@@ -80,6 +158,7 @@ class SimNode(NodeView):
         self.machine = None if host.is_witness else host.machine
         self.store = host.machine.store
         self.state_lock = StateLock()
+        self.actor_ref = SimpleNamespace(tell=lambda message: self.tell_all([message]))
         self._note_stored()
 
     def now_ms(self) -> int:
@@ -101,9 +180,11 @@ class SimNode(NodeView):
             elif isinstance(message, ProposeAll):
                 for index, command in enumerate(message.commands):
                     self._host.propose(command, partial(_reply, message, index))
-            else:
+            elif isinstance(message, ReadAll):
                 for index, query in enumerate(message.queries):
                     self._host.read(message.consistency, partial(_reply, message, index), query)
+            else:
+                self._host.tell(message)
 
     def _tick(self) -> None:
         self._host.tell(Tick())
@@ -115,13 +196,18 @@ def _reply(batch: Any, index: int, error: Exception | None, result: object) -> N
 
 
 class SimPeers:
-    """The part of `PeerTransport` that carries calls. They suffer the network's delays, losses and partitions."""
-
-    on_call: Callable[[Header, calls.Part], None]
+    """The part of `PeerTransport` that carries calls and reports. They suffer delays, losses and partitions."""
 
     def __init__(
-        self, cluster: Cluster, host: Host, rng: RandomSource, loop: ProcessLoop, peers: dict[str, SimPeers]
+        self,
+        cluster: Cluster,
+        host: Host,
+        rng: RandomSource,
+        loop: ProcessLoop,
+        peers: dict[str, SimPeers],
+        parts: SimMember,
     ) -> None:
+        self._parts = parts
         self.member = host.id
         self.book = SimpleNamespace(own=host.address, addresses=lambda id: [cluster.host(id).address])
         self._network, self._host, self._rng, self._loop, self._peers = cluster.network, host, rng, loop, peers
@@ -143,36 +229,50 @@ class SimPeers:
         peer = self._peers.get(member)
         return peer._host.starts if peer is not None and peer._loop.is_alive and self._loop.is_alive else 0
 
-    def send_call(self, kind: int, member: str, stream: int, commit_index: int, frame: bytes) -> bool:
+    def send_call(self, kind: int, member: str, stream: int, commit_index: int, frame: bytes, number: int = 0) -> bool:
         if not self.call_route(member):
             return False
-        peer, conditions, now_s = self._peers[member], self._network.network_conditions, self._loop.now_s()
         header = Header(kind, *self.signature(), self.member, member)
         part_bytes = len(frame) if kind == calls.CALLS else self._part_bytes
-        for each in calls.frames_of(header, stream, commit_index, frame, part_bytes):
-            delay_us = self._rng.long_tailed(conditions.least_us, conditions.usual_us)
-            delay_us += conditions.late_us * self._rng.strikes("reorder", conditions.reorder)
-            at_s = self._arrivals_s[member] = max(now_s + delay_us / 1e6, self._arrivals_s.get(member, 0) + 2e-6)
-            if (self.member, member) not in self._network.cut and not self._rng.strikes("drop", conditions.drop):
-                peer._loop.call_later(at_s - now_s, partial(peer.on_call, header, calls.part_in(kind, split(each)[1])))
+        for each in calls.frames_of(header, stream, commit_index, frame, part_bytes, number):
+            self._send(member, each)
         return True
 
+    def send_report(self, member: str, address: str, report: reports.Report) -> None:
+        if self.call_route(member):
+            header = Header(reports.REPORT, *self.signature(), self.member, member, self.book.own)
+            self._send(member, header.encode() + report.encode())
 
-class SimProgressFile:
-    """A `ProgressFile` whose writes take time, so that a crash can come first."""
+    def _send(self, member: str, frame: bytes) -> None:
+        peer, conditions, now_s = self._peers[member], self._network.network_conditions, self._loop.now_s()
+        delay_us = self._rng.long_tailed(conditions.least_us, conditions.usual_us)
+        delay_us += conditions.late_us * self._rng.strikes("reorder", conditions.reorder)
+        at_s = self._arrivals_s[member] = max(now_s + delay_us / 1e6, self._arrivals_s.get(member, 0) + 2e-6)
+        if (self.member, member) not in self._network.cut and not self._rng.strikes("drop", conditions.drop):
+            peer._loop.call_later(at_s - now_s, partial(peer._receive, *split(frame)))
 
-    def __init__(self, loop: ProcessLoop, content: str) -> None:
-        self._loop, self._content = loop, content
+    def _receive(self, header: Header, body: memoryview) -> None:
+        if header.kind == reports.REPORT:
+            self._parts.membership.receive(header, reports.report_in(body))
+        elif len({header.cluster, self.signature()[0]} - {0}) < 2:
+            self._parts.forwarding.receive(header, calls.part_in(header.kind, body))
+
+
+class SimFile:
+    """A `SmallFile` whose writes take time, so that a crash can come first."""
+
+    def __init__(self, loop: ProcessLoop, files: dict[str, str], name: str) -> None:
+        self._loop, self._files, self._name = loop, files, name
 
     def read(self) -> str:
-        return self._content
+        return self._files.get(self._name, "")
 
     def write_now(self, content: str) -> None:
-        self._content = content
+        self._files[self._name] = content
 
     async def write(self, content: str) -> None:
         await self._loop.sleep(0.01)
-        self._content = content
+        self.write_now(content)
 
 
 class JobFailed(Exception):
@@ -180,15 +280,20 @@ class JobFailed(Exception):
 
 
 class SimJobs(BaseJobs):
-    """Runs a job as a task. Like a thread, it cannot be cancelled."""
+    """Runs each job as a task. Like a thread, it cannot be cancelled."""
 
-    def __init__(self, runtime: Any, job: Job) -> None:
+    def __init__(self, runtime: Any, *jobs: Job) -> None:
         super().__init__(runtime.settings)
         self._loop: ProcessLoop = runtime.loop
-        self.attach(runtime)
-        self._add(job, is_async=True)
+        self.open(runtime.clock, runtime.loop.now_s)
+        for job in jobs:
+            self.add(job)
         self._loop.spawn(partial(self._supervise, self._watch))
         self.wait = partial(self._wait, self._watch)
+
+    async def stop(self) -> None:
+        self._watch.close()
+        await self.wait(self._is_idle, self._stop_timeout_s)
 
     async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
         for seconds in watch.sleeps(condition, timeout):
@@ -205,7 +310,7 @@ class SimJobs(BaseJobs):
         self._running[work] = job
         self._loop.spawn(work)
 
-    async def _attempt(self, job: Job, lead: Lead) -> BaseException | None:
+    async def attempt(self, job: Job, lead: Lead) -> BaseException | None:
         try:
             await job(lead)
         except JobFailed as error:

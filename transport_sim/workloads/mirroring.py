@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 from contextlib import closing, suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from actors.client.deadline import Deadline
 from actors.errors import Compacted, ResultNotKept, StoreFull, Unavailable
-from quorate.client.mirrors import AsyncMirror
-from quorate.client.watches import Event
+from quorate.client.store.mirrors import AsyncMirror
+from quorate.client.store.watches import Event
 from raft.errors import OutcomeUnknown, Overloaded, RaftError, TooManyReads
+from transport_sim.cluster import Cluster
 from transport_sim.world.checker_state import InvariantError
 
 from .real_client import RealClient
 from .store import Oracle
-
-if TYPE_CHECKING:
-    from transport_sim.cluster import Cluster
 
 SHARE = 0.25  # share of runs with a mirror
 MAX_WRITES = 100
@@ -42,13 +40,11 @@ class MirrorClient(RealClient):
         self.loop.spawn(self._write_forever)
         self.loop.spawn(self._mirror_forever)
 
-    async def read(
-        self, query: bytes, deadline: Deadline, consistency: str, node: str | None, store: bool = False
-    ) -> Any:
+    async def read(self, query: bytes, deadline: Deadline, consistency: str, node: str | None) -> Any:
         """Serve a read, often after a write: the other writers seldom hit the short gap between two pages."""
         if self._choices.happens(0.3):
             await self._write(deadline.left_s / 2)
-        return await super().read(query, deadline, consistency, node, store)
+        return await super().read(query, deadline, consistency, node)
 
     async def _write_forever(self) -> None:
         while self._writes < MAX_WRITES:

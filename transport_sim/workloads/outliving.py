@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import dis
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from types import CellType, FunctionType
+from types import CellType, CodeType, FunctionType
 from typing import Any
-
-from transport_sim.global_names import global_names
 
 MAX_OBJECTS = 10_000
 """Larger containers are ignored, as clients rarely modify them. The search also stops after this many objects."""
+
+_OF_GLOBALS = ("LOAD_GLOBAL", "STORE_GLOBAL", "DELETE_GLOBAL", "LOAD_NAME", "LOAD_FROM_DICT_OR_GLOBALS")
 
 
 class OutlivingVariables:
@@ -115,3 +116,13 @@ def _same_pair(one: Any, other: Any) -> bool:
 
 def _is(one: object, other: object) -> bool:
     return one is other
+
+
+def global_names(code: CodeType) -> Iterator[str]:
+    """Yield the global names used by a function and its nested functions, possibly with duplicates."""
+    for instruction in dis.get_instructions(code):
+        if instruction.opname in _OF_GLOBALS:
+            yield str(instruction.argval)
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from global_names(constant)

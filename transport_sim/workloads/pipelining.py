@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from actors.errors import Unavailable
+from raft.machines.session_commands import StoreBytes
 from transport_sim.histories.operation import GET
 from transport_sim.world.rng import RandomSource
 
@@ -52,7 +53,7 @@ async def _read(client: RealClient, rng: RandomSource, workload: Workload, proce
         node = rng.pick(client.members) if rng.happens(ONE_MEMBER) else None
         operation = workload.history.begin(process, GET, key, consistency=consistency)
         try:
-            answer = await client.read(workload.query(key), client.deadline(timeout_s), consistency, node, store=True)
+            answer = await client.read(StoreBytes(workload.query(key)), client.deadline(timeout_s), consistency, node)
         except Unavailable:
             operation.discard()
         else:

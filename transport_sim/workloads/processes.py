@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from actors.errors import Unavailable
-from quorate.client.kv_calls import AsyncKeyValueCalls
+from quorate.client.store.calls import AsyncKeyValueCalls
 from raft.errors import InvalidConfig, OutcomeUnknown
 from transport_sim.cluster import Cluster
 from transport_sim.traces.story import LEFT_OUT

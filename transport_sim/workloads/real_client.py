@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
@@ -20,36 +20,39 @@ from actors.client.session_client import SessionClient, Started
 from actors.client.store_level import wait_for_store
 from actors.errors import ClusterClosed, ResultNotKept, Unavailable
 from actors.runtime.loop import Loop, Stop
-from quorate.client.dispatch import Core, Dispatcher, Runner
-from quorate.client.kv_calls import AsyncKeyValueCalls
-from raft.driver.requests import STALE, Propose
+from quorate.client.dispatch import Dispatcher
+from quorate.client.store.calls import AsyncKeyValueCalls
+from raft.driver.requests import Propose
 from raft.errors import OutcomeUnknown, RaftError, UsageError
-from raft.machines import result_codec
+from raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions, result_codec
 from raft.machines.session_commands import CLOSING_LEVEL, StoreBytes, close, plain
 from raft.machines.session_table import APPLIED
+from transport_sim.cluster import Cluster
+from transport_sim.world.agreement import Answer
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.loop import SimLoop
-from transport_sim.world.machine import Answer
 from transport_sim.world.scheduler import Scheduler
 
 from .ledger import Ledger
 from .links import Done, Links, decode_store, read
 from .requests import Call, Query
-from .store import Oracle
-from .store_decoding import meaning_of
+from .store import CONDITIONS, OPERATIONS, Oracle
+from .store_model import Command
 from .waiting import Waiting
-
-if TYPE_CHECKING:
-    from transport_sim.cluster import Cluster
 
 BACK_OFF_US = 500_000  # the longest pause of the client before it retries a read or a watch
 NO_TIMEOUT_S = 1e6  # longer than any run
 FAST_PATH = 0.5  # share of the clients, and of pipelined commands, that try the known leader without the `Requester`
 FOLLOWER_READS = 0.6  # share of the queries that try the leader last
+ONLY_STORE = "client.store has only the store's calls; use client.call, client.read and client.wait"
+
+_CONDITION_NAMES = {code: name for name, code in CONDITIONS.items()}
+_OPERATION_NAMES = {code: name for name, code in OPERATIONS.items()}
+_LEASE_COMMANDS = {kv_commands.GRANT: "grant", kv_commands.KEEP_ALIVE: "keep-alive", kv_commands.REVOKE: "revoke"}
 
 
 class RealClient(Ledger):
-    """A simulated `quorate.client.dispatch.Core`, with the real calls on top. It is closed when the faults end.
+    """A simulated `quorate.client.core.Core`, with the real calls on top. It is closed when the faults end.
 
     Args:
         oracle: the model that checks the store; None if there is none.
@@ -65,7 +68,7 @@ class RealClient(Ledger):
     def __init__(self, name: str, cluster: Cluster, oracle: Oracle | None = None, *, harsh: bool = False) -> None:
         super().__init__(name)
         self.loop = _ClientLoop(cluster.scheduler)
-        self.calls = AsyncKeyValueCalls(Dispatcher(Runner(cast(Core, self))), cast(Loop, self.loop))
+        self.calls = AsyncKeyValueCalls(Dispatcher(cast(Any, self)), cast(Loop, self.loop))
         self.closed = False
         self.in_flight: dict[object, Callable[[], None]] = {}
         self._cluster = cluster
@@ -141,7 +144,7 @@ class RealClient(Ledger):
             while not self._rng.acts("read"):  # shrinking leaves it out
                 await self.loop.sleep(1.0)
             with suppress(Unavailable):
-                await self._find_store(self.deadline(1.0), True)
+                await self._route(StoreBytes(), self.deadline(1.0))
 
     def close_session(self) -> None:
         """Close the session, even with commands in flight."""
@@ -243,17 +246,15 @@ class RealClient(Ledger):
         if self.closed:
             raise ClusterClosed
 
-    async def propose(self, command: bytes, deadline: Deadline, session: bool, store: bool = False) -> Any:
+    async def propose(self, command: bytes, deadline: Deadline, session: bool) -> Any:
         """Apply a command exactly once, and return its result."""
-        await self._find_store(deadline, store)
+        command = await self._route(command, deadline)
         self._announce(command)
-        return await self._apply(self.new_command(command), deadline, True, store)
+        return await self._apply(self.new_command(command), deadline, True, True)
 
-    async def read(
-        self, query: bytes, deadline: Deadline, consistency: str, node: str | None, store: bool = False
-    ) -> Any:
+    async def read(self, query: bytes, deadline: Deadline, consistency: str, node: str | None) -> Any:
         """Serve a read at the given consistency."""
-        await self._find_store(deadline, store)
+        query = await self._route(query, deadline)
         self._announce(query)
         self._reads += 1
         try:
@@ -264,25 +265,20 @@ class RealClient(Ledger):
         finally:
             self._reads -= 1
 
-    async def read_stale(self, query: bytes, deadline: Deadline, node: str | None, store: bool = False) -> Any:
-        """Serve a read from one member's local state."""
-        return await self.read(query, deadline, STALE, node, store)
+    async def machine_waiter(self, deadline: Deadline) -> Waiter:
+        raise UsageError(ONLY_STORE)
 
-    async def waiter(self, deadline: Deadline, store: bool = False) -> Waiter:
-        """Return `new_waiter()`."""
-        await self._find_store(deadline, store)
-        return self.new_waiter()
-
-    def new_waiter(self) -> Waiter:
-        """Return a waiter, which sends blocking queries."""
+    async def store_waiter(self, deadline: Deadline) -> Waiter:
+        await self._route(StoreBytes(), deadline)
         return self._waiting.new_waiter()
 
-    async def _find_store(self, deadline: Deadline, store: bool) -> None:
-        if not store:
-            raise UsageError("client.store has only the store's calls; use client.call, client.read and client.wait")
+    async def _route(self, request: bytes, deadline: Deadline) -> bytes:
+        if type(request) is not StoreBytes:
+            raise UsageError(ONLY_STORE)
         if not self._is_enabled:
             await wait_for_store(self._requester, deadline)
             self._is_enabled = True
+        return bytes(request)
 
     def _marked(self, request: bytes) -> bytes:
         return StoreBytes(request) if self._is_beside else request
@@ -315,3 +311,34 @@ class _ClientLoop(SimLoop):
         while self._stops:
             with suppress(ClusterClosed):
                 self._stops.pop()()
+
+
+def meaning_of(request: bytes) -> Command:
+    """Return the command or query that `Oracle.encode` turns into these bytes."""
+    code = request[0]
+    if code in _LEASE_COMMANDS:
+        return _LEASE_COMMANDS[code], kv_leases.decode(request)
+    if code == kv_commands.RANGE:
+        return "range", *kv_ranges.decode(request)
+    if code == kv_commands.DELETE_RANGE:
+        return "delete-range", *kv_ranges.decode(request)
+    if code == kv_commands.LEASES:
+        return "leases", *kv_leases.decode_listing(request)
+    if code == kv_commands.USAGE:
+        return ("usage",)
+    if code == kv_commands.CHANGES:
+        key, flags, revision = kv_history.decode(request)
+        return "changes", key, bool(flags & kv_history.PREFIX), revision, flags & ~kv_history.PREFIX
+    if code == kv_commands.TRANSACTION:
+        conditions, *branches = kv_transactions.decode(request)
+        return (
+            "transaction",
+            tuple((_CONDITION_NAMES[kind], *rest) for kind, *rest in conditions),
+            *(tuple((_OPERATION_NAMES[kind], *rest) for kind, *rest in branch) for branch in branches),
+        )
+    command = kv_commands.decode(request)
+    if code == kv_commands.CAS:
+        return "cas", command.key, command.expected, command.value
+    if code == kv_commands.PUT:
+        return "put", command.key, command.value
+    return _OPERATION_NAMES[code], command.key

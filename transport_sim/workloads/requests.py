@@ -15,7 +15,7 @@ from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
 if TYPE_CHECKING:
-    from quorate.client.kv_calls import AsyncKeyValueCalls
+    from quorate.client.store.calls import AsyncKeyValueCalls
 
 
 class NotYielded(UsageError):

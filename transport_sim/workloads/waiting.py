@@ -4,22 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from actors.client.blocking_query import Waiter
 from actors.errors import NodeStopped
 from actors.runtime.loop import PendingResult
 from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.errors import ReadFailed
+from transport_sim.cluster import Cluster
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 from transport_sim.world.rng import RandomSource
 
 from .links import PAUSED_US, Done, decode_store
 from .requests import Wait
-
-if TYPE_CHECKING:
-    from transport_sim.cluster import Cluster
 
 CONNECTION_US = 300_000  # time until a client notices that its node has crashed
 

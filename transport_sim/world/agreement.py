@@ -6,9 +6,37 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from .checker_state import InvariantError
-from .command_text import text_of
-from .machine import Answer, version_at
-from .result_text import differing
+from .command_text import differing, text_of
+
+OF_VERSION = 1 << 40  # position offset per version, larger than any step count; the version may be part of the state
+
+
+def version_at(position: int) -> int:
+    """Return the machine version that is active at a state machine position; 0 for an unversioned machine."""
+    return position // OF_VERSION
+
+
+class Answer:
+    """A command's result from the state machine under test.
+
+    Attributes:
+        position: the number of applied commands, including this one.
+        value: the value that the machine returned.
+        encoded: the encoded value, or None if encoding failed.
+        problem: why encoding failed, if it did.
+    """
+
+    __slots__ = ("encoded", "position", "problem", "value")
+
+    def __init__(self, position: int, value: object, encoded: bytes | None = None, problem: str = "") -> None:
+        self.position = position
+        self.value = value
+        self.encoded = encoded
+        self.problem = problem
+
+    def __repr__(self) -> str:
+        return f"Answer({self.position}, {self.encoded!r})"
+
 
 _ADVICE = "it must depend on the commands alone, not on clocks, random numbers, set order or shared data"
 
@@ -133,3 +161,33 @@ class Agreement:
         example = self._examples[replica.program]
         kind = type(example)
         return f"version {getattr(example, 'version', 1)} ({kind.__name__} in {kind.__module__})"
+
+
+class MachineVersions:
+    """The active version at each command, according to the first replica that applied it.
+
+    A mismatch is an error only while `is_active` is true.
+    """
+
+    def __init__(self) -> None:
+        self.is_active = True
+        self._known: dict[int, tuple[int, str]] = {}  # by position: the version, and the replica
+
+    def applied(self, owner: str, position: int, version: int) -> None:
+        """Raise `InvariantError` if replicas disagree on this command's version, or the version went backwards."""
+        if not self.is_active:
+            return
+        known, other = self._known.setdefault(position, (version, owner))
+        if known != version:
+            raise InvariantError(
+                "M15",
+                f"{owner} applies command {position} under state machine version {version}, "
+                f"but {other} applied it under version {known}",
+            )
+        before, other = self._known.get(position - 1, (version, owner))
+        if before > version:
+            raise InvariantError(
+                "M15",
+                f"the state machine version went backwards: {owner} applies command {position} under version "
+                f"{version}, but {other} applied the previous command under version {before}",
+            )

@@ -2,26 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Sequence
+from typing import Any
 
 from actors.machine import is_store, make_machine
 from raft.machines.machine_version import MachineVersion
 from raft.machines.session_commands import STORE_KINDS, decode
 from raft.machines.side_store import new_store
-from transport_sim.hash_seeds.journal import Journal
+from transport_sim.hash_seeds.replay import Journal
 
-from .agreement import Agreement
-from .checker_state import InvariantError
+from .agreement import Agreement, MachineVersions
 from .command_text import shortened, text_of
-from .machine import Machine, SnapshotMachine, sender_and_payload
-from .machine_versions import MachineVersions
+from .machine import Machine, RecordingStore, SnapshotMachine, sender_and_payload
 from .programs import MACHINES
-from .side_store import RecordingStore
-from .stopwatch import CONDITIONS, Stopwatch
-
-if TYPE_CHECKING:
-    from .host import Host
+from .stopwatch import Stopwatch
 
 _MODEL = "an undisturbed replica"
 """Name of the reference replica, which applies each command as soon as it is committed and suffers no faults."""
@@ -67,8 +61,8 @@ class Application:
         self.follows_levels = False
         self.reference: Any = None
         self._makes = () if make is None else tuple(make) if isinstance(make, (list, tuple)) else (make,)
-        self._invariant = invariant
-        self._at_end = at_end
+        self.invariant = invariant
+        self.at_end = at_end
         self.examples = [make_machine(make) for make in self._makes]
         self.example = self.examples[-1] if self.examples else None
         self.has_side_store = self.example is not None and not is_store(self.example)
@@ -182,44 +176,3 @@ class Application:
             newest, oldest = getattr(inner, "version", 1), getattr(inner, "oldest", 1)
             machine.has_versions(getattr(inner, "name", ""), oldest, newest, versions)
         return machine
-
-    def turn_ended(self, host: Host) -> None:
-        """After a batch, raise `InvariantError` if the invariant is violated or a blocking query missed a change."""
-        machine = host.machine
-        if machine.is_changed:
-            machine.is_changed = False
-            _check_queries_are_current(host)
-            if self._invariant is not None:
-                self.stopwatch.run(CONDITIONS, _hold, "invariant", self._invariant, host)
-
-    def ended(self, hosts: Iterable[Host]) -> None:
-        """Raise `InvariantError` if hosts that applied the same commands have diverged, or `at_end` is violated."""
-        for host in hosts:
-            if host.is_witness or not self._makes:
-                continue
-            if isinstance(host.machine, SnapshotMachine):
-                host.machine.compare()
-            if self._at_end is not None:
-                self.stopwatch.run(CONDITIONS, _hold, "at_end", self._at_end, host)
-
-
-def _check_queries_are_current(host: Host) -> None:
-    queries = None if host.actor is None else host.actor.behaviour._blocking_queries
-    if queries is None or queries.unchecked or not host.has_machine:
-        return
-    known = {*queries._waiting, *queries._numbers.values(), *queries._always}
-    if len(known) > min(len(queries._waiting), host.node.config.max_pending_reads):
-        raise InvariantError("C7", f"{host.id} keeps blocking queries that have ended, or more than its limit")
-    for _, watcher in queries._waiting.values():
-        watcher.check_waiting(host.id)
-
-
-def _hold(what: str, condition: Callable[[Any], object], host: Host) -> None:
-    name = getattr(condition, "__name__", what)
-    try:
-        holds = condition(host.machine.inner)
-    except Exception as error:
-        detail = str(error) if isinstance(error, AssertionError) else f"{type(error).__name__}: {error}"
-        raise InvariantError(what, f"{name} does not hold on {host.id}" + (f": {detail}" if detail else "")) from error
-    if holds is False:
-        raise InvariantError(what, f"{name} does not hold on {host.id}")

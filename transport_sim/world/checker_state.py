@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from raft.entries import Entry
 from raft.errors import PortableError
 from raft.membership import Configuration
 
 from .membership import Membership, MembershipHistory
-
-if TYPE_CHECKING:
-    from .host import Host
 
 
 class InvariantError(PortableError):
@@ -41,6 +36,8 @@ class CommittedLost(InvariantError):
 class CheckerState:
     """The checker's record of one node: prefix ids for its log and disk, and values that must never decrease."""
 
+    __slots__ = ("__dict__", "chain", "disk_chain", "entries", "membership", "memberships", "term")  # see `Host`
+
     def __init__(self) -> None:
         self.entries: list[Entry | None] = []  # None for entries that a snapshot replaced
         self.base_index = 0
@@ -49,6 +46,7 @@ class CheckerState:
         self.lost_chain: list[int] = []  # the chains of the node's most recently lost disk
         self.lost_power: set[int] = set()  # chains of the prefixes whose last entry a power loss dropped
         self.synced_index = 0  # last index that survives a power loss under any sync policy
+        self.installed_index = 0  # the last snapshot that has replaced the log on the disk
         self.disk_memberships: MembershipHistory | None = None  # None while the disk holds no configuration
         self.memberships = MembershipHistory(0, Membership())  # the configurations in the node's log
         self.membership = Membership()  # the newest configuration as of the last batch
@@ -72,15 +70,3 @@ class CheckerState:
         self.echoes: dict[str, int] = {}  # while leading: arrival time of each member's last heartbeat response
         self.reported: list[tuple[int, list[int]]] = []  # commit indexes reported in this batch, with chains
         self.turns = 0
-
-    def misses_commands_of(self, host: Host) -> bool:
-        """Whether the host has applied commands that the checker has not seen; after a restore, all are unseen."""
-        if host.node.snapshots.restoring is not None:
-            if host.node.leading is not None:
-                raise InvariantError("N7", f"{host.id} leads while its state machine is being restored")
-            self.is_restoring = True
-            self.applied_commands = 0
-            return False
-        was_restoring, self.is_restoring = self.is_restoring, False
-        has_applied = host.node.log.applied_index != self.applied_index
-        return was_restoring or has_applied or len(host.machine.commands) != self.applied_commands

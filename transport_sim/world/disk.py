@@ -1,7 +1,7 @@
 """A model of a member's disk. Writes are slow and asynchronous, and a crash loses data that is not yet durable.
 
 The model fails like a real disk. After a failed sync, nothing more is reported as durable. The restarted node may still
-read the failed writes from the page cache, and then rewrites them. Writes wait while the disk is full, see `space.py`.
+read the failed writes from the page cache, and then rewrites them. Writes wait while the disk is full, see `Space`.
 Corruption is detected on reading, and prevents startup.
 """
 
@@ -11,23 +11,26 @@ from collections import deque
 from collections.abc import Callable, Iterable
 
 from actors.storage.policy import ALWAYS, NEVER, SyncPolicy
-from raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved, StorageBroke
+from raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved, SpaceLeft, StorageBroke
 from raft.driver.ports import Storage
 from raft.driver.snapshot_schedule import SnapshotAborted
-from raft.entries import Entry
+from raft.entries import COMMAND, Entry
 from raft.messages import SnapshotChunk
 from raft.ready import Restored, Write
 from raft.snapshot import ChunkRequest, Download, Snapshot
 from raft.storage.fingerprint import EMPTY, extended
 from raft.storage.store import changes_members
 
+from .checker_state import InvariantError
 from .delays import Delays, DiskSpeed
 from .restorer import in_parts
 from .rng import RandomSource
 from .scheduler import Scheduler
-from .space import Space
 
 __all__ = ["DamagedStorage", "DiskSpeed", "SimDisk", "torn"]
+
+KEPT_BACK_BYTES = 1_000
+"""Extra space for entries that are not commands."""
 
 
 class DamagedStorage(Exception):
@@ -61,6 +64,9 @@ class SimDisk(Storage):
         is_damaged: whether the content is corrupt and cannot be loaded.
         tearing: probability that a crash tears the pending write.
     """
+
+    # For speed, see `Host`. The other attributes are in the `__dict__` of `Storage`.
+    __slots__ = ("_done", "_in_flight", "_rng", "_tell", "_unsynced", "base", "delays", "entries", "space", "speed")
 
     def __init__(
         self,
@@ -431,3 +437,67 @@ def torn(write: Write, share: float) -> Write | None:
     if not kept and write.term is None:
         return None
     return Write(write.number, write.term, write.vote, kept, write.base)
+
+
+# The free space on a simulated disk (contract D2).
+#
+# The disk reserves log space in advance and reports it to the node. `Space` checks that the node accepts no more
+# commands than fit in the reserved space. A full disk reserves nothing more until space is freed.
+
+
+class Space:
+    """Tracks the reserved and used space on one simulated disk.
+
+    Args:
+        tell: posts to the node's mailbox.
+        reserve_bytes: space to preallocate, in bytes of entries; must exceed the largest entry.
+    """
+
+    def __init__(self, tell: Callable[[object], None], reserve_bytes: int) -> None:
+        self.reserve_bytes = reserve_bytes
+        self.is_full = False
+        self._tell = tell
+        self._taken = self._written = self._promised = 0
+
+    def begin(self) -> None:
+        """Report the reserved space to a starting node."""
+        self._taken = self._written = self._promised = 0
+        self._offer()
+
+    def _offer(self) -> None:
+        """Reserve as much space as possible and report it to the node."""
+        if not self.is_full:
+            self._promised = max(self._promised, self._written + self.reserve_bytes)
+        self._tell(SpaceLeft(self._promised, self.is_full))
+
+    def take(self, write: Write) -> bool:
+        """Account for a write's size; return True if the write can start, or False if it must wait for space.
+
+        Raises:
+            InvariantError: the write has a command for which no space was reserved.
+        """
+        for entry in write.entries:
+            self._taken += entry.size_bytes
+            if entry.kind == COMMAND and self._taken > self._promised:
+                raise InvariantError(
+                    "D2",
+                    f"the command at entry {entry.index} grows the log to {self._taken} bytes, "
+                    f"but only {self._promised} were reserved",
+                )
+        return not self.is_full or self._taken <= self._promised + KEPT_BACK_BYTES
+
+    def written(self, write: Write) -> None:
+        self._written += sum(entry.size_bytes for entry in write.entries)
+        if not self.is_full and 2 * (self._promised - self._written) < self.reserve_bytes:
+            self._offer()
+
+    def fill(self) -> None:
+        if not self.is_full:
+            self.is_full = True
+            self._offer()
+
+    def make(self) -> None:
+        """Free up space on a full disk."""
+        if self.is_full:
+            self.is_full = False
+            self._offer()

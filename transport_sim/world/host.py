@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from actors.errors import ReplayDiffers, SchemaDiffers
 from actors.machine import with_sessions
@@ -15,9 +14,10 @@ from actors.storage.policy import SyncPolicy
 from actors.supervision.leadership import Leadership
 from raft.changes import Change
 from raft.driver.actor import RaftActor
-from raft.driver.deferred_responses import can_defer
+from raft.driver.deferred_responses import can_defer, is_idle_echo
 from raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
-from raft.driver.server import TypedActor, server_actor
+from raft.driver.server import SharingActor, TypedActor, server_actor
+from raft.driver.snapshot_schedule import SnapshotScheduler
 from raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, ReadFailed, StorageFailed
 from raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
 from raft.log import Log
@@ -33,25 +33,21 @@ from raft.ready import Restored, Write
 
 from .application import Application
 from .checker_state import InvariantError
-from .clock import SimClock, SimTimer
 from .delays import DiskSpeed
 from .disk import DamagedStorage, SimDisk
 from .machine import Machine, Query, SnapshotMachine
+from .membership import Membership
 from .network import Network
 from .places import initial_address
 from .programs import InstalledReleases
 from .restorer import SimRestorer
 from .rng import RandomSource
-from .runtime import SimActor
+from .runtime import SimActor, SimClock, SimTimer
 from .scheduler import Scheduler
 from .stored_disk import StoredDisk
 from .typed import SimNotes, SimWall
 
 if TYPE_CHECKING:
-    from transport_sim.checks.audit import Audit
-    from transport_sim.checks.coverage import Coverage
-    from transport_sim.checks.invariants import Checker
-    from transport_sim.checks.levels import Levels
     from transport_sim.traces.recording import Recorder
 
 Reply = Callable[[Exception | None, object], None]
@@ -132,6 +128,8 @@ class Host:
         machine: the node's state machine, without the session wrapper.
         sessions: that wrapper; None on a witness.
         after_batch, on_event: hooks for a program that embeds the member.
+        saves_batches: whether a leader sleeps through late acknowledgements and outdated timers, as servers of this
+            release do. Boards and earlier releases wake up for them.
         replay: the check around a typed machine; None for another machine.
         accepted: see `ReplayCheck`.
         may_upgrade: whether the host may start with a later class, see `Application.waits_for_schema`.
@@ -147,11 +145,15 @@ class Host:
         snapshot_us: the duration of a snapshot; random if None.
     """
 
+    # CPython reads the attributes of an object more slowly once it has 30 of them outside of slots.
+    __slots__ = ("__dict__", "_clock", "_rng", "_world", "actor", "disk", "id", "machine", "node", "sessions", "starts")
+
     level = DEBUG
 
     node: Node
     machine: Machine
     timer: SimTimer
+    saves_batches = False
 
     def __init__(self, id: str, world: World, is_witness: bool, drift_ppm: int) -> None:
         self.id = id
@@ -274,7 +276,7 @@ class Host:
                     self.start()
                     return
                 machine = self.replay
-        self.timer = timer = SimTimer(world.scheduler, self._clock, self.tell)
+        self.timer = timer = SimTimer(world.scheduler, self._clock, self._on_timer)
         self._restorer = SimRestorer(world.scheduler, self._restore_duration_us, self.machine, self.tell)
         ports = (self.node, self._clock, timer, self, self.disk, machine, self)
         behaviour = RaftActor(*ports) if world.boards else server_actor(*ports, self._restorer, self._is_late)
@@ -283,12 +285,13 @@ class Host:
         world.coverage.started(self)
         if world.trace is not None:
             world.trace.started(self, self.disk.incarnation)
-        may_wait = (lambda message: False) if world.boards else partial(can_defer, self.node)
         self.actor = SimActor(
             behaviour,
             world.scheduler,
             lambda message: world.audit.handle(self, message, behaviour.on_receive),
-            may_wait,
+            lambda message: (
+                not world.boards and (can_defer if self.saves_batches else is_idle_echo)(self.node, message)
+            ),
             self._turn_delay,
             self._turn_ended,
             self._failed,
@@ -298,6 +301,11 @@ class Host:
             world.network.places.started(self)
         world.leadership.begin(self.id, self.node.configuration)
         self.actor.launch()
+
+    def _on_timer(self, tick: object) -> None:
+        behaviour = self.actor.behaviour if self.saves_batches and self.actor is not None else None
+        if not (isinstance(behaviour, SharingActor) and behaviour.postpone_tick()):
+            self.tell(tick)
 
     def _check_downgrade_refused(self, restored: Restored, known: Configuration | None) -> None:
         """Check that a release too old for the data on the disk refuses to start (contract M10)."""
@@ -420,16 +428,17 @@ class Host:
         """Deliver a message from the network. If the node is down, drop the message and return False."""
         if self.actor is None:
             return False
-        self._world.checker.delivered(self, message)
-        self._world.audit.delivered(self, message)
-        self._world.coverage.received(self, message)
-        self.actor.actor_ref.tell(message)
+        world = self._world
+        world.checker.delivered(self, message)
+        world.audit.delivered(self, message)
+        world.coverage.received(self, message)
+        self.actor.put(message)
         return True
 
     def tell(self, message: object) -> None:
         """Put a message in the node's mailbox, if it is running."""
         if self.actor is not None and not self.actor.actor_stopped.is_set():
-            self.actor.actor_inbox.put(message)  # type: ignore[arg-type]  # it takes bare messages too
+            self.actor.put(message)
 
     def report_peer_down(self, member: str) -> None:
         """Notify the node that a peer's process seems to have died. The report may be false (contract E13)."""
@@ -509,29 +518,26 @@ class Host:
 
     def send(self, messages: list[tuple[str, Message]]) -> None:
         """Check each outgoing message against the invariants, then send it over the simulated network."""
+        world = self._world
         for receiver, message in messages:
-            self._world.checker.sent(self, receiver, message)
-            self._world.audit.sent(self, receiver, message)
-        self._world.record(self.id, messages)
-        self._world.network.send(self.id, messages)
+            world.checker.sent(self, receiver, message)
+            world.audit.sent(self, receiver, message)
+        world.record(self.id, messages)
+        world.network.send(self.id, messages)
 
     def observe(self, event: Event) -> None:
         """Forward a node's event. The checker does not rely on events; it inspects the node directly."""
         self._world.audit.observe(self, event)
-        if isinstance(event, RoleChanged):
+        if type(event) is RoleChanged:
             self._world.leadership.observe(event)
             self._world.role_changed(self, event.role)
             return
-        if isinstance(event, ConfigurationChanged):
-            self._world.leadership.observe(event)
         snapshots = None if self.actor is None else self.actor.behaviour.snapshots
-        if isinstance(event, TransferBegun) and snapshots is not None and snapshots.is_long:
+        if type(event) is ConfigurationChanged:
+            self._world.leadership.observe(event)
+        elif type(event) is TransferBegun and snapshots is not None and snapshots.is_long:
             self.changes += 1  # the node may transfer leadership before its next snapshot (contract N9)
-        if (
-            isinstance(event, SnapshotFailed)
-            and snapshots is not None
-            and isinstance(snapshots.failure, InvariantError)
-        ):
+        elif type(event) is SnapshotFailed and snapshots is not None and isinstance(snapshots.failure, InvariantError):
             raise snapshots.failure  # the node would treat the violation as a mere snapshot failure
         self.on_event(event)
         self._world.coverage.observe(self, event)
@@ -572,8 +578,9 @@ class Host:
             raise InvariantError("E9", f"time went back from {self._latest_ms} to {now} ms on {self.id}")
         self._latest_ms = now
         # If a synchronous write fails, the node notices immediately and still finishes the batch.
-        failed_in_turn, self.disk.has_just_failed = self.disk.has_just_failed, False
-        if self.disk.has_failed and not failed_in_turn:
+        if self.disk.has_just_failed:
+            self.disk.has_just_failed = False
+        elif self.disk.has_failed:
             raise InvariantError("D2", f"{self.id} keeps running although its disk has failed")
         if not self.may_upgrade and self.replay is not None and self.replay.sessions.hooks.schema.schema is not None:
             self.may_upgrade = self.has_left_old_entries
@@ -666,3 +673,52 @@ class _Replies:
     ) -> None:
         for place in range(start, len(self.replies) if stop is None else stop):
             self.replies[place](error, None if results is None else results[place - start])
+
+
+# What a host reports to. The classes of the same names in `transport_sim.checks` implement these.
+
+
+class Checker(Protocol):
+    """Checks the safety invariants."""
+
+    def started(self, host: Host) -> None: ...
+    def configurations(self) -> list[Membership]: ...
+    def disk_lost(self, host: Host) -> None: ...
+    def delivered(self, host: Host, message: Message) -> None: ...
+    def reported_down(self, host: Host, member: str) -> None: ...
+    def sent(self, host: Host, receiver: str, message: Message) -> None: ...
+    def disk_changed(self, host: Host, write: Write) -> None: ...
+    def disk_cut(self, host: Host, index: int) -> None: ...
+    def stopped(self, host: Host) -> None: ...
+
+
+class Levels(Protocol):
+    """Checks feature levels."""
+
+    def stopped(self, host: Host, level: int) -> None: ...
+
+
+class Audit(Protocol):
+    """Checks each step of a node, and its replies."""
+
+    def started(self, host: Host, snapshots: SnapshotScheduler | None) -> None: ...
+    def handle(self, host: Host, message: object, receive: Callable[[object], None]) -> None: ...
+    def delivered(self, host: Host, message: Message) -> None: ...
+    def read(self, host: Host, consistency: str, reply: Reply) -> Reply: ...
+    def transfer(self, host: Host, target: str | None, reply: Reply) -> Reply: ...
+    def change(self, host: Host, changes: list[Change], reply: Reply) -> Reply: ...
+    def failed(self, host: Host, request: object, error: Exception, asked_ms: int) -> None: ...
+    def sent(self, host: Host, receiver: str, message: Message) -> None: ...
+    def observe(self, host: Host, event: Event) -> None: ...
+
+
+class Coverage(Protocol):
+    """Counts rare situations."""
+
+    def started(self, host: Host) -> None: ...
+    def crashed(self, host: Host) -> None: ...
+    def received(self, host: Host, message: Message) -> None: ...
+    def reported_down(self, host: Host, member: str) -> None: ...
+    def asked_to_read(self, host: Host, consistency: str) -> None: ...
+    def answered(self, error: Exception | None, result: object) -> None: ...
+    def observe(self, host: Host, event: Event) -> None: ...

@@ -25,7 +25,7 @@ def write_initial_state(rng: RandomSource, disks: Mapping[str, SimDisk], foundin
     """
     for term in range(1, TERMS + 1):
         leader = rng.pick(sorted(disks))
-        voters = [member for member in sorted(disks) if _end(disks[member]) <= _end(disks[leader])]
+        voters = [member for member in sorted(disks) if disks[member].end <= disks[leader].end]
         if len(voters) < majority(len(disks)):
             continue
         others = rng.shuffle([voter for voter in voters if voter != leader])
@@ -34,17 +34,13 @@ def write_initial_state(rng: RandomSource, disks: Mapping[str, SimDisk], foundin
             disks[voter].term = term
             disks[voter].vote = leader
         _reign(rng, disks, leader, term, founding)
-    longest = max(_end(disk) for disk in disks.values())
+    longest = max(disk.end for disk in disks.values())
     for member in sorted(disks):
         # Simulate a candidate whose vote requests were all lost: a higher term with a shorter log can block an
         # election.
-        if rng.happens(0.6 if _end(disks[member]) < longest else 0.1):
+        if rng.happens(0.6 if disks[member].end < longest else 0.1):
             disks[member].term = max(disks[member].term, TERMS) + rng.between(1, 3)
             disks[member].vote = member
-
-
-def _end(disk: SimDisk) -> tuple[int, int]:
-    return (disk.entries[-1].term, len(disk.entries)) if disk.entries else (0, 0)
 
 
 def _reign(rng: RandomSource, disks: Mapping[str, SimDisk], leader: str, term: int, founding: bytes | None) -> None:

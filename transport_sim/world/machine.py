@@ -10,27 +10,21 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from actors.errors import SchemaDiffers
 from raft.machines import result_codec
 from raft.machines.snapshot_reader import Reader
-from transport_sim.hash_seeds.journal import Journal
-from transport_sim.hash_seeds.replay import digest
+from transport_sim.hash_seeds.replay import Journal, digest
 
+from .agreement import OF_VERSION, Agreement, Answer, MachineVersions
 from .checker_state import InvariantError
 from .command_text import text_of
 from .stopwatch import APPLY, COMPARISON, SNAPSHOT, TIME, Stopwatch
 from .typed import TypedHooks
 
-if TYPE_CHECKING:
-    from .agreement import Agreement
-    from .machine_versions import MachineVersions
-    from .side_store import RecordingStore
-
 _MARK = b"@"
 _LENGTH_BYTES = 8
-_OF_VERSION = 1 << 40  # position offset per version, larger than any step count; the version may be part of the state
 _ESCAPED = re.compile(rb"\\(.)")
 
 
@@ -52,11 +46,6 @@ def _payload(command: bytes) -> bytes | None:
     return _ESCAPED.sub(lambda found: b"\n" if found[1] == b"n" else found[1], written)
 
 
-def version_at(position: int) -> int:
-    """Return the machine version that is active at a state machine position; 0 for an unversioned machine."""
-    return position // _OF_VERSION
-
-
 def sender_and_payload(command: bytes) -> tuple[str, bytes] | None:
     """Split a command into its client's name and its payload; return None if it has no payload."""
     payload = _payload(command)
@@ -73,28 +62,6 @@ class Query:
 
     def __repr__(self) -> str:
         return repr(self.query)
-
-
-class Answer:
-    """A command's result from the state machine under test.
-
-    Attributes:
-        position: the number of applied commands, including this one.
-        value: the value that the machine returned.
-        encoded: the encoded value, or None if encoding failed.
-        problem: why encoding failed, if it did.
-    """
-
-    __slots__ = ("encoded", "position", "problem", "value")
-
-    def __init__(self, position: int, value: object, encoded: bytes | None = None, problem: str = "") -> None:
-        self.position = position
-        self.value = value
-        self.encoded = encoded
-        self.problem = problem
-
-    def __repr__(self) -> str:
-        return f"Answer({self.position}, {self.encoded!r})"
 
 
 class Machine:
@@ -184,7 +151,7 @@ class Machine:
     @property
     def _position(self) -> int:
         """The step count of the state machine under test; replicas at the same count must have the same state."""
-        return len(self.commands) + self._moments + self.in_force * _OF_VERSION
+        return len(self.commands) + self._moments + self.in_force * OF_VERSION
 
     def _pass_time(self, now_ms: int) -> None:
         self.check_is_whole("gets the time")
@@ -330,18 +297,9 @@ class SnapshotMachine(Machine):
             makes the snapshot fail, immediately or partway through reading.
     """
 
-    def __init__(
-        self,
-        inner: Any = None,
-        owner: str = "",
-        agreement: Agreement | None = None,
-        stopwatch: Stopwatch | None = None,
-        journal: Journal | None = None,
-    ) -> None:
-        super().__init__(inner, owner, agreement, stopwatch, journal)
-        self.trouble: Callable[[Sequence[bytes]], Iterable[bytes]] | None = None
-        self._read_late: Iterator[bytes] | None = None  # a snapshot that is read only after the next command
-        self._was = b""  # the expected digest of `_read_late`
+    trouble: Callable[[Sequence[bytes]], Iterable[bytes]] | None = None
+    _read_late: Iterator[bytes] | None = None  # a snapshot that is read only after the next command
+    _was = b""  # the expected digest of `_read_late`
 
     def use_hooks(self, follows_levels: Callable[[], bool]) -> None:
         """Expose the hooks of the inner typed machine; see `TypedHooks`."""
@@ -453,3 +411,54 @@ def _in_pieces(contents: bytes) -> Iterator[bytes]:
 
 def _format_error(error: Exception) -> str:
     return f"{type(error).__name__}: {error}"
+
+
+class RecordingStore:
+    """Wraps the store, and records its commands among those of the machine, so that the same checks cover both.
+
+    Args:
+        store: a fresh `KeyValue` or `CheckedStore`, see `raft.machines.side_store.new_store`.
+    """
+
+    def __init__(self, machine: Machine, store: Any) -> None:
+        self.inner = store
+        self.due_ms = store.due_ms
+        self._machine = machine
+
+    def apply(self, command: bytes) -> Answer:
+        """Apply a command that `addressed` has wrapped."""
+        machine, found = self._machine, sender_and_payload(command)
+        assert found is not None, command
+        machine.check_is_whole("gets a command for its store")
+        machine.commands.append(command)
+        machine.is_changed = True
+        result = self.inner.apply(found[1])
+        return Answer(len(machine.commands), result, self.inner.encode_result(result))
+
+    def pass_time(self, now_ms: int) -> None:
+        due_ms = self.due_ms()
+        if due_ms is not None and due_ms <= now_ms:
+            self._machine.is_changed = True
+        self.inner.pass_time(now_ms)
+
+    def encode_result(self, result: Any) -> bytes:
+        """Encode the result of a query, or that of a command together with the command's position."""
+        if isinstance(result, Answer):
+            return result_codec.encode((result.position, result.encoded))
+        encoded: bytes = self.inner.encode_result(result)
+        return encoded
+
+    def read(self, query: bytes) -> Any:
+        self._machine.check_is_whole("is read")
+        return self.inner.read(query)
+
+    def watcher(self, query: bytes) -> Watcher:
+        self._machine.check_is_whole("is watched")
+        return Watcher(self._machine, self.inner.watcher(query))
+
+    def snapshot(self) -> Iterable[bytes]:
+        content: Iterable[bytes] = self.inner.snapshot()
+        return content
+
+    def restore(self, chunks: Iterable[bytes]) -> None:
+        self.inner.restore(chunks)

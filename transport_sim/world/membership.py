@@ -49,7 +49,7 @@ class Membership:
         """All members, of any kind."""
         return tuple(sorted({*self.voters, *self.outgoing, *self.learners}))
 
-    @property
+    @cached_property
     def voter_sets(self) -> tuple[tuple[str, ...], ...]:
         """The sets of voters; a quorum needs a majority of each."""
         return (self.voters, self.outgoing) if self.outgoing else (self.voters,)
@@ -87,25 +87,19 @@ class MembershipHistory:
     Args:
         index: the index from which `membership` applies; 0 for the start of the log.
         membership: the earliest known membership.
+
+    Attributes:
+        newest_index, newest: the latest membership, committed or not, and its log index.
     """
 
     def __init__(self, index: int, membership: Membership) -> None:
-        self._known = [(index, membership)]
+        self._known: list[tuple[int, Membership]] = []
+        self.begin(index, membership)
 
     def copy(self) -> MembershipHistory:
-        copied = MembershipHistory(*self._known[0])
+        copied = MembershipHistory(self.newest_index, self.newest)
         copied._known = list(self._known)
         return copied
-
-    @property
-    def newest(self) -> Membership:
-        """The latest membership, committed or not."""
-        return self._known[-1][1]
-
-    @property
-    def newest_index(self) -> int:
-        """The log index of the latest membership."""
-        return self._known[-1][0]
 
     def at(self, index: int) -> Membership:
         """Return the membership in effect at an index."""
@@ -131,13 +125,15 @@ class MembershipHistory:
 
     def append(self, entry: Entry) -> None:
         """Decode a new configuration entry and add its membership."""
-        self._known.append((entry.index, Membership.read(entry.data)))
+        self.begin(entry.index, Membership.read(entry.data))
 
     def begin(self, index: int, membership: Membership) -> None:
         """Add a membership that applies from `index` on, as after a snapshot."""
         self._known.append((index, membership))
+        self.newest_index, self.newest = index, membership
 
     def truncate(self, first: int) -> None:
         """Remove the memberships from entries at or after `first`."""
         while len(self._known) > 1 and self._known[-1][0] >= first:
             self._known.pop()
+        self.newest_index, self.newest = self._known[-1]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raft.messages import Message, SnapshotChunk
@@ -102,10 +103,9 @@ class Network:
         self._past: dict[tuple[str, type[Message]], deque[tuple[Any, ...]]] | None = None
         self._sent = 0
         self._scheduler = scheduler
-        self._rng = rng
         self._deliver = deliver
         self._faults = rng.decision_log.faults
-        self._rngs: dict[tuple[str, str], RandomSource] = {}
+        self._rng_of = cache(lambda link: rng.fork(f"{link[0]}>{link[1]}"))
         self._last_arrival_us: dict[tuple[str, str], int] = {}
 
     @property
@@ -151,12 +151,6 @@ class Network:
         duplicate = self.network_conditions.duplicate
         return max(duplicate, CHUNK_DUPLICATION) if isinstance(message, SnapshotChunk) else duplicate
 
-    def _rng_of(self, link: tuple[str, str]) -> RandomSource:
-        rng = self._rngs.get(link)
-        if rng is None:
-            rng = self._rngs[link] = self._rng.fork(f"{link[0]}>{link[1]}")
-        return rng
-
     def carry(self, link: tuple[str, str], message: Message) -> None:
         """Deliver a message after a delay, unless its link is cut by then."""
         self._carry(link, message, self._number(link, message), self.network_conditions.reorder)
@@ -181,7 +175,6 @@ class Network:
         network_conditions = self.network_conditions
         rng = self._rng_of(link)
         arrival = self._scheduler.now_us + rng.long_tailed(network_conditions.least_us, network_conditions.usual_us)
-        last = self._last_arrival_us.get(link, 0)
         late_us = rng.between(0, network_conditions.late_us) if network_conditions.reorder else 0
         if reorder and rng.strikes("reorder", reorder):
             arrival += late_us
@@ -192,9 +185,10 @@ class Network:
         elif link[1] in self.late and rng.strikes("late"):
             arrival += rng.between(0, self.late[link[1]])
         else:
-            arrival = max(arrival, last)
-            self._last_arrival_us[link] = arrival
-        self._scheduler.at(arrival, self._arrive, link, message, id, self._place(link[1]))
+            last = self._last_arrival_us.get(link, 0)
+            arrival = self._last_arrival_us[link] = arrival if arrival > last else last
+        place = "" if self.places is None else self.places.of(link[1])
+        self._scheduler.at(arrival, self._arrive, link, message, id, place)
 
     def partition(self, *groups: Iterable[str]) -> None:
         """Let messages pass only within each group. Members that are in no group keep their links."""
@@ -250,7 +244,7 @@ class Network:
         if link in self._cut:
             self._faults["cut"] += 1
             self._lose(link, id, "cut")
-        elif place != self._place(link[1]):  # the receiver has moved meanwhile
+        elif self.places is not None and place != self.places.of(link[1]):  # the receiver has moved meanwhile
             self._faults["astray"] += 1
             self._lose(link, id, "astray")
         else:
@@ -261,9 +255,6 @@ class Network:
                 self._lose(link, id, "down")
             elif self.trace is not None:
                 self.trace.record("deliver", node=link[1], **{"from": link[0]}, id=id)
-
-    def _place(self, member: str) -> str:
-        return "" if self.places is None else self.places.of(member)
 
     def _lose(self, link: tuple[str, str], id: int, why: str) -> None:
         if self.trace is not None:

@@ -7,18 +7,18 @@ addresses. Hosts that move learn all current addresses; the other hosts are not 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Mapping, Sequence
+from typing import Protocol
 
 from actors.address_book import AddressBook, Entry
+from raft.changes import Change
+from raft.membership import Configuration
+from raft.messages import Message
+from raft.node import Node
 
-if TYPE_CHECKING:
-    from raft.membership import Configuration
-    from raft.messages import Message
-
-    from .host import Host
-    from .network import Network
-    from .scheduler import Scheduler
+from .disk import SimDisk
+from .runtime import SimActor
+from .scheduler import Scheduler
 
 GREETING_US = 20_000  # time to connect to a newly learned address
 
@@ -28,10 +28,27 @@ def initial_address(id: str) -> str:
     return f"{id}:7000"
 
 
+class Host(Protocol):
+    """What an address book follows of a simulated host."""
+
+    id: str
+    node: Node
+    disk: SimDisk
+    actor: SimActor | None
+    joins: bool
+    starts: int
+
+    @property
+    def is_paused(self) -> bool: ...
+
+    def change(self, changes: list[Change], reply: Callable[[Exception | None, object], None]) -> bool: ...
+
+
 class HostAddresses:
     """The addresses of all hosts.
 
     Args:
+        cut: returns the links that are cut.
         hosts: all hosts; the list may be filled later.
         founding: the addresses in the initial configuration.
         timeout_us: the election timeout.
@@ -44,7 +61,7 @@ class HostAddresses:
     def __init__(
         self,
         scheduler: Scheduler,
-        network: Network,
+        cut: Callable[[], set[tuple[str, str]]],
         hosts: Sequence[Host],
         founding: Mapping[str, str],
         timeout_us: int,
@@ -52,7 +69,7 @@ class HostAddresses:
         self.moves = 0
         self.commits = 0
         self._scheduler = scheduler
-        self._network = network
+        self._cut = cut
         self._hosts = hosts
         self._bootstrapping = founding
         self._timeout_us = timeout_us
@@ -116,7 +133,7 @@ class HostAddresses:
     def heard(self, receiver: str, message: Message) -> None:
         """Learn the sender's address from a received message."""
         if message.sender in self._books:
-            self._hear(receiver, message.sender, message.incarnation, message.cluster, message.from_leader)
+            self._hear(receiver, message.sender, message.incarnation, message.cluster, leads=message.from_leader)
 
     def turn_ended(self, host: Host) -> None:
         """Update the address books with a host's configuration and commit index after a batch."""
@@ -169,7 +186,7 @@ class HostAddresses:
 
     def _reachable(self, host: Host) -> list[Host]:
         """Return the running peers whose address this member knows, and from which it is not partitioned."""
-        book, cut = self._books[host.id], self._network.cut
+        book, cut = self._books[host.id], self._cut()
         return [
             other
             for other in self._peers(host)
@@ -197,7 +214,9 @@ class HostAddresses:
         reachable = self._reachable(host)
         links = self._links[host.id] = {other.id: other.starts for other in reachable}
         book.proofs = {id: proofs for id, proofs in book.proofs.items() if links.get(id, 0) == before.get(id)}
-        is_due = is_due and len(book.proven()) < len(self._peers(host))
+        if is_due:
+            is_due = bool(book.doubted) or len(book.proven()) < len(self._peers(host))
+            book.doubted.clear()
         for other in reachable:
             if is_due or before.get(other.id) != other.starts:
                 self._probe(host, other)
@@ -208,12 +227,12 @@ class HostAddresses:
         is_connected_back = self._links[other.id].get(host.id) == host.starts
         if is_connected_back and not other.is_paused and self.of(host.id) in answering.addresses(host.id):
             book.proofs[other.id] = {self.of(other.id): other.disk.incarnation}
-            self._hear(host.id, other.id, other.disk.incarnation, other.node.identity.cluster)
+            self._hear(host.id, other.id, other.disk.incarnation, other.node.identity.cluster, is_answer=True)
             if book.passed_on.get(other.id) != (proven := answering.proven()):
                 book.passed_on[other.id] = proven
                 self._connect_soon(host)
 
-    def _hear(self, listener: str, speaker: str, incarnation: int, cluster: int, leads: bool = False) -> None:
+    def _hear(self, listener: str, speaker: str, incarnation: int, cluster: int, **source: bool) -> None:
         book = self._books.get(listener)
-        if book is not None and book.hear(speaker, self._books[speaker].own, incarnation, cluster, leads):
+        if book is not None and book.hear(speaker, self._books[speaker].own, incarnation, cluster, **source):
             self._connect_soon(next(host for host in self._hosts if host.id == listener))

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any
 
 from actors.storage.transfers import StoredContent
 from raft.driver.restoring import MachineRestored
 
 from .machine import Machine
 from .scheduler import Scheduler
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 PARTS = 5
 """Approximate number of chunks in which a snapshot is read."""

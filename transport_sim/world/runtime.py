@@ -10,7 +10,7 @@ from pykka import Actor, ActorRegistry, Future
 from pykka._envelope import Envelope
 
 from actors.runtime.references import BareRef
-from raft.driver.actor import RaftActor
+from raft.driver.actor import RaftActor, Tick
 
 from .scheduler import Scheduler
 
@@ -40,18 +40,12 @@ class SimFuture(Future[Any]):
 
 
 class SimInbox:
-    """An inbox that wakes its actor for each message, unless the message can wait for the next batch."""
+    """An inbox as pykka sees it; `put` is that of its actor."""
+
+    put: Callable[[Any], None]
 
     def __init__(self) -> None:
         self.waiting: deque[Any] = deque()
-        self.wake: Callable[[], None] = lambda: None
-        self.may_wait: Callable[[Any], bool] = lambda item: False
-
-    def put(self, item: Any, /) -> None:
-        """Add an envelope or a bare message."""
-        self.waiting.append(item)
-        if not self.may_wait(item):
-            self.wake()
 
     def get(self) -> Any:
         return self.waiting.popleft()
@@ -90,8 +84,9 @@ class SimActor(Actor):
         self._ended = ended
         self._failed = failed
         self._turn_is_due = False
-        self.actor_inbox.wake = self._schedule_turn  # type: ignore[attr-defined]
-        self.actor_inbox.may_wait = may_wait  # type: ignore[attr-defined]
+        self._may_wait = may_wait
+        self._waiting: deque[Any] = self.actor_inbox.waiting  # type: ignore[attr-defined]
+        self.actor_inbox.put = self.put  # type: ignore[method-assign]
 
     @staticmethod
     def _create_actor_inbox() -> SimInbox:
@@ -117,8 +112,7 @@ class SimActor(Actor):
     @property
     def last_message(self) -> Any:
         """The newest message in the inbox, or None if the inbox is empty."""
-        waiting = self.actor_inbox.waiting  # type: ignore[attr-defined]
-        return waiting[-1] if waiting else None
+        return self._waiting[-1] if self._waiting else None
 
     def on_receive(self, message: Any) -> Any:
         return self._receive(message)
@@ -127,10 +121,12 @@ class SimActor(Actor):
         """Stop at once, like a crash: messages in the inbox are lost."""
         ActorRegistry.unregister(self.actor_ref)
         self.actor_stopped.set()
-        self.actor_inbox.waiting.clear()  # type: ignore[attr-defined]
+        self._waiting.clear()
 
-    def _schedule_turn(self) -> None:
-        if self._turn_is_due:
+    def put(self, item: Any, /) -> None:
+        """Add an envelope or a bare message to the inbox, and schedule a batch unless the message can wait."""
+        self._waiting.append(item)
+        if self._turn_is_due or self._may_wait(item):
             return
         self._turn_is_due = True
         delay_us = self._turn_delay_us()
@@ -144,7 +140,7 @@ class SimActor(Actor):
         if self.actor_stopped.is_set():
             return
         try:
-            waiting = self.actor_inbox.waiting  # type: ignore[attr-defined]
+            waiting = self._waiting
             while waiting:
                 item = waiting.popleft()
                 if type(item) is not Envelope:
@@ -163,3 +159,65 @@ class SimActor(Actor):
         self.kill()
         self.behaviour.abandon(f"the node stopped: {error}")
         self._failed(error)
+
+
+# A simulated host's clock, and its node's timer.
+
+
+class SimClock:
+    """One host's simulated clock, with its own offset and drift.
+
+    Args:
+        offset_us: the clock's reading when the run begins.
+        drift_ppm: clock drift in parts per million; positive runs fast.
+
+    Attributes:
+        ahead_us: the time spent in the current batch; virtual time catches up afterwards.
+    """
+
+    def __init__(self, scheduler: Scheduler, offset_us: int, drift_ppm: int) -> None:
+        self._scheduler = scheduler
+        self._offset_us = offset_us
+        self._rate_ppm = 1_000_000 + drift_ppm
+        self.ahead_us = 0
+
+    def jump(self, by_us: int) -> None:
+        """Make the clock jump forward or back, but never below 0."""
+        self._offset_us = max(self._offset_us + by_us, 0)
+
+    def now_ms(self) -> int:
+        return ((self._scheduler.now_us + self.ahead_us) * self._rate_ppm // 1_000_000 + self._offset_us) // 1000
+
+    def lasts_us(self, milliseconds: int) -> int:
+        """Return how much virtual time passes while the clock advances by `milliseconds`."""
+        return milliseconds * 1_000_000_000 // self._rate_ppm
+
+    def when_us(self, time_ms: int) -> int:
+        """Return the virtual time at which the clock shows `time_ms`."""
+        return -((self._offset_us - time_ms * 1000) * 1_000_000 // self._rate_ppm)
+
+
+class SimTimer:
+    """One running node's simulated timer."""
+
+    def __init__(self, scheduler: Scheduler, clock: SimClock, tell: Callable[[object], None]) -> None:
+        self._scheduler = scheduler
+        self._clock = clock
+        self._tell = tell
+        self._setting = 0
+        self.deadline_ms = 0
+
+    def follow_clock(self) -> None:
+        """Reschedule the timer after a clock jump."""
+        if self._setting:
+            self.set(self.deadline_ms)
+
+    def set(self, deadline_ms: int) -> None:
+        """Set the deadline, replacing the previous one."""
+        self._setting += 1
+        self.deadline_ms = deadline_ms
+        self._scheduler.at(self._clock.when_us(deadline_ms), self._ring, self._setting)
+
+    def _ring(self, setting: int) -> None:
+        if setting == self._setting:
+            self._tell(Tick())

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 from actors.storage import transfers
 from actors.storage.batches import Batches
+from actors.storage.space import Reserve, carry_out
+from raft.driver.actor import SpaceLeft
 from raft.messages import SnapshotChunk
 from raft.ready import Restored, Write
 from raft.snapshot import ChunkRequest, Snapshot
@@ -24,12 +26,13 @@ from raft.storage.identity import Identity
 from raft.storage.log import SPARE
 from raft.storage.segment import number_of
 from raft.storage.snapshots import PART, SAVED_PART, is_snapshot, received_part
+from raft.storage.store import exists
 
-from .alarms import SimAlarms
 from .byte_disk import ByteDisk
 from .checker_state import InvariantError
+from .disk import Space
 from .disk_worker import RETRY_US, Job
-from .stored_space import StoredSpace
+from .scheduler import Scheduler
 
 if TYPE_CHECKING:
     from raft.storage.disk import Operations
@@ -293,3 +296,96 @@ class StoredDisk(ByteDisk):
             self._batches.close()
             self._batches = None
         return waiting + super().crash(loses_power)
+
+
+# Free space on a simulated disk with the real storage (contract D2).
+#
+# `actors/storage/space.py` manages the reservations, as in a data directory.
+
+
+class StoredSpace(Space):
+    """Tracks the reserved space on one `StoredDisk`; `tell` posts to the node's mailbox."""
+
+    def __init__(self, disk: StoredDisk, tell: Callable[[object], None], alarms: SimAlarms) -> None:
+        super().__init__(tell, 0)
+        self._disk = disk
+        self._alarms = alarms
+        self._reserve: Reserve | None = None
+
+    def fill_reserve(self) -> None:
+        """Reserve as much space as possible before the node starts."""
+        store = self._disk.opened
+        wanted = store.reserve()
+        number = carry_out(self._disk.files, wanted)
+        store.reserved(wanted[:number])
+        self.is_full = number < len(wanted)
+
+    def begin(self) -> None:
+        """Report the reserved space to a starting node."""
+        self._taken = self._promised = 0
+        self._reserve = Reserve(self._disk.opened, self._disk.attempt, self._pass_on, self._alarms)
+        self._reserve.begin(self.is_full)
+
+    def _pass_on(self, report: object) -> None:
+        assert isinstance(report, SpaceLeft)
+        self._promised = max(self._promised, report.limit_bytes)
+        self.is_full = report.is_full
+        self._tell(report)
+
+    def keep(self) -> None:
+        """Replenish the reserved space."""
+        if self._reserve is not None:
+            self._reserve.keep()
+
+    def end(self) -> None:
+        if self._reserve is not None:
+            self._reserve.close()
+            self._reserve = None
+
+    def written(self, write: Write) -> None:
+        """Do nothing: the storage itself tracks its space."""
+
+    def fill(self) -> None:
+        """Fill the disk, so that files cannot grow. A new disk keeps enough space to create its data directory."""
+        if exists(self._disk.files):
+            self._disk.files.capacity = self._disk.files.used
+
+    def make(self) -> None:
+        """Free up disk space without notifying the node, which must detect the change itself."""
+        self._disk.files.capacity = None
+
+
+# The storage's timers in virtual time; see `actors/storage/alarms.py`.
+
+
+class SimAlarm:
+    """A scheduled call that can be cancelled."""
+
+    def __init__(self, action: Callable[[], None]) -> None:
+        self._action: Callable[[], None] | None = action
+
+    def stop(self) -> None:
+        self._action = None
+
+    def ring(self) -> None:
+        if self._action is not None:
+            self._action()
+
+
+class SimAlarms:
+    """Schedules calls in virtual time."""
+
+    def __init__(self, scheduler: Scheduler) -> None:
+        self._scheduler = scheduler
+
+    def now_us(self) -> int:
+        return self._scheduler.now_us
+
+    def after(self, delay_us: int, action: Callable[[], None]) -> SimAlarm:
+        alarm = SimAlarm(action)
+        self._scheduler.after(delay_us, alarm.ring)
+        return alarm
+
+    def soon(self, action: Callable[[], None]) -> SimAlarm:
+        """Call `action` after all events that are already due."""
+        return self.after(0, action)

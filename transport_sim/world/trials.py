@@ -6,24 +6,34 @@ function modifies the files, and raises `InvariantError` on a violation.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import TypeVar
+
 from raft.entries import NOOP, Entry
 from raft.ready import Write
+from raft.snapshot import Snapshot
 from raft.storage import ballot, identity, segment
 from raft.storage.disk import perform
 from raft.storage.errors import DamagedStorage, NewerFormat, StorageError
 from raft.storage.files import is_ours
 from raft.storage.recovery import Recovered
+from raft.storage.scan import SegmentScan
+from raft.storage.snapshots import file_name
 from raft.storage.store import Store
 from raft.storage.walk import walk
 
 from .checker_state import InvariantError
+from .disk import SimDisk
+from .disk_worker import Job
 from .faulty_disk import FaultyDisk
-from .outcomes import started
 from .rng import RandomSource
 
 CLOSED_SHARE = 0.3  # of the trials, which go on to a clean shutdown and damage
 DAMAGES = 4  # for each of those
 _PREAMBLE_BYTES = 16  # damage to a file's version or header size shows in the checksum that follows
+
+_Found = TypeVar("_Found")
 
 
 def keep_running(owner: str, opened: Store, files: FaultyDisk, rng: RandomSource, segment_bytes: int) -> None:
@@ -111,3 +121,102 @@ def _is_whole(found: Recovered, intact: Recovered) -> bool:
         and after.entries[before.base[0] - after.base[0] :] == before.entries
         and after.base[0] <= (after.snapshot.index if after.snapshot else 0)
     )
+
+
+# Enumerates the states that a crash may leave, and compares the recovered storage with them.
+
+
+@dataclass(frozen=True)
+class CrashState:
+    """A state in which a crash may leave the disk.
+
+    Attributes:
+        writes: the pending writes that took effect; the last write may be partial.
+        saved: a pending snapshot that was completed, with its content, or None.
+        end: the recovered log if acknowledged entries were lost; otherwise None.
+        base: normally None. After a corrupt snapshot was dropped, a new snapshot may move the log's base back to its
+            earlier position; this field then holds that position.
+    """
+
+    writes: Sequence[Write] = ()
+    saved: tuple[Snapshot, bytes] | None = None
+    end: Recovered | None = None
+    base: tuple[int, int] | None = None
+
+
+def outcomes(job: Job) -> Iterator[CrashState]:
+    """Yield the possible disk states after a crash during a job: a prefix of its writes, or its snapshot."""
+    yield CrashState()
+    taken: list[Write] = []
+    for write in job.writes:
+        for part in _parts(write):
+            yield CrashState([*taken, part])
+        taken.append(write)
+    if job.saved is not None:
+        yield CrashState(saved=job.saved)
+
+
+def without_unsynced(job: Job, found: Recovered, synced_index: int) -> Iterator[CrashState]:
+    """Yield the states that a power loss may leave if the last acknowledged entries were unsynced (contract D6).
+
+    The entries from some index after `synced_index` are lost, and so is every pending write. A snapshot survives; if
+    the log ends before the snapshot's index, the log restarts from the snapshot.
+    """
+    if found.last > synced_index or (found.last == synced_index and not found.is_cut_short):
+        yield CrashState(end=found)
+        if job.saved is not None:
+            yield CrashState(saved=job.saved, end=found)
+
+
+def _parts(write: Write) -> Iterator[Write]:
+    """Yield the parts of a write that may survive a crash: the hard state, hard state plus entries, or everything."""
+    if write.term is not None or write.cluster:
+        yield Write(write.number, write.term, write.vote, (), cluster=write.cluster)
+    if write.install is not None:
+        yield Write(write.number, write.term, write.vote, write.entries, write.base, cluster=write.cluster)
+    yield write
+
+
+def started(owner: str, start: Callable[..., _Found], *arguments: object) -> _Found:
+    """Reopen storage after a crash with `recover` or `Store`; raise `InvariantError` if its files are unreadable."""
+    try:
+        return start(*arguments)
+    except (StorageError, OSError) as error:  # the worker would take a copy's `OSError` for its own disk's
+        raise InvariantError("D1", f"{owner} cannot start after a crash: {error}") from error
+
+
+def covered(files: FaultyDisk, number: int) -> int:
+    """Return the offset up to which an intact log segment is marked as synced by its batch headers."""
+    name = segment.file_name(number)
+    header = segment.read_header(files.read(name, 0, segment.HEADER_BYTES), name)
+    assert header is not None, "the storage has just been recovered"
+    scan = SegmentScan(files, number, header.incarnation, header.chain)
+    return max((batch.synced for batch in scan.batches()), default=segment.HEADER_BYTES)
+
+
+def difference(found: Recovered, files: FaultyDisk, model: SimDisk) -> str | None:
+    """Compare a recovered storage with its model; return the first difference, or None."""
+    restored = found.restored
+    newest = model.snapshots[-1] if model.snapshots else None
+    values = (
+        ("term", restored.term, model.term),
+        ("vote", restored.vote, model.vote),
+        ("cluster", restored.cluster, model.cluster),
+        ("beginning of the log", restored.base, model.base),
+        ("end of the log", len(restored.entries), len(model.entries)),
+        ("newest snapshot", restored.snapshot, None if newest is None else newest[0]),
+    )
+    for name, real, wanted in values:
+        if real != wanted:
+            return f"another {name}: {real!r}, expected {wanted!r}"
+    for entry, wanted_entry in zip(restored.entries, model.entries, strict=True):
+        if entry != wanted_entry:
+            return f"another entry: {entry!r}, expected {wanted_entry!r}"
+    for snapshot, _ in model.snapshots:
+        if file_name(snapshot.index, snapshot.term) not in found.snapshots:
+            return f"no snapshot of entry {snapshot.index}"
+    if newest is not None:
+        snapshot, content = newest
+        if b"".join(files.storage.SnapshotFile(files, file_name(snapshot.index, snapshot.term)).pieces()) != content:
+            return f"another content of the snapshot of entry {snapshot.index}"
+    return None

@@ -8,7 +8,7 @@ new address, this member replies to that address and asks the cluster to commit 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from actors.log import logger
@@ -16,6 +16,7 @@ from actors.runtime.loop import Stop
 from actors.runtime.timers import MonotonicClock
 from micro import link as links
 from micro.link import Link, sender_of
+from micro.requests import Request, Response
 from raft.messages import Message
 from transport_zmq.errors import InvalidAddress, NoBoardKey
 from transport_zmq.refusal import FORGED, MALFORMED, NOT_OURS, RECEIVER, REPLAYED, UNKNOWN_KEY
@@ -182,6 +183,14 @@ class Board:
             by_signature.setdefault((message.incarnation, message.cluster), []).append(message)
         for signature, signed in by_signature.items():
             self.send_signed(signed, signature)
+
+    def refuse_requests(self, messages: list[Any], why: str, signature: tuple[int, int]) -> Iterator[Any]:
+        """Refuse the reads and writes among the board's messages, and yield Raft's own messages."""
+        for message in messages:
+            if isinstance(message, Request):
+                self.send_signed([Response(self._boards.member, message.number, why, None)], signature)
+            elif not isinstance(message, Response):
+                yield message
 
     def send_signed(self, messages: list[Any], signature: tuple[int, int]) -> None:
         """Send messages with this incarnation and cluster."""

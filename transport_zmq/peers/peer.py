@@ -5,6 +5,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import Callable
 from dataclasses import dataclass
+from operator import methodcaller
 
 from actors.log import logger
 from raft.messages import Message, SnapshotChunk
@@ -61,6 +62,7 @@ class Peer:
         self._on_refused = on_refused
         self._hints: list[str] = []
         self._used: dict[str, Link] = {}
+        self._channels: list[Channel] = []  # those of `_used`
 
     @property
     def connected(self) -> bool:
@@ -108,6 +110,7 @@ class Peer:
                 self.links[text] = self._link(address)
         self._hints = hints
         self._used = {text: self.links[text] for text in addresses if text in self.links}
+        self._channels = [link.channel for link in self._used.values()]
 
     def prove(self, nonce: int, incarnation: int) -> bool:
         """Record an incarnation's answer to a probe; return whether the probe was sent on a current connection."""
@@ -129,13 +132,13 @@ class Peer:
         Only one chunk is in flight, and the leader resends it within an election timeout. On a slow link the resends
         would pile up ahead of the next chunk, so they are dropped while the first copy is still being sent.
         """
-        links = self._used.values()
-        chunks: list[Message] = [message for message in messages if type(message) is SnapshotChunk]
-        if chunks:
+        if SnapshotChunk in map(type, messages):
+            links = self._used.values()
+            chunks: list[Message] = [message for message in messages if type(message) is SnapshotChunk]
             messages = [message for message in messages if type(message) is not SnapshotChunk]
             if idle := [link.snapshot_channel for link in links if not link.snapshot_channel.sends_bulk]:
                 self._send(idle, framer, chunks)
-        self._send([link.channel for link in links], framer, messages)
+        self._send(self._channels, framer, messages)
 
     def reconsider(self) -> None:
         """Recheck the connections after the keys have changed."""
@@ -180,7 +183,7 @@ class Peer:
                     self.name,
                     self._limits.frame_bytes,
                 )
-            elif not sum(channel.send(frame) for channel in channels):
+            elif not sum(map(methodcaller("send", frame), channels)):
                 statistics.dropped[NO_PEER] += 1
         statistics.messages_sent += len(messages)
 

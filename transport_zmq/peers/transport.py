@@ -15,9 +15,8 @@ from typing import TYPE_CHECKING, Any
 import zmq
 from pykka import ActorDeadError, ActorRef
 
-from actors.address_book import MAX_PEERS, AddressBook
+from actors.address_book import FOR_NAMESAKES, MAX_PEERS, AddressBook
 from actors.ports import Observer
-from micro.requests import Request, Response
 from raft.events.observer import ESSENTIAL, ConfigurationChanged, RoleChanged
 from raft.features import BASE_LEVEL
 from raft.members.leader_loss import MemberDown
@@ -30,7 +29,7 @@ from transport_zmq.sockets.listener import Listener
 from transport_zmq.sockets.network import Network
 from transport_zmq.sockets.security import ANY_MEMBER, source_of
 from transport_zmq.statistics import NO_PEER, NODE_DOWN
-from transport_zmq.wire import calls, contexts, probes
+from transport_zmq.wire import calls, contexts, probes, reports
 from transport_zmq.wire.codec import MessageUnpacker
 from transport_zmq.wire.contexts import CONTEXTS
 from transport_zmq.wire.frame import PEER, Header, split
@@ -39,17 +38,15 @@ from transport_zmq.wire.limits import Limits
 from transport_zmq.wire.rows import OVERHEAD_BYTES
 from transport_zmq.wire.versions import version_at
 
-from .boards import Board, Boards
 from .peer import Peer
 
 if TYPE_CHECKING:
     from actors.tracing.member import MemberTracing
 
+    from .boards import Board, Boards
+
 ASK_S = 5.0  # interval at which a tracing member asks its peers for trace contexts
 ONLY_WITNESS = "in a cluster with servers a board is a witness, and stores nothing"
-
-_CALL_KINDS = (calls.CALLS, calls.RESULTS)
-_OTHER_KINDS = (CONTEXTS, probes.ANSWER, *_CALL_KINDS)  # the frames that carry no Raft messages
 
 
 class PeerTransport:
@@ -59,59 +56,74 @@ class PeerTransport:
     configuration yet is answered at the address that it advertises, since a joining member knows no other addresses.
 
     Args:
-        listen: address to listen on, as `host:port`; port 0 picks a free port.
+        listen: address to listen on, as `host:port`; port 0 picks a free port. None opens no port.
         advertise: the address sent with every frame, if it differs from the one in the configuration. Port 0 stands for
             the bound port.
         book: the addresses of the members. None for a new book, which knows only `advertise`.
         boards: the members that are boards; None if there are none.
+        feature_level: returns the active feature level, which selects the wire version.
+        signature: returns the (cluster, incarnation) that this node puts on its messages.
+        probe_s: the probe interval while any peer's address is unproven.
+        on_call: called with each `calls` frame from an authenticated peer; may raise `Refusal`. None refuses them all.
+        on_report: called with each report from an authenticated member of any cluster, and with None for every other
+            frame that may be from another cluster.
 
     Raises:
         InvalidAddress: `listen` or `advertise` is invalid.
 
     Attributes:
-        feature_level: returns the active feature level, which selects the wire version. Replace it once the node runs;
-            until then it returns the lowest level.
-        signature: returns the (cluster, incarnation) that this node puts on its messages. Replace it once the node
-            runs.
-        probe_s: the probe interval while any peer's address is unproven; may be set.
         elsewhere: the peers whose last frame carried another cluster's id.
         client_addresses: the client addresses that peers have sent, by id.
-        tracing: the node's tracing, or None. Replace it when the node starts.
-        on_call: called with each `calls` frame from an authenticated peer; may raise `Refusal`. None refuses them all.
     """
 
     def __init__(
         self,
         network: Network,
         member: str,
-        listen: str,
+        listen: str | None,
         limits: Limits,
         advertise: str = "",
         book: AddressBook | None = None,
         boards: Boards | None = None,
+        *,
+        feature_level: Callable[[], int] = lambda: BASE_LEVEL,
+        signature: Callable[[], tuple[int, int]] = lambda: (0, 0),
+        probe_s: float = 1.0,
+        tracing: MemberTracing | None = None,
+        on_call: Callable[[Header, calls.Part], None] | None = None,
+        on_report: Callable[[Header, reports.Report | None], None] = lambda header, report: None,
     ) -> None:
         self.member = member
-        self.feature_level: Callable[[], int] = lambda: BASE_LEVEL
+        self.feature_level = feature_level
         self._network = network
         self._limits = limits
-        self._listen = Address.parse(listen)
+        self._listen = None if listen is None else Address.parse(listen)
         self._advertise = Address.parse(advertise) if advertise else None
-        self.signature: Callable[[], tuple[int, int]] = lambda: (0, 0)
+        self.signature = signature
         self.book = AddressBook(member, advertise=advertise) if book is None else book
         self._framer = Framer(member)
-        self.probe_s = 1.0
+        self.probe_s = probe_s
         self._probe_at_s = 0.0
         self._heard_s: dict[str, float] = {}  # when each peer sent its last frame
         self.elsewhere: set[str] = set()
         self.client_addresses: dict[str, str] = {}
-        self.tracing: MemberTracing | None = None
-        self.on_call: Callable[[Header, calls.Part], None] | None = None
+        self.tracing = tracing
+        self.on_call = on_call
+        self.on_report = on_report
+        self._handlers: dict[int, Callable[[Header, memoryview], None]] = {  # for frames without Raft messages
+            **dict.fromkeys((calls.CALLS, calls.RESULTS, calls.NUMBERED_RESULTS), self._take_call),
+            CONTEXTS: self._take_contexts,
+            probes.ANSWER: self._take_answer,
+            reports.REPORT: lambda header, body: self.on_report(header, reports.report_in(body)),
+        }
         self._tracers: set[str] = set()  # peers that have asked for trace contexts since they connected
         self._ask_at_s = 0.0
         self._unpacker = MessageUnpacker(limits)
         self._listener: Listener | None = None
         self._mailbox: ActorRef[Any] | None = None
         self._cluster = 0  # this node's cluster id, once known
+        # The header of each peer's last frame, and whether it had a leader's message. A repeat needs no second look.
+        self._known: dict[str, tuple[Header, bool]] = {}
         self._boards = boards
         self._peers: dict[str, Peer | Board] = {}
         # Nodes that share a member's id: another incarnation that needs a reply, or this member at its new address.
@@ -164,7 +176,7 @@ class PeerTransport:
             InsecureBind: there are no keys, and other machines could reach the port.
             CannotListen: the port is in use.
         """
-        if self._listener is None:
+        if self._listener is None and self._listen is not None:
             self._network.check_bind(self._listen)
             limits = self._limits
             self._listener = Listener(
@@ -219,9 +231,14 @@ class PeerTransport:
         """Send a list of (receiver id, message); each receiver gets one frame, unless that would be too large."""
         for_each: dict[tuple[str, Peer | Board | None], list[Message]] = {}
         for receiver, message in messages:
-            for_each.setdefault((receiver, self._peer_for(receiver, message)), []).append(message)
+            peer = self._peers.get(receiver)
+            if peer is None or type(message) in FOR_NAMESAKES:
+                peer = self._peer_for(receiver, message)
+            for_each.setdefault((receiver, peer), []).append(message)
             self._cluster = message.cluster or self._cluster
-        self._probe_if_due()
+        is_upgraded = self._framer.version != version_at(self.feature_level())
+        if is_upgraded or time.monotonic() >= self._probe_at_s:
+            self._probe_all(is_upgraded)
         if self.tracing is not None:
             self._send_contexts(self.tracing, for_each)
         try:
@@ -239,7 +256,7 @@ class PeerTransport:
         link = peer.call_link if isinstance(peer, Peer) and peer.accepts_calls else None
         return 0 if link is None else link.nonce
 
-    def send_call(self, kind: int, member: str, stream: int, commit_index: int, frame: bytes) -> bool:
+    def send_call(self, kind: int, member: str, stream: int, commit_index: int, frame: bytes, number: int = 0) -> bool:
         """Send a frame of the client protocol to a peer, as `CALLS` or `RESULTS`; return whether it was queued.
 
         Results are not queued behind a backlog, since their sender can hold them and apply backpressure.
@@ -250,9 +267,19 @@ class PeerTransport:
             return False
         header = Header(kind, *self.signature(), self.member, member)
         part_bytes = len(frame) if kind == calls.CALLS else self._limits.frame_bytes - OVERHEAD_BYTES
-        for each in calls.frames_of(header, stream, commit_index, frame, part_bytes):
+        for each in calls.frames_of(header, stream, commit_index, frame, part_bytes, number):
             link.snapshot_channel.send(each)
         return True
+
+    def send_report(self, member: str, address: str, report: reports.Report) -> None:
+        """Send a report to an address, or else to a peer's usual ones. It is lost if that link is not connected yet."""
+        peer = self._peers.get(member)
+        if address and (peer is None or address not in self.book.addresses(member)):
+            is_known = member in self._namesakes or len(self._namesakes) < MAX_PEERS
+            peer = self._namesake(member, address) if is_known and member != self.member else None
+        if isinstance(peer, Peer):
+            header = Header(reports.REPORT, *self.signature(), self.member, member, self.book.own)
+            peer.greet(header.encode() + report.encode())
 
     def keys_changed(self) -> None:
         """Close connections to and from peers whose keys were removed. Call after reloading the key files."""
@@ -262,7 +289,7 @@ class PeerTransport:
             self._boards.keys_changed()
             for name, peer in list(self._peers.items()):
                 board = self._boards.get(name)
-                if peer is not board and (board is not None or isinstance(peer, Board)):
+                if peer is not board and (board is not None or not isinstance(peer, Peer)):
                     self._peers.pop(name).close()
                     self._peer(name)
             self._relink()
@@ -294,7 +321,7 @@ class PeerTransport:
     def _peer(self, name: str) -> Peer | Board:
         peer = self._peers.get(name)
         if peer is None:
-            peer = self._board(name) or Peer(name, self._network, self._limits, self._on_connected, self._on_refused)
+            peer = self._board(name) or Peer(name, self._network, self._limits, self._on_connected, self._on_exit)
             self._peers[name] = peer
         return peer
 
@@ -322,6 +349,7 @@ class PeerTransport:
     def _relink(self) -> None:
         """Pass the still valid address proofs to the address book, and connect to its hints."""
         book = self.book
+        self._known.clear()
         self._framer.set_address(book.own)
         for name, peer in self._peers.items():
             if isinstance(peer, Peer):
@@ -335,10 +363,13 @@ class PeerTransport:
     def _on_connected(self, peer: Peer) -> None:
         self._tracers.discard(peer.name)  # the peer may have restarted with another release
         self._probe(peer)
+        cluster, _ = self.signature()
+        if cluster and self.book.leader is None:  # the port may have reopened before it refused any follower
+            peer.greet(probes.probe(self.member, peer.name, cluster, probes.LEADERLESS))
         if self.tracing is not None:
             peer.greet(contexts.question(self.member, peer.name))
 
-    def _on_refused(self, peer: Peer) -> None:
+    def _on_exit(self, peer: Peer) -> None:
         """Report that the leader's process seems to have exited, so that the node need not wait for a timeout."""
         if self._mailbox is not None and peer.name == self.book.leader:
             with suppress(ActorDeadError):
@@ -360,17 +391,19 @@ class PeerTransport:
                 if isinstance(peer, Peer):
                     peer.greet(contexts.question(self.member, peer.name))
 
-    def _probe_if_due(self) -> None:
+    def _probe_all(self, is_upgraded: bool) -> None:
         """Probe all peers after a wire version change, or while any hint is unproven: probe answers carry addresses."""
-        now_s, is_upgraded = time.monotonic(), self._framer.version != self.wire_version
-        if is_upgraded or now_s >= self._probe_at_s:
-            self._probe_at_s = now_s + self.probe_s
-            self._framer.set_version(self.wire_version)
-            self._relink()
-            peers = [peer for peer in self._peers.values() if isinstance(peer, Peer)]
-            is_unproven = self.book.has_moved or len(self.book.proven()) < sum(len(peer.links) or 1 for peer in peers)
-            for peer in (*peers, *self._namesakes.values()) if is_upgraded or is_unproven else ():
+        self._probe_at_s = time.monotonic() + self.probe_s
+        self._framer.set_version(self.wire_version)
+        self._relink()
+        peers = [peer for peer in self._peers.values() if isinstance(peer, Peer)]
+        is_unproven = self.book.has_moved or len(self.book.proven()) < sum(len(peer.links) or 1 for peer in peers)
+        for peer in (*peers, *self._namesakes.values()) if is_upgraded or is_unproven else ():
+            self._probe(peer)
+        for peer in peers:
+            if peer.name in self.book.doubted:
                 self._probe(peer)
+        self.book.doubted.clear()
 
     def _probe(self, peer: Peer) -> None:
         """On each link, send this member's address, so that the peer can answer, and then a probe."""
@@ -387,6 +420,8 @@ class PeerTransport:
         peer = self._peers.get(probe.sender)
         if probe.sender == self.member and self.member in self._namesakes:
             self._namesakes[self.member].prove(probe.incarnation, incarnation)
+        elif isinstance(peer, Peer) and probe.incarnation == probes.LEADERLESS:
+            self._on_exit(peer)
         elif isinstance(peer, Peer) and incarnation:
             peer.answers_probes = peer.accepts_calls = True
             self._relink()
@@ -397,7 +432,7 @@ class PeerTransport:
         nonce, proven = probes.read_answer(body)
         peer = self._peers.get(header.sender)
         if isinstance(peer, Peer) and peer.prove(nonce, header.incarnation):
-            self.book.hear(header.sender, header.address, header.incarnation, header.cluster)
+            self.book.hear(header.sender, header.address, header.incarnation, header.cluster, is_answer=True)
             self.book.passed_on[header.sender] = proven
             self._relink()
 
@@ -413,10 +448,7 @@ class PeerTransport:
                 self.book.hear(sender, header.address, header.incarnation, header.cluster)  # may not be sent again
                 return
             if header.kind != PEER:
-                if header.kind in _CALL_KINDS:
-                    self._take_call(header, body)
-                else:
-                    (self._take_contexts if header.kind == CONTEXTS else self._take_answer)(header, body)
+                self._handlers[header.kind](header, body)
                 statistics.count_received(len(frame), 0)
                 return
             messages = self._unpacker.unpack(body, header)
@@ -430,10 +462,9 @@ class PeerTransport:
             self._tracers.add(sender)
         if not messages and probes.is_probe(header):
             self._answer(header)
-        if header.address:
-            self._hear(header, bool(messages) and messages[0].from_leader)
-        if header.client_address and sender in self._peers:
-            self.client_addresses[sender] = header.client_address
+        leads = bool(messages) and messages[0].from_leader
+        if self._known.get(sender) != (header, leads):
+            self._hear(header, leads)
         try:
             for message in messages:
                 mailbox.tell(message)
@@ -457,16 +488,19 @@ class PeerTransport:
         security = self._network.security
         grant = None if security is None else security.granted(frame, PEER_ROLE)
         header, body = split(frame.bytes)
-        try:
-            header.check(header.kind if header.kind in _OTHER_KINDS else PEER, self.member, self._cluster)
-        except Refusal as refusal:
-            if refusal.reason == CLUSTER and header.sender in self._peers:
-                self.elsewhere.add(header.sender)
-            raise
+        known = self._known.get(header.sender)
+        if known is None or known[0] is not header or header.cluster != self._cluster:
+            self._known.pop(header.sender, None)
+            header.check(header.kind if header.kind in self._handlers else PEER, self.member, 0)
         if grant is not None and grant is not ANY_MEMBER and grant.name != header.sender:
             raise Refusal(SENDER, f"{grant.name} claims to be {header.sender}")
-        if self._board(header.sender) is not None:
+        if self._boards is not None and self._boards.get(header.sender) is not None:
             raise Refusal(SENDER, f"{header.sender} is a board, and boards do not use this port")
+        if header.cluster not in (0, self._cluster) and header.kind != reports.REPORT:
+            self.on_report(header, None)
+            if self._cluster and header.sender in self._peers:
+                self.elsewhere.add(header.sender)
+            header.check(header.kind, self.member, self._cluster)
         return header, body
 
     def _receive_from_board(self, board: Board, messages: list[Any], size_bytes: int) -> None:
@@ -485,25 +519,25 @@ class PeerTransport:
             return
         statistics.count_received(size_bytes, len(messages))
         try:
-            for message in messages:
-                if isinstance(message, Request):
-                    refused = Response(self.member, message.number, ONLY_WITNESS, None)
-                    board.send_signed([refused], self.signature()[::-1])
-                elif not isinstance(message, Response):
-                    self._mailbox.tell(message)
+            for message in board.refuse_requests(messages, ONLY_WITNESS, self.signature()[::-1]):
+                self._mailbox.tell(message)
         except ActorDeadError:
             statistics.dropped[NODE_DOWN] += 1
 
     def _hear(self, header: Header, leads: bool) -> None:
-        """Record the address that a peer advertises. Only a limited number of non-members are recorded."""
+        """Record the addresses that a peer advertises. Only a limited number of non-members are recorded."""
         sender = header.sender
         is_new = sender not in self._peers
-        if is_new and (sender == self.member or len(self._peers) >= MAX_PEERS):
+        if is_new and (not header.address or sender == self.member or len(self._peers) >= MAX_PEERS):
             return
-        self.elsewhere.discard(sender)
+        if header.address:
+            self.elsewhere.discard(sender)
         if self.book.hear(sender, header.address, header.incarnation, header.cluster, leads) or is_new:
             self._peer(sender)
             self._relink()
+        if header.client_address:
+            self.client_addresses[sender] = header.client_address
+        self._known[sender] = header, leads
 
 
 class RoutingObserver:

@@ -28,10 +28,12 @@ from .keys import KEY_LENGTH, is_key
 PEER = "peer"
 CLIENT = "client"
 ADMIN = "admin"
-ROLES = (PEER, CLIENT, ADMIN)
+READER = "reader"
+ROLES = (PEER, CLIENT, ADMIN, READER)
 MAX_SHOWN = 40
 MAX_FILE_BYTES = 4 * 1024 * 1024  # 50,000 keys; parsing blocks the event loop
 
+_INCLUDED_IN = {READER: (CLIENT, ADMIN), CLIENT: (ADMIN,)}
 _COMMENT = re.compile(rf"(?<=\s\S{{{KEY_LENGTH}}})\s+#.*")  # only after a key, since a name may contain #
 
 
@@ -47,8 +49,8 @@ class Grant(NamedTuple):
     roles: frozenset[str]
 
     def may_act_as(self, role: str) -> bool:
-        """Return whether the key has a role; an admin may do everything that a client may."""
-        return role in self.roles or (role == CLIENT and ADMIN in self.roles)
+        """Return whether the key has a role; an admin is also a client, and a client is also a reader."""
+        return role in self.roles or not self.roles.isdisjoint(_INCLUDED_IN.get(role, ()))
 
 
 class Entry(NamedTuple):

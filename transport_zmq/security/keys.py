@@ -131,7 +131,7 @@ def read_secret(path: Path, max_bytes: int) -> bytes:
     try:
         with open(path, "rb") as file:
             status = os.fstat(file.fileno())
-            if _is_exposed(status):
+            if _is_exposed(status) and not _is_provided(path, status):
                 raise KeyFileExposed(path, stat.S_IMODE(status.st_mode))
             return file.read(max_bytes)
     except OSError as error:
@@ -149,6 +149,13 @@ def _is_exposed(status: os.stat_result) -> bool:
         return True
     is_shared_by_root = status.st_uid == 0 and status.st_gid in (os.getegid(), *os.getgroups())
     return bool(mode & stat.S_IRGRP) and not is_shared_by_root
+
+
+def _is_provided(path: Path, status: os.stat_result) -> bool:
+    """Return whether Docker or systemd provides a file. Its directory is private to the service, whatever its mode."""
+    directories = filter(None, ("/run/secrets", os.environ.get("CREDENTIALS_DIRECTORY")))
+    is_inside = any(Path(path).resolve().is_relative_to(os.path.realpath(each)) for each in directories)
+    return is_inside and not status.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
 
 
 def is_key(text: str) -> bool:

@@ -1,4 +1,4 @@
-"""The shared secret, from which members derive their CURVE key and the keys of all tokens (ADR 66).
+"""The shared secret, from which members derive their CURVE key and the keys of all tokens (ADR 0012).
 
     key = HKDF-SHA-256(input = the secret's text, salt = "quorate 1", info = the key's purpose, length = 32)
 
@@ -38,6 +38,14 @@ _GENERATE = "create one with `quorate secret generate`"
 _COMMON = re.compile("passw[o0]rd|change.?me|qwertyui|12345678|abcdefgh", re.IGNORECASE)
 _REPEATED = re.compile(r"(.{10}).*\1")
 _WORDS = re.compile(r"(?:(?:[A-Z]?[a-z]+|[A-Z]+)[-_.]){2,}[A-Za-z]*[0-9]{0,4}\W?")
+_BASE64 = re.compile(r"(?:base64:)?(?:(?=(?:[^A-Z]*[A-Z]){3})[A-Za-z0-9+/]+|[A-Za-z0-9+/]+==?)")  # paths lack capitals
+_MISTAKES = {
+    "is in quotes": r"""(\\?["'`]).*\1|["'][\w+/=-]+|[\w+/=-]+["']""",  # a comma splits a quoted list
+    "looks like a placeholder": r"<.*>|\[.*\]|(?i:.*(replace.?(me|with|this)|placeholder|your.*secret).*)",
+    "looks like an unexpanded variable": r"[$#%]*(\{.*\}|\(.*\))|\$[\w:]+|([%@]|__)\w+\2|.*\$[{(]\w{4,}[})].*",
+    "looks like a reference": r"[\w+-]+://.*|[a-z]+:[\w-]*[_:/#.][\w:/#.@?=-]+|@?[A-Za-z.]{3,}(\(.*\)|\[.*\])",
+    "looks like a path": r"[@$%~<]?[\w.:=-]*[/\\][\w.@#/\\-]*",
+}
 
 
 def hkdf(material: bytes, salt: bytes, info: bytes, length: int) -> bytes:
@@ -100,12 +108,14 @@ class Secret:
 
     Attributes:
         member_keys: the key pair that all members share.
+        mistake: why the text was probably not meant to be the secret, or "". A cluster may depend on it all the same.
     """
 
-    __slots__ = ("_material", "member_keys")
+    __slots__ = ("_material", "member_keys", "mistake")
 
     def __init__(self, text: str) -> None:
         self._material = text.encode()
+        self.mistake = _mistake(text)
         self.member_keys = KeyPair(z85.encode(self.derive(MEMBER_PURPOSE)))
 
     def derive(self, purpose: bytes) -> bytes:
@@ -201,6 +211,12 @@ def _parse(text: object, source: str) -> list[Secret]:
     if len(entries) > MAX_SECRETS:
         raise InvalidSecret(source, f"there are {len(entries)} secrets; keep at most {MAX_SECRETS}")
     return [Secret(entry) for entry in entries]
+
+
+def _mistake(text: str) -> str:
+    if _BASE64.fullmatch(text):
+        return ""
+    return next((mistake for mistake, form in _MISTAKES.items() if re.fullmatch(form, text)), "")
 
 
 def _flaw(text: str) -> str:

@@ -1,9 +1,9 @@
-"""Tokens: all that a client needs to connect to members that share a secret (ADR 66).
+"""Tokens: all that a client needs to connect to members that share a secret (ADR 0012).
 
 A token is `TOKEN_PREFIX` and the base32 of these fields, followed by a checksum (see `secret.armor`):
 
     format  1 byte    `FORMAT`
-    role    1 byte    0 for client, 1 for admin
+    role    1 byte    0 for client, 1 for admin, 2 for reader
     length  1 byte    of the name
     name    ASCII
     keys    64 bytes for each secret: the token's secret key, and the members' public key
@@ -37,12 +37,12 @@ from raft.errors import InvalidConfig
 from raft.machines.revocations import MAX_NAME_LENGTH, check_name, is_token_name
 from transport_zmq.errors import InvalidToken
 
-from .allow_list import ADMIN, CLIENT, Grant
+from .allow_list import ADMIN, CLIENT, READER, Grant
 from .keys import SECRET_PREFIX, TOKEN_PREFIX, KeyPair
 from .secret import KEY_BYTES, MAX_SECRETS, Secret, Secrets, armor, entries_in, read_text, unarmor
 
 FORMAT = 1
-TOKEN_ROLES = (CLIENT, ADMIN)  # the position is the role's code
+TOKEN_ROLES = (CLIENT, ADMIN, READER)  # the position is the role's code
 SECRET_HOLDER = "(secret)"  # the name of a client that has the secret itself; not a token name, so never revoked
 MAGIC = b"QTOK"
 MAX_REMEMBERED = 16_384  # keys; a client whose key is forgotten reconnects, and presents its credential again
@@ -109,7 +109,7 @@ class Token:
         data = unarmor(TOKEN_PREFIX, text)
         if not data:
             raise InvalidToken(source, "the token is truncated or mistyped; copy it again, without quotes")
-        found = re.fullmatch(rb"(?s)%c([\0\1])([\1-%c])(.*)" % (FORMAT, MAX_NAME_LENGTH), data)
+        found = re.fullmatch(rb"(?s)%c([\0-\2])([\1-%c])(.*)" % (FORMAT, MAX_NAME_LENGTH), data)
         if found is not None:
             name, keys = found[3][: ord(found[2])], found[3][ord(found[2]) :]
             count, rest = divmod(len(keys), 2 * KEY_BYTES)

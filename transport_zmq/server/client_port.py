@@ -42,12 +42,13 @@ from transport_zmq.refusal import (
     MALFORMED,
     MESSAGE_KIND,
     NOT_ADMIN,
+    ROLE,
     SENDER,
     TOO_LARGE,
     TOO_MANY_CLIENTS,
     Refusal,
 )
-from transport_zmq.security.allow_list import ADMIN, CLIENT, Grant
+from transport_zmq.security.allow_list import ADMIN, CLIENT, READER, Grant
 from transport_zmq.security.tokens import TokenGrant
 from transport_zmq.sockets.address import Address
 from transport_zmq.sockets.alarm import Alarm
@@ -82,7 +83,7 @@ from transport_zmq.wire.client_codec import (
 )
 from transport_zmq.wire.limits import REQUEST_VALUES, ClientLimits
 
-from .admission import AdmissionControl
+from .admission import AdmissionControl, SessionShares
 from .backups import Backups
 from .client_session import Caller, ConnectionId, Encode, Pending, Send
 from .node_info import greeting, report, ways
@@ -109,6 +110,7 @@ SWEEP_S = 1.0  # interval between checks for requests whose clients have timed o
 LATE_SWEEP_S = 5.0  # the interval when all pending requests are watches
 UNREAD = "earlier answers were not read yet"
 NOT_ADMIN_TOKEN = "the token {} lacks the admin role, which this request needs; create one with --role admin"
+READS_ONLY = "{} has the reader role, which allows only reads, watches and queries; writes need the client role"
 AT_WITNESS = "{} is a witness, which does not know the revoked tokens; use the members' secret for this request"
 
 _IMMEDIATE_KINDS = (HELLO, STATUS, UNWATCH, LEAVE, CONTEXT)
@@ -129,16 +131,14 @@ class ClientPort:
         listen: address to listen on, as `host:port`; port 0 picks a free port. None opens no port.
         session_limits: the limits reported to clients until the log sets others.
         addresses: the members' known client addresses, for redirecting clients to the leader. May change at any time.
+        facts: returns extra JSON fields for `status`.
+        set_log_level: sets the log level, unless passed None, and returns the current level. None without a daemon.
+        dump: returns the daemon's debug dump as JSON bytes. None without a daemon.
+        tracing: the node's tracing, or None.
+        relay: returns how to reach the leader if clients cannot be redirected to it, and None otherwise.
 
     Raises:
         InvalidAddress: `listen` is invalid.
-
-    Attributes:
-        facts: returns extra JSON fields for `status`; may be replaced at any time.
-        set_log_level: sets the log level, unless passed None, and returns the current level. None without a daemon.
-        dump: returns the daemon's debug dump as JSON bytes. None without a daemon.
-        tracing: the node's tracing, or None. Replace it when the node starts.
-        relay: returns how to reach the leader if clients cannot be redirected to it, and None otherwise.
     """
 
     def __init__(
@@ -149,12 +149,18 @@ class ClientPort:
         limits: ClientLimits,
         session_limits: SessionLimits,
         addresses: Mapping[str, str] | None = None,
+        *,
+        facts: Callable[[], dict[str, Any]] = dict,
+        set_log_level: Callable[[str | None], str] | None = None,
+        dump: Callable[[], bytes] | None = None,
+        tracing: MemberTracing | None = None,
+        relay: Callable[[], Forward | None] = lambda: None,
     ) -> None:
-        self.facts: Callable[[], dict[str, Any]] = dict
-        self.set_log_level: Callable[[str | None], str] | None = None
-        self.dump: Callable[[], bytes] | None = None
-        self.tracing: MemberTracing | None = None
-        self.relay: Callable[[], Forward | None] = lambda: None
+        self.facts = facts
+        self.set_log_level = set_log_level
+        self.dump = dump
+        self.tracing = tracing
+        self.relay = relay
         self._forward: Forward | None = None  # from `relay`, for the current frame
         self._is_released = False
         self._context: TraceContext | None = None  # trace context of the next request in the frame
@@ -171,7 +177,7 @@ class ClientPort:
         self._listener: ClientListener | None = None
         self._actor: NodeActor | None = None
         self._machine: StateMachine | None = None
-        self._translator = Translator(result_codec.encode)
+        self.translator = Translator(result_codec.encode)
         self._draining = False
         self._callers: dict[ConnectionId, Caller] = {}
         self._admission = AdmissionControl(limits, network.statistics)
@@ -182,6 +188,7 @@ class ClientPort:
         self._sweep_alarm = Alarm(SWEEP_S, self._sweep, network.loop)
         self._watches = Watches(limits, network.statistics)
         self._late_alarm = Alarm(LATE_SWEEP_S, self._sweep, network.loop)
+        self._sessions = SessionShares()
         self._backups = Backups(member)
 
     @property
@@ -203,7 +210,7 @@ class ClientPort:
     @property
     def requests(self) -> int:
         """The number of pending requests."""
-        return self._admission.requests
+        return self._admission.requests.total
 
     @property
     def watches(self) -> int:
@@ -234,7 +241,7 @@ class ClientPort:
         self.listen()
         self._actor = actor
         self._machine = machine
-        self._translator = Translator(getattr(machine, "encode_result", result_codec.encode))
+        self.translator = Translator(getattr(machine, "encode_result", result_codec.encode))
         self._draining = False
         security, revocations = self._network.security, actor.revocations
         if security is not None and security.verifier is not None and revocations is not None:
@@ -292,8 +299,8 @@ class ClientPort:
         """Return the counts of pending work, as a JSON object."""
         return {
             "clients": len(self._callers),
-            "requests": self._admission.requests,
-            "request_bytes": self._admission.bytes,
+            "requests": self._admission.requests.total,
+            "request_bytes": self._admission.bytes.total,
             "watches": len(self._watches),
         }
 
@@ -330,11 +337,12 @@ class ClientPort:
         statistics = self._network.statistics
         try:
             security = self._network.security
-            grant = None if security is None else security.granted(frame, CLIENT)
+            grant = None if security is None else security.granted(frame, READER)
             cluster, requests = self._requests_in(frame)
             assert self._listener is not None
             caller = self._callers.get(connection)
-            caller = caller or self._new_caller(connection, self._listener.send, descriptor_of(frame))
+            credential = "" if grant is None else grant.name
+            caller = caller or self._new_caller(connection, self._listener.send, descriptor_of(frame), credential)
         except Refusal as refusal:
             statistics.refuse(refusal.reason, refusal.detail, source_of(frame))
             return
@@ -368,13 +376,14 @@ class ClientPort:
         try:
             for kind, group in self._groups(requests):
                 together = list(group) if kind and has_capacity and self._forward is None else []
-                if together and self._may_begin(caller, together) and not self._may_be_revoked(grant):
+                if together and self._may_begin(caller, together) and self._may_batch(kind, grant):
                     with suppress(RaftError):  # fall back to one request at a time
                         messages.append(self._batch_message(caller, kind, together, now_s, budget))
                         continue
                 for request in together or group:
                     try:
                         if request.kind in _IMMEDIATE_KINDS:
+                            self._check_permission(request, grant)
                             self._put(messages)  # this request may refer to a collected one
                             self._answer_at_once(caller, request)
                         elif request.kind in _OUT_OF_BAND_KINDS:
@@ -385,8 +394,8 @@ class ClientPort:
                                 self._answer(
                                     caller, [Answer(request.number, DONE, self._answer_daemon_request(request))]
                                 )
-                        else:
-                            messages.append(self._message(caller, request, grant, now_s, has_capacity, budget))
+                        elif message := self._message(caller, request, grant, now_s, has_capacity, budget):
+                            messages.append(message)
                     except Refusal as refusal:
                         statistics.refuse(refusal.reason, refusal.detail, source())
                     except RaftError as error:
@@ -426,6 +435,10 @@ class ClientPort:
             and numbers.isdisjoint(caller.pending)
         )
 
+    def _may_batch(self, kind: int, grant: Grant | None) -> bool:
+        """Whether batchable requests of this kind are certain to pass `_check_permission`."""
+        return grant is None or ((kind != PROPOSE or grant.may_act_as(CLIENT)) and not self._may_be_revoked(grant))
+
     def _batch_message(
         self, caller: Caller, kind: int, requests: list[Request], now_s: float, budget: result_codec.Budget
     ) -> ProposeAll | ReadAll:
@@ -451,7 +464,7 @@ class ClientPort:
         if caller.room_bytes <= 0:
             self._network.statistics.dropped[SLOW_CLIENT] += 1
             raise ReadFailed(UNREAD)
-        return self._translator.encode(result)
+        return self.translator.encode(result)
 
     def _requests_in(self, frame: zmq.Frame | bytes) -> tuple[int, list[Request]]:
         """Return the cluster id in a frame, and the frame's requests."""
@@ -460,10 +473,12 @@ class ClientPort:
         cluster, body = split(frame if isinstance(frame, bytes) else frame.bytes, REQUESTS)
         return cluster, self._reader.requests(body)
 
-    def _new_caller(self, connection: ConnectionId, send: Send, descriptor: int = -1) -> Caller:
+    def _new_caller(self, connection: ConnectionId, send: Send, descriptor: int = -1, credential: str = "") -> Caller:
         if len(self._callers) >= self._limits.clients:
             raise Refusal(TOO_MANY_CLIENTS, f"{self._limits.clients} clients already have pending requests")
-        caller = Caller(connection, send, self._packer, self._network.statistics, self._limits.answer_bytes, descriptor)
+        caller = Caller(
+            connection, send, self._packer, self._network.statistics, self._limits.answer_bytes, descriptor, credential
+        )
         self._callers[connection] = caller
         return caller
 
@@ -516,7 +531,7 @@ class ClientPort:
         if number in caller.pending:
             raise Refusal(MALFORMED, "another pending request has the same id")
         self._admission.check(caller, 0)
-        pending = Pending(caller, [number], True, self._translator.encoder(request), 0, now_s + grace_ms / 1000)
+        pending = Pending(caller, [number], True, self.translator.encoder(request), 0, now_s + grace_ms / 1000)
         reply = partial(self._on_reply, pending)
         if kind == BACKUP:
             taken = self._backups.begin(caller.connection, reply)
@@ -533,6 +548,9 @@ class ClientPort:
         if (kind in _ADMIN_KINDS or sets_quota(request) or manages_tokens(request)) and not grant.may_act_as(ADMIN):
             self._network.statistics.refuse(NOT_ADMIN, "", grant.name)
             raise Unauthorized(grant.name, "" if type(grant) is not TokenGrant else NOT_ADMIN_TOKEN.format(grant.name))
+        if kind in _LEADER_KINDS and not grant.may_act_as(CLIENT):
+            self._network.statistics.refuse(ROLE, "a reader may not write", grant.name)
+            raise Unauthorized(grant.name, READS_ONLY.format(grant.name))
         if actor is None or not self._may_be_revoked(grant):
             return
         # Reads are harmless: this node's data is older than any revocation that it has missed.
@@ -556,7 +574,7 @@ class ClientPort:
         has_capacity: bool,
         budget: result_codec.Budget,
     ) -> Any:
-        """Register a request, and return the message for the node; raise an error to refuse it."""
+        """Register a request, and return the message for the node, or None if it is answered; raise to refuse it."""
         kind, number, grace_ms, argument = request
         context, self._context = self._context, None
         self._check_permission(request, grant)
@@ -576,11 +594,16 @@ class ClientPort:
             self._admission.check(caller, size)
         is_read = kind in CONSISTENCIES or kind == WATCH
         is_forwarded = kind == PROPOSE and self._forward is not None
-        encode = of_reply if is_forwarded else self._translator.encoder(request)
+        encode = of_reply if is_forwarded else self.translator.encoder(request)
         pending = Pending(caller, [number], is_read, encode, size, now_s + grace_ms / 1000)
         message = message_of(request, partial(self._on_reply, pending), actor, budget)
         if kind == WATCH:
             self._watches.begin(pending, actor, message)
+        elif kind == PROPOSE and caller.credential:
+            refusal = self._sessions.refusal(caller.credential, message.data, actor, self.requests, now_s)
+            if refusal is not None:
+                self._answer(caller, [of_reply(number, refusal)])
+                return None
         self._admission.begin(pending)
         is_traced = kind == PROPOSE and not is_forwarded and (context is not None or number in self._drawn)
         if self.tracing is not None and is_traced:
@@ -718,7 +741,7 @@ class ClientPort:
                 else:
                     self._end(pending, [number for number in pending.numbers if caller.pending.get(number) is pending])
             self._retry_or_forget(caller)
-        if self._admission.requests > len(self._watches):
+        if self._admission.requests.total > len(self._watches):
             self._sweep_alarm.set()
         elif self._callers:
             self._late_alarm.set()  # watches need no frequent checks

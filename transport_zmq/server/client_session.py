@@ -51,6 +51,7 @@ class Caller:
         connection: identifies the client; passed to `send`.
         answer_bytes: once this many bytes are queued, the client gets errors instead of results.
         descriptor: the client connection's file descriptor; -1 if unknown.
+        credential: the name of the client's token or key; empty for a member, and without encryption.
 
     Attributes:
         pending: the client's pending requests, by number; maintained by `admission.AdmissionControl`.
@@ -67,9 +68,11 @@ class Caller:
         statistics: Statistics,
         answer_bytes: int,
         descriptor: int = -1,
+        credential: str = "",
     ) -> None:
         self.connection = connection
         self.descriptor = descriptor
+        self.credential = credential
         self.pending: dict[int, Pending] = {}
         self.pending_bytes = 0
         self.queued_bytes = 0
@@ -82,6 +85,11 @@ class Caller:
         self._queue: deque[bytes] = deque()
         self._sent_sizes: deque[int] = deque(maxlen=WAITING_FRAMES)  # sizes of frames that ZeroMQ may still hold
         self.stuck_since_s = 0.0
+
+    @property
+    def is_member(self) -> bool:
+        """Whether the requests come from a member's process, and not from a client's connection."""
+        return isinstance(self.connection, str)
 
     @property
     def idle(self) -> bool:

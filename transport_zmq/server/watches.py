@@ -16,6 +16,7 @@ from transport_zmq.refusal import TOO_MANY_REQUESTS
 from transport_zmq.statistics import Statistics
 from transport_zmq.wire.limits import ClientLimits
 
+from .admission import Pool
 from .client_session import Caller, Pending
 
 
@@ -27,6 +28,8 @@ class Watches:
         self._statistics = statistics
         self._waiting: dict[Pending, tuple[NodeActor, WaitFor]] = {}
         self._counts: Counter[Caller] = Counter()
+        self._of_members = 0
+        self._of_clients = Pool(limits.all_watches)
 
     def __len__(self) -> int:
         return len(self._waiting)
@@ -47,23 +50,33 @@ class Watches:
         if machine is not None and not callable(getattr(machine, "watcher", None)):
             raise NotWatchable(type(machine).__name__)
         limits = self._limits
-        for what, waiting, limit in (
-            ("watches of this client", self._counts[caller] + 1, limits.watches),
-            ("watches", len(self._waiting) + 1, limits.all_watches),
-        ):
+        if caller.is_member:
+            bounds = [("watches of embedded members", self._of_members + 1, limits.member_watches)]
+        else:
+            bounds = [("watches of this client", self._counts[caller] + 1, limits.watches)]
+            if not self._of_clients.has_room(caller.credential, 1):
+                bounds.append(("watches", self._of_clients.total + 1, limits.all_watches))
+        for what, waiting, limit in bounds:
             if waiting > limit:
                 self._statistics.refuse(TOO_MANY_REQUESTS, what, "a client")
                 raise PortOverloaded(what, waiting, limit)
 
     def begin(self, pending: Pending, actor: NodeActor, wait: WaitFor) -> None:
         self._waiting[pending] = (actor, wait)
-        self._counts[pending.caller] += 1
+        self._count(pending.caller, 1)
 
     def forget(self, pending: Pending) -> None:
         if self._waiting.pop(pending, None) is not None:
-            self._counts[pending.caller] -= 1
-            if not self._counts[pending.caller]:
-                del self._counts[pending.caller]
+            self._count(pending.caller, -1)
+
+    def _count(self, caller: Caller, change: int) -> None:
+        self._counts[caller] += change
+        if not self._counts[caller]:
+            del self._counts[caller]
+        if caller.is_member:
+            self._of_members += change
+        else:
+            self._of_clients.add(caller.credential, change)
 
     def stop(self, pending: Pending) -> None:
         """Cancel a watch at the node."""
@@ -75,5 +88,5 @@ class Watches:
         return list(self._waiting)
 
     def clear(self) -> None:
-        self._waiting.clear()
-        self._counts.clear()
+        for pending in self.all():
+            self.forget(pending)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import zmq
 
 from transport_zmq.refusal import UNKNOWN_KEY
-from transport_zmq.security.allow_list import CLIENT
+from transport_zmq.security.allow_list import READER
 from transport_zmq.security.tokens import CREDENTIAL_BYTES, MAGIC
 
 from .address import Address
@@ -45,7 +45,7 @@ class ClientListener(Listener):
         super().__init__(
             network,
             address,
-            CLIENT,
+            READER,
             frame_bytes,
             connections,
             self._dispatch,

@@ -16,6 +16,7 @@ import zmq
 from transport_zmq.statistics import QUEUE_FULL, UNCONNECTED
 
 from .address import Address
+from .inheritance import withhold_connection
 from .monitor import CONNECTED, DISCONNECTED, OPENED, REFUSED, Monitor
 from .network import Network
 from .watchdog import Watchdog, unanswered_ms
@@ -192,6 +193,7 @@ class Connection:
         self.is_opening = event == OPENED
         if event == OPENED:
             self._watchdog.watch(value)
+            withhold_connection(self, value, self.route.address.port)
             return
         if event == REFUSED:
             self._on_refused()

@@ -10,6 +10,7 @@ from actors.runtime.loop import Loop, Stop
 
 from .address import Address, Resolve
 from .binding import open_one
+from .inheritance import Port, withhold
 
 TURN_DATAGRAMS = 64  # datagrams to read before yielding to the event loop
 MAX_BYTES = 65_535  # no datagram is longer
@@ -40,6 +41,7 @@ class DatagramPort:
         self._loop = loop
         self._socket = open_one(address, resolve, lambda host: _bound(host, address.port))
         self.address = address._replace(port=self._socket.getsockname()[1])
+        withhold(self, Port(self._socket.getsockname()[0], self.address.port, socket.SOCK_DGRAM))
         self._unwatch: Stop = loop.watch(self._socket.fileno(), self._take)
 
     def send(self, datagram: bytes, place: Address) -> bool:
@@ -53,6 +55,7 @@ class DatagramPort:
     def close(self) -> None:
         self._unwatch()
         self._socket.close()
+        withhold(self)
 
     def _take(self) -> None:
         for _ in range(TURN_DATAGRAMS):

@@ -12,12 +12,13 @@ import zmq
 from actors.log import logger
 from transport_zmq.errors import CannotListen
 from transport_zmq.refusal import HANDSHAKE
-from transport_zmq.security.allow_list import CLIENT
+from transport_zmq.security.allow_list import READER
 
 from .address import Address
 from .alarm import Alarm
 from .binding import hosts_of
 from .inbound import Inbound
+from .inheritance import Port, withhold
 from .monitor import ACCEPTED, CONNECTED, DISCONNECTED, HANDSHAKE_FAILED, Monitor
 from .network import Network
 from .watchdog import unanswered_ms
@@ -88,6 +89,7 @@ class Listener:
             self._inbound.close()
             self._monitor.close()
             self._socket.close()
+            withhold(self)
 
     def keys_changed(self) -> None:
         """Close connections whose keys are no longer allowed. Call after reloading the key files.
@@ -127,7 +129,7 @@ class Listener:
         self._key = None if security is None else security.keys.public
         if security is not None:
             security.serve(socket, self._role)
-        takes_tokens = self._role == CLIENT and security is not None and security.verifier is not None
+        takes_tokens = self._role == READER and security is not None and security.verifier is not None
         self._monitor = Monitor(socket, ACCEPTED | CONNECTED | DISCONNECTED | HANDSHAKE_FAILED, self._on_event)
         self._inbound = Inbound(
             network.statistics,
@@ -162,7 +164,7 @@ class Listener:
 
     def _bind(self, address: Address) -> Address:
         """Bind every local IP address of the host, and return the address with the actual port."""
-        port, problems = address.port, []
+        port, problems, bound = address.port, [], []
         hosts = self._hosts
         for host in hosts:
             self._socket.set(zmq.IPV6, int(":" in host))
@@ -171,11 +173,14 @@ class Listener:
             except zmq.ZMQError as error:
                 problems.append(error)
             else:
-                port = int(self._socket.get_string(zmq.LAST_ENDPOINT).rpartition(":")[2])
+                name, _, number = self._socket.get_string(zmq.LAST_ENDPOINT).removeprefix("tcp://").rpartition(":")
+                port = int(number)
+                bound.append(Port(name.strip("[]"), port))
         taken = [error for error in problems if error.errno == errno.EADDRINUSE and address.port]
         if taken or len(problems) == len(hosts):
             problem = (taken or problems)[0]
             raise CannotListen(str(address), zmq.strerror(problem.errno or 0)) from problem
+        withhold(self, *bound)
         return address._replace(port=port)
 
     def _take(self) -> bool:
@@ -196,17 +201,13 @@ class Listener:
     def _take_one(self) -> int:
         """Read a frame and return its size; raise `zmq.Again` if there is none."""
         frame = self._socket.recv(NOBLOCK, copy=False)
-        if self._is_whole(frame):
-            self._on_frame(frame)
-        return len(frame)
-
-    def _is_whole(self, frame: zmq.Frame) -> bool:
-        """Return whether a frame is a complete message. Disconnect the sender of a multipart message."""
         begins, self._in_parts = not self._in_parts, frame.more
         self._inbound.count(frame)
         if begins and frame.more:
-            self._inbound.refuse_parts(frame)
-        return begins and not frame.more
+            self._inbound.refuse_parts(frame)  # disconnects the sender of a multipart message
+        elif begins:
+            self._on_frame(frame)
+        return len(frame)
 
     def _on_event(self, event: int, value: int) -> None:
         statistics = self._network.statistics

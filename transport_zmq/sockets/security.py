@@ -17,7 +17,7 @@ from zmq.utils import z85
 from actors.runtime.default_loop import GEVENT
 from actors.runtime.loop import Loop
 from transport_zmq.refusal import MECHANISM, REVOKED, ROLE, UNKNOWN_KEY, Refusal
-from transport_zmq.security.allow_list import CLIENT, PEER, AllowList, Grant
+from transport_zmq.security.allow_list import PEER, READER, AllowList, Grant
 from transport_zmq.security.keys import KeyPair
 from transport_zmq.security.secret import Secrets
 from transport_zmq.security.tokens import Token, TokenVerifier
@@ -170,7 +170,7 @@ class Authenticator:
         key = z85.encode(request[6]).decode()
         grant, verifier = self._security.grant(key), self._security.verifier
         if grant is None:
-            if verifier is not None and role == CLIENT and verifier.may_try(key):
+            if verifier is not None and role == READER and verifier.may_try(key):
                 return key
             raise Refusal(UNKNOWN_KEY, key if verifier is None else verifier.name_of(key))
         if not grant.may_act_as(role):

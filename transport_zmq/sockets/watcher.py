@@ -47,6 +47,7 @@ class Watcher:
     def __init__(
         self, socket: zmq.Socket[bytes], event: int, on_ready: Callable[[], bool], loop: Loop = GEVENT
     ) -> None:
+        self.active = False
         self._socket = socket
         self._event = int(event)
         self._on_ready = on_ready
@@ -61,30 +62,27 @@ class Watcher:
         self._event = int(event)
         self.schedule_check()
 
-    @property
-    def active(self) -> bool:
-        return self._unwatch is not None
-
     def start(self) -> None:
         """Start watching. A socket that is already ready triggers a call too."""
         if self._unwatch is None:
             # The descriptor signals every event by becoming readable.
             self._unwatch = self._loop.watch(int(self._socket.get(zmq.FD)), self._on_signal)
-            self._check_soon()
+            self.active = True
+            self.schedule_check()
 
     def stop(self) -> None:
         """Stop watching; must be called before the socket is closed."""
         if self._unwatch is not None:
             self._unwatch()
-            self._unwatch = None
+            self._unwatch, self.active = None, False
         if self._stop_next is not None:
             self._stop_next()
             self._stop_next = None
 
     def schedule_check(self) -> None:
         """Schedule a readiness check: a socket call outside `on_ready` may have consumed the edge-triggered signal."""
-        if self._unwatch is not None:
-            self._check_soon()
+        if self._unwatch is not None and self._stop_next is None:
+            self._stop_next = self._loop.call_soon(self._look)
 
     @property
     def is_ready(self) -> bool:
@@ -107,10 +105,6 @@ class Watcher:
         if is_first:
             self._was_single_frame = not is_ready
         return is_ready
-
-    def _check_soon(self) -> None:
-        if self._stop_next is None:
-            self._stop_next = self._loop.call_soon(self._look)
 
     def _look(self) -> None:
         self._stop_next = None

@@ -9,6 +9,9 @@ level. The body is big-endian:
     offset        4 bytes   of this part in the wrapped frame: an answer may exceed the frame size limit of the peers
     total         4 bytes   the size of the wrapped frame
     part
+
+From feature level 6 on, an answer that needs several frames travels as `NUMBERED_RESULTS`, whose body begins with the
+answer's number (8 bytes). So the parts of two answers are never joined, whichever frames are lost.
 """
 
 from __future__ import annotations
@@ -24,9 +27,12 @@ from .frame import Header
 
 CALLS = 6  # frame kinds; `probes` uses 5
 RESULTS = 7
+NUMBERED_RESULTS = 8
+NUMBERED_LEVEL = 6
 MAX_TOTAL_BYTES = 64 * 1024 * 1024  # the largest answer that a client accepts
 
 _HEAD = struct.Struct(">QQII")
+_NUMBER_BYTES = 8
 
 
 class Part(NamedTuple):
@@ -37,15 +43,20 @@ class Part(NamedTuple):
     offset: int
     total: int
     data: bytes
+    number: int = 0
 
 
-def frames_of(header: Header, stream: int, commit_index: int, wrapped: bytes, part_bytes: int) -> list[bytes]:
-    """Return the frames that carry a frame of the client protocol, in order.
+def frames_of(
+    header: Header, stream: int, commit_index: int, wrapped: bytes, part_bytes: int, number: int = 0
+) -> list[bytes]:
+    """Return the frames that carry a frame of the client protocol, in order. `number` is 0 below `NUMBERED_LEVEL`.
 
-    Parts do not say which frame they belong to. So the cuts depend on the content, within the room that the last part
-    leaves: after a loss, the end of another frame of the same size then has the wrong offset to complete this one.
+    Parts without a number do not say which frame they belong to. So the cuts depend on the content, within the space
+    that the last part leaves: after a loss, the end of another frame of the same size then has the wrong offset.
     """
     head, total = header.encode(), len(wrapped)
+    if number and total > part_bytes:
+        head = header._replace(kind=NUMBERED_RESULTS).encode() + number.to_bytes(_NUMBER_BYTES)
     shift = crc32(wrapped) % (-total % part_bytes + 1) if total > part_bytes else 0
     return [
         b"".join((head, _HEAD.pack(stream, commit_index, offset, total), wrapped[offset:end]))
@@ -54,11 +65,14 @@ def frames_of(header: Header, stream: int, commit_index: int, wrapped: bytes, pa
 
 
 def part_in(kind: int, body: memoryview) -> Part:
-    """Decode the untrusted body of a `CALLS` or `RESULTS` frame.
+    """Decode the untrusted body of a frame of calls or results.
 
     Raises:
         Refusal: the body is malformed. No other error is ever raised, whatever the bytes.
     """
+    number = 0
+    if kind == NUMBERED_RESULTS:
+        number, body = int.from_bytes(body[:_NUMBER_BYTES]), body[_NUMBER_BYTES:]
     if len(body) <= _HEAD.size:
         raise Refusal(TRUNCATED, "in a forwarded call")
     stream, commit_index, offset, total = _HEAD.unpack_from(body)
@@ -67,4 +81,4 @@ def part_in(kind: int, body: memoryview) -> Part:
         raise Refusal(TOO_LARGE, f"{total} bytes, at most {MAX_TOTAL_BYTES}")
     if offset + len(data) > total or (kind == CALLS and len(data) != total):
         raise Refusal(MALFORMED, "the size of a forwarded call does not match its header")
-    return Part(stream, commit_index, offset, total, data)
+    return Part(stream, commit_index, offset, total, data, number)

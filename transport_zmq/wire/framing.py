@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 from raft.messages import Message
 
 from .codec import END, MessagePacker
@@ -53,11 +51,12 @@ class Framer:
         """Clear the encoding cache at the end of a batch. The cache encodes an append once for all its receivers."""
         self._packer.forget()
 
-    def frames(self, receiver: str, messages: list[Message]) -> Iterator[bytes]:
-        """Yield the frames for these messages to a receiver, in order.
+    def frames(self, receiver: str, messages: list[Message]) -> list[bytes]:
+        """Return the frames for these messages to a receiver, in order.
 
         The caller must keep the messages alive until the next `forget`.
         """
+        frames = []
         pieces: list[bytes] = []
         size = items = 0
         signature = (0, 0)
@@ -65,14 +64,15 @@ class Framer:
             piece, count = self._packer.pack(message)
             signed = (message.cluster, message.incarnation)
             if pieces and (signed != signature or size + len(piece) > FULL_BYTES or items + count > FULL_ITEMS):
-                yield b"".join((self._header(receiver, *signature), *pieces, END))
+                frames.append(b"".join((self._header(receiver, *signature), *pieces, END)))
                 pieces, size, items = [], 0, 0
             signature = signed
             pieces.append(piece)
             size += len(piece)
             items += count
         if pieces:
-            yield b"".join((self._header(receiver, *signature), *pieces, END))
+            frames.append(b"".join((self._header(receiver, *signature), *pieces, END)))
+        return frames
 
     def _header(self, receiver: str, cluster: int, incarnation: int) -> bytes:
         known = (receiver, cluster, incarnation)

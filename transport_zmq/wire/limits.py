@@ -55,7 +55,8 @@ class ClientLimits:
             request after the first counts as `REQUEST_VALUES`. Decoding a frame blocks all other work, for up to 10 ms.
         requests: maximum number of pending requests of one client.
         request_bytes: maximum size of the pending requests of one client; a single request may exceed it.
-        all_requests, all_request_bytes: the same limits for all clients together; no request may exceed them.
+        all_requests, all_request_bytes: the same limits for all clients together, plus the reserve of a
+            `server.admission.Pool`.
         answer_bytes: once this many bytes of answers are queued for a client, it gets errors instead of results. After
             the same amount of errors, further answers are dropped.
         all_answer_bytes: once this many bytes are held for clients that are not reading, those that have been stalled
@@ -64,6 +65,8 @@ class ClientLimits:
         all_watches: the same limit for all clients together.
         clients: maximum number of clients with pending requests or answers.
         connections: maximum number of connected clients.
+        member_watches: maximum number of watches of all embedded members' processes together, which the two limits for
+            clients do not count. It is below `requests`, so that a process can still make the write that they wait for.
     """
 
     frame_bytes: int
@@ -79,6 +82,7 @@ class ClientLimits:
     all_watches: int = 1024
     clients: int = 4096
     connections: int = 4096
+    member_watches: int = 3072
 
     @classmethod
     def of(cls, config: Config) -> ClientLimits:

@@ -4,6 +4,9 @@ A *probe* has no messages and no address, and a nonce in place of the incarnatio
 it. An *answer* goes only to the sender of a probe, so those releases never receive one. An answer's body is a sequence
 of headers: the probe's header, then one header for each member whose address is forwarded. Both kinds of frame may be
 lost.
+
+A member that knows no leader also sends a probe with the nonce `LEADERLESS` when it connects. Its followers, if it had
+any, then know that it has restarted (E13). To earlier releases this is a probe like any other.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ from .frame import MAX_HEADER_BYTES, PEER, Header, split
 from .rows import END
 
 ANSWER = 5  # frame kind
+LEADERLESS = 2**64 - 1
 
 
 def probe(member: str, receiver: str, cluster: int, nonce: int) -> bytes:

@@ -77,6 +77,9 @@ class Quorate(dcs.AbstractDCS):
     # Reading
 
     def _load_cluster(self, path: str, loader: Callable[[str], T]) -> T:
+        # Every cycle begins here. Patroni's /liveness only checks that cycles run, so a failed member must end them.
+        if isinstance(self._store, Member) and (failure := self._store.failure):
+            raise PatroniFatalException(str(failure))
         with self._calling(f"read {path}"):
             return loader(path)
 

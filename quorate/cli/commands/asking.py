@@ -12,23 +12,19 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from functools import wraps
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
 from click.core import ParameterSource
 
 from actors.errors import StoreFull, Unavailable
 from actors.paths import with_home
-from actors.runtime.loop import Loop
-from actors.runtime.poll_loop import PollLoop
 from actors.text import one_line
-from quorate.cli.path_type import PathType
+from quorate.cli.options import PathType
+from quorate.cli.output import print_json_error
 from quorate.client import environment
-from quorate.client.client import Client
-from quorate.client.client_core import ClientCore
-from quorate.client.dispatch import Dispatcher, Runner
-from quorate.client.kv_json import as_key as as_key
-from quorate.client.kv_json import as_value as as_value
+from quorate.client.store.as_json import as_key as as_key
+from quorate.client.store.as_json import as_value as as_value
 from raft.errors import InvalidConfig, OutcomeUnknown, RaftError, UsageError
 from raft.machines.kv_commands import OutOfBounds
 from raft.storage.errors import StorageError
@@ -36,7 +32,10 @@ from transport_zmq.errors import BackupCutOff, TransportError
 from transport_zmq.security.keys import KeyPair
 from transport_zmq.security.secret import Secrets
 from transport_zmq.security.tokens import Token
-from transport_zmq.sockets.address import Resolve, look_up
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
+
 
 NO = 1  # the request succeeded, but the result is negative
 USAGE = 2  # the command line is wrong; click uses the same code
@@ -44,9 +43,6 @@ UNAVAILABLE = 3  # no node served the request in time; it had no effect
 UNKNOWN = 4  # the request may have taken effect, or may still do so
 REFUSED = 5  # the request was refused, and a retry would be refused too
 
-NO_DISCOVER = "quorate.no_discover"  # the flag's key in click's context, where `connected` reads it
-TOKEN_FILE = "quorate.token_file"
-SECRET_FILE = "quorate.secret_file"
 PREFIX = "QUORATE_"
 MEMBER_KEY_FILE = "QUORATE_KEY_FILE"
 SERVER_OPTIONS = ("endpoints", "token_file", "secret_file", "key_file", "server_key", "no_discover")
@@ -57,10 +53,8 @@ def asks(function: Callable[..., Any]) -> Callable[..., Any]:
     """Decorate a command with the client options, and pass it `client`, `timeout` and `as_json`."""
 
     @wraps(function)
-    def run(
-        endpoints: str, key_file: Path | None, server_key: tuple[str, ...], timeout: float, as_json: bool, **own: Any
-    ) -> None:
-        with connected(endpoints, key_file, server_key, as_json) as client:
+    def run(timeout: float, as_json: bool, **own: Any) -> None:
+        with connected(as_json) as client:
             function(client=client, timeout=timeout, as_json=as_json, **own)
 
     return with_client_options(run)
@@ -76,14 +70,12 @@ def asks_servers_or_mesh(
 
     def decorate(function: Callable[..., Any]) -> Callable[..., Any]:
         @wraps(function)
-        def run(
-            mesh: Path | None, endpoints: str, key_file: Path | None, server_key: tuple[str, ...], **own: Any
-        ) -> None:
+        def run(mesh: Path | None, **own: Any) -> None:
             as_json = own["as_json"]
-            if mesh is None or (_given_flags("endpoints") and not _given_flags("mesh")):
-                for flag in _given_flags(*mesh_only):
+            if mesh is None or (given_flags("endpoints") and not given_flags("mesh")):
+                for flag in given_flags(*mesh_only):
                     fail(UsageError(f"{flag} works only with a mesh of boards; add --mesh FILE"), as_json, USAGE)
-                opened: AbstractContextManager[Any] = connected(endpoints, key_file, server_key, as_json)
+                opened: AbstractContextManager[Any] = connected(as_json)
             else:
                 opened = _connected_to_mesh(mesh, servers_only, as_json)
             with opened as client:
@@ -99,9 +91,9 @@ def _connected_to_mesh(file: Path, unsupported: tuple[str, ...], as_json: bool) 
     from quorate.cli.mesh_client import MeshClient  # imported lazily: it loads asyncio and the boards' code
 
     try:
-        for flag in _given_flags(*SERVER_OPTIONS, *unsupported):
+        for flag in given_flags(*SERVER_OPTIONS, *unsupported):
             raise UsageError(f"{flag} works only with servers, not with a mesh of boards")
-        if environment.names_endpoints() and not _given_flags("mesh"):
+        if environment.names_endpoints() and not given_flags("mesh"):
             raise UsageError(f"{environment.MESH} and {environment.ENDPOINTS} are both set; give --mesh or --endpoints")
         with MeshClient.open(file, complain) as client:
             yield client
@@ -109,7 +101,7 @@ def _connected_to_mesh(file: Path, unsupported: tuple[str, ...], as_json: bool) 
         fail(error, as_json, USAGE if isinstance(error, UsageError) else None)
 
 
-def _given_flags(*names: str) -> list[str]:
+def given_flags(*names: str) -> list[str]:
     """Return the flags of those named parameters that are on the command line."""
     context = click.get_current_context()
     return [
@@ -141,26 +133,29 @@ def with_token_options(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 @contextmanager
-def connected(
-    endpoints: str, key_file: Path | None, server_key: tuple[str, ...], as_json: bool, **settings: Any
-) -> Iterator[Client]:
+def connected(as_json: bool, **settings: Any) -> Iterator[Client]:
     """Yield a client built from a command's options; on an error, print it and exit with the matching code."""
     if environment.mesh_file() and uses_default_endpoints():
         problem = f"{environment.MESH} is set, but this command works only with servers; give --endpoints"
         fail(UsageError(problem), as_json, USAGE)
-    kind = Client if "gevent" in sys.modules else _PlainClient
-    if click.get_current_context().meta.get(NO_DISCOVER):
+    # Imported here, so that --help and usage errors do not wait for them.
+    from quorate.cli.plain_client import PlainClient
+    from quorate.client.client import Client
+
+    kind = Client if "gevent" in sys.modules else PlainClient
+    if option_value("no_discover"):
         settings["discover"] = False
     try:
-        settings.update(credentials(key_file, server_key))
-        with kind(endpoints, **settings) as client:
+        settings.update(credentials())
+        with kind(option_value("endpoints"), **settings) as client:
             yield client
     except (RaftError, TransportError, OutOfBounds) as error:
         fail(error, as_json)
 
 
-def credentials(key_file: Path | None, server_key: tuple[str, ...]) -> dict[str, Any]:
+def credentials() -> dict[str, Any]:
     """Return a client's token or keys from a command's options, as keyword arguments."""
+    key_file, server_key = option_value("key_file"), option_value("server_key")
     has_token_flag = _has_token_flag()
     if not has_token_flag and bool(key_file) != bool(server_key):
         raise click.UsageError("--key-file (the client's key) and --server-key (the nodes' keys) must be used together")
@@ -186,22 +181,19 @@ def _own_member_key() -> KeyPair | None:
 
 def _has_token_flag() -> bool:
     """Whether --token-file or --secret-file is given, which overrides any keys in the environment."""
-    context = click.get_current_context()
-    names = ("token_file", "secret_file", "key_file")
-    given = [name for name in names if context.get_parameter_source(name) is ParameterSource.COMMANDLINE]
+    given = given_flags("token_file", "secret_file", "key_file")
     if len(given) > 1:
         raise click.UsageError("give only one of --token-file, --secret-file and --key-file")
-    return bool(given) and given != ["key_file"]
+    return bool(given) and given != ["--key-file"]
 
 
 def given_token() -> Token | None:
     """Return the token from --token-file, --secret-file or the environment; None if there is none."""
     _has_token_flag()  # rejects conflicting flags
-    meta = click.get_current_context().meta
-    if meta.get(TOKEN_FILE) is not None:
-        return Token.load(meta[TOKEN_FILE])
-    if meta.get(SECRET_FILE) is not None:
-        return Token.of_secret_holder(Secrets.load(meta[SECRET_FILE]))
+    if file := option_value("token_file"):
+        return Token.load(file)
+    if file := option_value("secret_file"):
+        return Token.of_secret_holder(Secrets.load(file))
     return environment.token()
 
 
@@ -245,13 +237,6 @@ def _decoded(key: str) -> bytes:
         raise click.UsageError(f"{key!r} is not valid base64, which --key-base64 requires") from None
 
 
-class _PlainClient(Client):
-    """A client without gevent, because importing gevent takes longer than a command takes to run."""
-
-    def _connect(self, new_core: Callable[[Loop, Resolve], ClientCore]) -> Dispatcher[ClientCore]:
-        return Dispatcher(Runner(new_core(PollLoop(), look_up)))
-
-
 def pause(seconds: float) -> None:
     """Sleep, cooperatively if gevent is loaded."""
     gevent: Any = sys.modules.get("gevent", time)
@@ -266,7 +251,7 @@ def fail(error: Exception, as_json: bool, code: int | None = None, /, **details:
     elif isinstance(error, StoreFull):
         text += ". Use `quorate delete --prefix KEY` or `quorate quota set SIZE`"
     if as_json:
-        click.echo(json.dumps({"ok": False, "error": type(error).__name__, "message": text, **details}))
+        print_json_error(type(error).__name__, text, **details)
     else:
         complain(text)
     sys.exit(code or _exit_code(error))
@@ -311,6 +296,20 @@ def _exit_code(error: Exception) -> int:
     return REFUSED
 
 
+def _connection_option(flag: str, **settings: Any) -> Callable[[Any], Any]:
+    """Return an option that the command does not receive, because only the connection needs it; see `option_value`."""
+
+    def keep(context: click.Context, option: click.Parameter, value: object) -> None:
+        context.meta[f"quorate.{option.name}"] = value
+
+    return click.option(flag, expose_value=False, callback=keep, **settings)
+
+
+def option_value(name: str) -> Any:
+    """Return the value of one of the `SERVER_OPTIONS`; None if the command lacks it."""
+    return click.get_current_context().meta.get(f"quorate.{name}")
+
+
 _MESH_OPTION = click.option(
     "--mesh",
     default=environment.mesh_file,
@@ -321,27 +320,23 @@ _MESH_OPTION = click.option(
 )
 
 _TOKEN_OPTIONS = (
-    click.option(
+    _connection_option(
         "--token-file",
         type=PathType(),
         metavar="FILE",
-        expose_value=False,
-        callback=lambda context, _, value: context.meta.update({TOKEN_FILE: value}),
         help="File with the client's token, for a cluster with a shared secret.  [or the token in QUORATE_TOKEN]",
     ),
-    click.option(
+    _connection_option(
         "--secret-file",
         type=PathType(),
         metavar="FILE",
-        expose_value=False,
-        callback=lambda context, _, value: context.meta.update({SECRET_FILE: value}),
         help="File with the members' secret, which acts as an admin token.  [QUORATE_SECRET_FILE, or the secret in "
         "QUORATE_SECRET]",
     ),
 )
 
 _OPTIONS = (
-    click.option(
+    _connection_option(
         "--endpoints",
         default=environment.endpoints,
         metavar="HOST:PORT,...",
@@ -349,14 +344,14 @@ _OPTIONS = (
         f"  [default: {environment.DEFAULT_ENDPOINTS}]",
     ),
     *_TOKEN_OPTIONS,
-    click.option(
+    _connection_option(
         "--key-file",
         default=environment.key_file,
         type=PathType(),
         metavar="FILE",
         help="The client's secret key, for a cluster with an allow-list.  [QUORATE_CLIENT_KEY_FILE]",
     ),
-    click.option(
+    _connection_option(
         "--server-key",
         default=environment.server_keys,
         multiple=True,
@@ -364,11 +359,9 @@ _OPTIONS = (
         help="The public key of the nodes: one for all nodes, or one for each endpoint, in the same order."
         "  [QUORATE_SERVER_KEY, separated by spaces]",
     ),
-    click.option(
+    _connection_option(
         "--no-discover",
         is_flag=True,
-        expose_value=False,
-        callback=lambda context, _, value: context.meta.update({NO_DISCOVER: value}),
         help="Connect only to --endpoints, even if the leader is not among them.",
     ),
     click.option(

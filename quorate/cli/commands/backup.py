@@ -7,13 +7,12 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 import click
-from click.core import ParameterSource
 
 from actors.storage.backup_file import BackupFile, FileIsThere, path_of
 from quorate.cli.commands.offline import FORCE, exit_on_error, machine_option, progress
 
-from .asking import connected, fail, with_client_options
-from .backup_io import backup_output, clean_up_on_signals, print_backup
+from .asking import connected, fail, given_flags, with_client_options
+from .offline import backup_output, clean_up_on_signals, print_backup
 
 CLIENT_OPTIONS = ("endpoints", "token_file", "secret_file", "key_file", "server_key", "timeout")
 
@@ -25,14 +24,7 @@ CLIENT_OPTIONS = ("endpoints", "token_file", "secret_file", "key_file", "server_
 @with_client_options
 @clean_up_on_signals()
 def command(
-    places: tuple[str, ...],
-    machine: Callable[[], Any] | None,
-    force: bool,
-    endpoints: str,
-    key_file: Path | None,
-    server_key: tuple[str, ...],
-    timeout: float,
-    as_json: bool,
+    places: tuple[str, ...], machine: Callable[[], Any] | None, force: bool, timeout: float, as_json: bool
 ) -> None:
     """Back up a running cluster, or the member whose data directory is DIRECTORY, to FILE.
 
@@ -78,7 +70,7 @@ def command(
         if directories:
             written = _from_directory(Path(directories[0]), file, machine, force)
         else:
-            with connected(endpoints, key_file, server_key, as_json) as client:
+            with connected(as_json) as client:
                 try:
                     written = client.cluster.backup(file, timeout, force=force)
                 except FileIsThere as error:
@@ -91,8 +83,7 @@ def command(
 
 def refuse_client_options(argument: str) -> None:
     """Raise a usage error if a command that reads files was given client options."""
-    context = click.get_current_context()
-    if any(context.get_parameter_source(option) is ParameterSource.COMMANDLINE for option in CLIENT_OPTIONS):
+    if given_flags(*CLIENT_OPTIONS):
         raise click.UsageError(f"--endpoints and the other client options cannot be used with {argument}")
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sys
 from dataclasses import asdict
 from functools import partial
 from pathlib import Path
@@ -16,14 +15,13 @@ from rich.table import Table
 from actors.lists import parts
 from quorate.cli.bench.run import BenchmarkFailed, Measured, cluster, measure
 from quorate.cli.console import plain_console
-from quorate.cli.number_range import NumberRange
-from quorate.cli.path_type import PathType
+from quorate.cli.options import JSON, NumberRange, PathType
 from quorate.daemon.local_daemons import signals_as_exceptions
 from transport_zmq.errors import InvalidAddress, TransportError
 from transport_zmq.security.tokens import Token
 from transport_zmq.sockets.address import Address
 
-from .asking import NO, complain, fail, given_token, with_token_options
+from .asking import NO, fail, given_token, with_token_options
 
 MAX_PIPELINE_DEPTH = 100_000
 _COLUMNS = ("outstanding", "operations/s", "p50 ms", "p99 ms", "failed")
@@ -58,7 +56,7 @@ def depths(context: click.Context, option: click.Parameter, text: str) -> list[i
 @click.option("--dir", "folder", type=PathType(exists=True, file_okay=False), metavar="DIR",
               help="Directory for the daemons' data, on the disk to measure.  "
                    "[default: the temporary directory]")  # fmt: skip
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+@JSON
 @signals_as_exceptions()
 def command(
     outstanding: list[int],
@@ -117,11 +115,7 @@ def command(
     except TransportError as error:  # the token or the secret cannot be used
         fail(error, as_json)
     except BenchmarkFailed as error:
-        if as_json:
-            click.echo(json.dumps({"ok": False, "error": type(error).__name__, "message": str(error)}))
-        else:
-            complain(error)
-        sys.exit(NO)
+        fail(error, as_json, NO)
     if as_json:
         click.echo(json.dumps(_as_object(found, reads, value_bytes, clients, seconds)))
     else:

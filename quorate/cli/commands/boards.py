@@ -13,7 +13,7 @@ from actors.storage.ownership import names_a_folder
 from actors.text import one_line
 from micro.espnow import SCHEME as RADIO
 from micro.espnow import address_of
-from quorate.cli.path_type import PathType
+from quorate.cli.options import PathType
 from quorate.daemon.errors import WRONG_SETTINGS
 from quorate.daemon.options import Unreadable, member_id
 from transport_zmq.errors import TransportError

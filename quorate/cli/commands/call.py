@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
-from pathlib import Path
 from typing import Any
 
 import click
@@ -13,7 +12,7 @@ from actors.client.deadline import Deadline
 from actors.errors import TookEffect
 from actors.runtime.loop import run
 from actors.text import one_line
-from quorate.client.client_core import AnyMachine
+from quorate.client.connections.remote import AnyMachine
 from quorate.typed.encoding import Misfit
 from quorate.typed.errors import Refused, UnknownCommand, WrongArgument
 from quorate.typed.json_calls import DescribedMachine, describe, error_name
@@ -40,22 +39,15 @@ class _Call(click.Command):
 )
 @with_client_options
 def command(
-    name: str | None,
-    words: tuple[str, ...],
-    arguments: str | None,
-    consistency: str,
-    endpoints: str,
-    key_file: Path | None,
-    server_key: tuple[str, ...],
-    timeout: float,
-    as_json: bool,
+    name: str | None, words: tuple[str, ...], arguments: str | None, consistency: str, timeout: float, as_json: bool
 ) -> None:
     """Call a command or query of a typed machine, and print its result as JSON.
 
     Without NAME, list the commands and queries. The members describe them, so the machine's class is not needed here.
+    With --json, their types are JSON Schemas.
 
     Give each ARGUMENT by position or as name=value. Strings and bytes are taken as typed; numbers, lists and records
-    are JSON. A command takes effect exactly once, even if it is sent again.
+    are JSON. A value that contains = needs its name. A command takes effect exactly once, even if it is sent again.
 
     \b
       quorate call submit wash priority=3
@@ -75,7 +67,7 @@ def command(
         given = None if arguments is None else json.loads(read_value(arguments))
     except (ValueError, RecursionError) as error:
         raise click.UsageError(f"--arguments is not valid JSON: {error}") from None
-    with connected(endpoints, key_file, server_key, as_json, machine=AnyMachine) as client:
+    with connected(as_json, machine=AnyMachine) as client:
         deadline = Deadline(timeout)
         machine = run(describe(client._async, timeout, consistency == STALE))
         if name is None:

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import sys
+from typing import TYPE_CHECKING
 
 import click
 
-from quorate.client.client import Client
-from quorate.client.kv_results import checked
-from raft.machines import kv_commands
-from raft.machines.kv import DONE
-
 from .asking import NO, as_key, as_line, as_typed, asks, read_value, tell, with_key
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
 
 
 @click.command("cas")
@@ -46,21 +45,16 @@ def command(
     if absent and keep_lease:
         raise click.UsageError("a key that does not exist has no lease to keep; remove --keep-lease or --absent")
     expected, value = None if absent else as_typed(values[0]), read_value(values[-1])
-    if keep_lease:
-        stored = client.cas(key, expected, value, timeout, keep_lease=True)
-        conflict = "" if stored else _conflict(expected, client.get(key, timeout))
-    else:
-        # Unlike `Client.cas`, the command's own result says what the key held.
-        result = checked(client.propose(kv_commands.cas(key, expected, value), timeout))
-        stored, conflict = result.outcome == DONE, _conflict(expected, result.value)
+    stored = client.cas(key, expected, value, timeout, keep_lease=keep_lease)
+    conflict = "" if stored or as_json else _conflict(client, key, expected, timeout)
     tell(as_json, {**as_key(key), "stored": stored}, "ok" if stored else f"not stored: {as_line(key)} {conflict}")
     if not stored:
         sys.exit(NO)
 
 
-def _conflict(expected: bytes | None, held: bytes | None) -> str:
+def _conflict(client: Client, key: bytes, expected: bytes | None, timeout: float) -> str:
     if expected is None:
         return "already exists"
-    if held is None:
+    if client.get(key, timeout) is None:
         return "does not exist; to create it, use --absent instead of EXPECTED"
     return "holds another value"

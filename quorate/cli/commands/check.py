@@ -16,7 +16,7 @@ from actors.storage.member_backup import backup_directory
 from actors.storage.new_cluster import MachineFailed
 from actors.storage.real_disk import DirectoryInUse, held
 from actors.text import one_line
-from quorate.cli.path_type import PathType
+from quorate.cli.options import PathType
 from quorate.typed import schema_file
 from quorate.typed.compatibility import Compatibility
 from quorate.typed.machine import Machine

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import json
+import sys
 from pathlib import Path
 from typing import Any
 
 import click
-from rich.table import Table
 
 from actors.text import one_line
+from quorate.cli.console import print_table
 from quorate.daemon.errors import SettingsError
 from quorate.daemon.options import BY_NAME, Unreadable
 from quorate.daemon.settings import SECRET, Given, settle
 
-from . import tables
-from .asking import complain
-from .settings_options import gathered, misspelt_variables, refuse, with_options
+from .asking import USAGE, complain
+from .settings_options import gathered, misspelt_variables, with_options
 
 
 @click.group("config")
@@ -59,7 +59,8 @@ def show(as_json: bool, **flags: Any) -> None:
     try:
         settle(given)
     except SettingsError as error:
-        refuse(error)
+        complain(error)  # under --json, the settings are the one object
+        sys.exit(USAGE)
 
 
 def _shown(name: str, given: Given) -> str | None:
@@ -76,9 +77,5 @@ def _shown(name: str, given: Given) -> str | None:
 
 
 def _print(given: dict[str, Given]) -> None:
-    table = Table()
-    for column in ("option", "value", "from"):
-        table.add_column(column, overflow="fold")
-    for name, what in given.items():
-        table.add_row(name, one_line(_shown(name, what) or "-"), one_line(what.source))
-    tables.console().print(table)
+    rows = [(name, one_line(_shown(name, what) or "-"), one_line(what.source)) for name, what in given.items()]
+    print_table(("option", "value", "from"), rows)

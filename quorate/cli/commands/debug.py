@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import json
 import sys
+from typing import TYPE_CHECKING
 
 import click
 
 from actors.text import one_line
-from quorate.client.client import Client
-from quorate.client.client_core import EndpointAnswer
 from quorate.daemon.options import LOG_LEVELS
 
 from .asking import NO, asks, complain, uses_default_endpoints
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
+    from quorate.client.links import EndpointAnswer
+
 
 _cluster = click.option(
     "--cluster", is_flag=True, help="Ask all members, not only --endpoints.  [default without --endpoints]"

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import sys
+from typing import TYPE_CHECKING
 
 import click
 
-from quorate.client.client import Client
-
 from .asking import NO, as_key, as_line, asks_servers_or_mesh, tell, with_key
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
 
 
 @click.command("delete")

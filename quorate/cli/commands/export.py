@@ -15,13 +15,12 @@ import click
 
 from actors.storage.backup_file import check_is_free
 from quorate.client.client import Client
-from quorate.client.kv_json import as_item
+from quorate.client.store.as_json import as_item
 from raft.machines.kv_ranges import after_prefix
 from raft.storage.snapshots import PART
 
 from .asking import as_typed, connected, tell, with_client_options
-from .backup_io import FILE_OR_DASH, clean_up_on_signals, is_stdout
-from .offline import FORCE, UNUSABLE, end, exit_on_error
+from .offline import FILE_OR_DASH, FORCE, UNUSABLE, clean_up_on_signals, end, exit_on_error, is_stdout
 
 
 @click.command("export")
@@ -30,16 +29,7 @@ from .offline import FORCE, UNUSABLE, end, exit_on_error
 @FORCE
 @with_client_options
 @clean_up_on_signals()
-def command(
-    file: str,
-    prefix: str,
-    force: bool,
-    endpoints: str,
-    key_file: Path | None,
-    server_key: tuple[str, ...],
-    timeout: float,
-    as_json: bool,
-) -> None:
+def command(file: str, prefix: str, force: bool, timeout: float, as_json: bool) -> None:
     """Write keys and values to FILE as JSON lines, for quorate import.
 
     Each line is one key, in key order, in the form of the items of quorate get --prefix --json. FILE appears only when
@@ -62,7 +52,7 @@ def command(
     """
     if file.endswith("/"):  # Path would drop the slash, and `export app/` would write every key to the file "app"
         raise click.UsageError(f"{file} is not a file name; to export the keys that begin with it, use --prefix")
-    with _output(file, force) as out, connected(endpoints, key_file, server_key, as_json) as client:
+    with _output(file, force) as out, connected(as_json) as client:
         count, first, last = _export(client, as_typed(prefix), out, timeout)
     when = f"at revision {first}"
     if last != first:

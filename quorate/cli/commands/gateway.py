@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
 import click
-from click.core import ParameterSource
 
 from actors.client.deadline import Deadline
-from quorate.cli.path_type import PathType
+from quorate.cli.options import PathType
 from quorate.client.settings import settings_from
 from quorate.daemon.errors import CANNOT_LISTEN, MissingLibrary
 from quorate.daemon.options import Unreadable, hosts
@@ -20,10 +20,19 @@ from transport_zmq.errors import CannotListen, InvalidAddress
 from transport_zmq.security.tokens import Token
 from transport_zmq.sockets.address import Address
 
-from .asking import NO_DISCOVER, credentials, with_connection_options
+from .asking import credentials, given_flags, option_value, with_connection_options
 from .settings_options import refuse
 
-LIBRARIES = ("fastapi", "uvicorn", "httptools", "uvloop")
+# The extra "gateway": each library's lowest version, and the first that is too new.
+LIBRARIES = {
+    "fastapi": ("0.168", "1"),
+    "httptools": ("0.7", "1"),
+    "pydantic": ("2.9", "3"),
+    "starlette": ("1.6", "2"),
+    "typing_extensions": ("4.13", "5"),
+    "uvicorn": ("0.58", "0.59"),
+    "uvloop": ("0.22", "1"),
+}
 
 _ORIGIN = re.compile(r"[a-z][a-z0-9+.-]*://([a-z0-9._-]+|\[[0-9a-f:.]+\])(:[0-9]{1,5})?")
 _DEFAULT_PORT = re.compile(r"^(http://.*):80$|^(https://.*):443$")
@@ -87,9 +96,6 @@ def command(
     require_token: bool,
     allow_host: tuple[str, ...],
     allow_origin: list[str],
-    endpoints: str,
-    key_file: Path | None,
-    server_key: tuple[str, ...],
     timeout: float,
 ) -> None:
     """Serve a cluster as HTTP and JSON.
@@ -121,24 +127,23 @@ def command(
             f"{listen} can be reached from other machines, which needs both TLS and tokens; "
             "give --tls-cert, --tls-key and --require-token, or listen on 127.0.0.1"
         )
-    for library in LIBRARIES:
-        if find_spec(library) is None:
-            refuse(MissingLibrary("the gateway", "gateway", library))
+    _check_libraries()
 
     # Imported here, so that --help is quick and works without the extra.
     from quorate.client.async_client import AsyncClient
-    from quorate.client.client_core import AnyMachine
+    from quorate.client.connections.remote import AnyMachine
     from quorate.daemon import logs
     from quorate.gateway import server
-    from quorate.gateway.tls import Certificate
+    from quorate.gateway.server import Certificate
 
+    endpoints = option_value("endpoints")
     try:
         Deadline(timeout)
-        own = _no_credentials() if require_token else credentials(key_file, server_key)
+        own = _no_credentials() if require_token else credentials()
         settings_from(endpoints, None, own.get("keys"), own.get("server_keys", ()), None, own.get("token"))
     except RaftError as error:
         refuse(error)
-    discover = not click.get_current_context().meta[NO_DISCOVER]
+    discover = not option_value("no_discover")
 
     def connect(token: Token | None) -> AsyncClient:
         identity: dict[str, Any] = own if token is None else {"token": token}
@@ -156,10 +161,26 @@ def command(
         log.close()
 
 
+def _check_libraries() -> None:
+    from importlib.metadata import PackageNotFoundError, version
+
+    for library, (lowest, beyond) in LIBRARIES.items():
+        if find_spec(library) is None:
+            refuse(MissingLibrary("the gateway", "gateway", library))
+        with suppress(PackageNotFoundError):  # a bundled program may have no metadata
+            if not _numbers(lowest) <= _numbers(found := version(library)) < _numbers(beyond):
+                refuse(
+                    f"the gateway needs {library} >={lowest},<{beyond}, but {found} is installed; "
+                    "run pip install 'quorate-raft[gateway]'"
+                )
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(number) for number in re.findall("[0-9]+", version)]
+
+
 def _no_credentials() -> dict[str, Any]:
     """Reject flags that would have no effect. Credentials in the environment may be meant for other commands."""
-    for name in ("token_file", "secret_file", "key_file", "server_key"):
-        if click.get_current_context().get_parameter_source(name) is ParameterSource.COMMANDLINE:
-            flag = "--" + name.replace("_", "-")
-            raise click.UsageError(f"with --require-token each request brings its own token; remove {flag}")
+    for flag in given_flags("token_file", "secret_file", "key_file", "server_key"):
+        raise click.UsageError(f"with --require-token each request brings its own token; remove {flag}")
     return {}

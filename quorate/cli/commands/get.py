@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from actors.text import lines
-from quorate.cli.path_type import PathType
-from quorate.client.client import Client
-from quorate.client.kv_json import as_item
+from quorate.cli.options import PathType
+from quorate.client.store.as_json import as_item
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 
 from .asking import NO, USAGE, as_key, as_line, as_value, asks_servers_or_mesh, complain, tell, with_key
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
+
 
 STDOUT = "-"
 

@@ -12,13 +12,13 @@ import click
 from actors.errors import Unavailable
 from actors.text_files import numbered_lines
 from quorate.client.client import Client
-from quorate.client.kv_json import key_in, value_in
+from quorate.client.store.as_json import key_in, value_in
 from raft.errors import NoEffect, OutcomeUnknown, RaftError
 from raft.machines import kv_commands
 from raft.machines.kv_transactions import MAX_PARTS
 
 from .asking import USAGE, asks, complain, fail, tell
-from .backup_io import FILE_OR_DASH
+from .offline import FILE_OR_DASH
 
 FIELDS = ("key", "key_base64", "value", "base64", "revision", "lease")
 MAX_LINE_LENGTH = 8 << 20  # fits the largest key and value, even if every byte is escaped as \u0000

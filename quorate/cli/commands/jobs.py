@@ -16,6 +16,8 @@ from contextlib import ExitStack, suppress
 from multiprocessing.connection import Pipe
 from typing import Any, NoReturn, Self
 
+import click
+
 from quorate.cli import supervisor
 from quorate.cli.supervisor import Outcome
 
@@ -230,3 +232,22 @@ def _cannot_run(program: str, number: int | None, as_json: bool) -> NoReturn:
         reason = f"it is not on PATH; for the file in this directory, write {'./' + program!r}"
     code = NOT_FOUND if number == errno.ENOENT else CANNOT_EXECUTE
     fail(CannotRun(f"cannot run {program!r}: {reason}"), as_json, code)
+
+
+class WithTrailingCommand(click.Command):
+    """A command whose last argument, `argv`, must follow `--`, so that a stray word is never executed.
+
+    A first argument that begins with a dash needs a `--` of its own: `watch -- -key -- COMMAND`.
+    """
+
+    unknown_option_hint = "Put -- before the command to run, and another before a name or key that begins with a dash."
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        rest = super().parse_args(ctx, list(args))
+        argv = ctx.params.get("argv")
+        if argv and not ctx.resilient_parsing:
+            if argv[0] == "--" and len(argv) > 1:
+                ctx.params["argv"] = argv[1:]
+            elif args[-len(argv) - 1] != "--":
+                ctx.fail(f"Got unexpected extra argument ({argv[0]}). To run a command, put -- directly before it.")
+        return rest

@@ -9,17 +9,16 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import click
-from rich.table import Table
 
 from actors.text import one_line
-from quorate.cli.path_type import PathType
+from quorate.cli.console import print_table
+from quorate.cli.options import JSON, PathType
 from transport_zmq.errors import InvalidAllowList, TransportError
 from transport_zmq.security.allow_list import CLIENT, PEER, ROLES, AllowList
 from transport_zmq.security.allow_list_file import allow as put_on_list
 from transport_zmq.security.allow_list_file import revoke as take_off_list
 from transport_zmq.security.keys import KeyPair, is_key, is_key_file
 
-from . import tables
 from .settings_options import refuse
 
 FILE = PathType(dir_okay=False)
@@ -37,6 +36,7 @@ def command() -> None:
 
     \b
       peer    a member; its name on the list is its id
+      reader  reads, watches and queries
       client  reads and writes
       admin   reads and writes, and changes the cluster
 
@@ -55,7 +55,7 @@ def command() -> None:
 
 @command.command()
 @click.argument("file", type=FILE)
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+@JSON
 def generate(file: Path, as_json: bool) -> None:
     """Create a key pair.
 
@@ -87,7 +87,7 @@ def generate(file: Path, as_json: bool) -> None:
 
 @command.command()
 @click.argument("file", type=FILE)
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+@JSON
 def show(file: Path, as_json: bool) -> None:
     """Show the public key in a key file, or an allow-list.
 
@@ -113,12 +113,7 @@ def show(file: Path, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps([{"name": name, "roles": roles, "public_key": key} for name, roles, key in rows]))
         return
-    table = Table()
-    for column in ("name", "roles", "public key"):
-        table.add_column(column, overflow="fold")
-    for name, roles, key in rows:
-        table.add_row(one_line(name), ", ".join(roles), key)
-    tables.console().print(table)
+    print_table(("name", "roles", "public key"), [(one_line(name), ", ".join(roles), key) for name, roles, key in rows])
 
 
 @command.command()

@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import sys
 import time
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
 
 from actors.errors import LeaseExpired, ResultNotKept, Unavailable
 from actors.runtime.loop import run
-from quorate.client import kv_operations
-from quorate.client.client import Client
-from quorate.client.kv_types import LeaseInfo
+from quorate.client.store.types import LeaseInfo
 from raft.errors import OutcomeUnknown
 from raft.machines.kv_transactions import MAX_NUMBER
 
 from .asking import NO, as_key, as_line, asks, complain, pause, tell
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
+
 
 LEASE_ID = click.IntRange(1, MAX_NUMBER)
 MAX_INTERVAL_S = 10.0  # between renewals, so that keep-alive soon notices that a long lease was revoked
@@ -140,7 +142,9 @@ def _keep_renewing(client: Client, id: int, ttl: float, renewed_s: float, timeou
 
 
 def _renew(client: Client, id: int, timeout: float) -> float:
-    return run(kv_operations.renew(client._async, id, timeout))
+    from quorate.client.store import operations  # `put` imports this module, and --help needs no client
+
+    return run(operations.renew(client._async, id, timeout))
 
 
 def _as_object(lease: LeaseInfo) -> dict[str, Any]:

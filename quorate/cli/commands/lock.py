@@ -12,7 +12,7 @@ import gevent
 import gevent.select
 
 from actors.errors import Unavailable
-from quorate.cli.number_range import NumberRange
+from quorate.cli.options import NumberRange
 from quorate.cli.supervisor import POLL_S, Outcome, now_s
 from quorate.client.client import Client
 from quorate.recipes.callers import this_thread
@@ -22,8 +22,7 @@ from quorate.recipes.wait_queue import TTL_S
 from raft.errors import OutcomeUnknown, RaftError
 
 from .asking import UNAVAILABLE, as_line, as_typed, asks, fail
-from .jobs import Job, Signals, exit_with, require_executable
-from .trailing_command import WithTrailingCommand
+from .jobs import Job, Signals, WithTrailingCommand, exit_with, require_executable
 
 NOT_ACQUIRED = 75  # EX_TEMPFAIL; few programs use this code or the next
 LOST = 76
@@ -80,6 +79,12 @@ def command(
 
     If the lock is lost, or this process is killed or stays stopped, the group gets SIGTERM and then SIGKILL, before
     the lease can expire. --timeout applies to reaching the cluster and to releasing the lock.
+
+    SIGKILL follows SIGTERM after a grace period: a fifth of --ttl, at most 5 seconds. In an outage, it comes a tenth
+    of --ttl before the lease can expire. Processes left running get one grace period before SIGTERM. If somebody
+    breaks the lock, the next holder may start before COMMAND has ended.
+
+    The forwarded signals are HUP, INT, QUIT, TERM, USR1 and USR2. COMMAND can read the terminal, and Ctrl-Z works.
 
     \b
       quorate lock nightly -- ./backup.sh

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
-from rich.table import Table
 
 from actors.errors import Unavailable
 from actors.text import one_line
-from quorate.client.client import Client
+from quorate.cli.console import print_table
 from raft.errors import InvalidChange
 
-from . import tables
-from .asking import asks, tell
+from .asking import asks, option_value, tell
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
+
 
 _AT_NEW_NODE = "check that it is running with this --client-listen and, if keys are used, that --node-key is its key"
 LIST_TIMEOUT_S = 2.0  # timeout for listing the members before adding or removing one
@@ -61,14 +63,12 @@ def list_members(client: Client, timeout: float, as_json: bool) -> None:
     if as_json:
         tell(as_json, {"members": members}, "")
         return
-    table = Table()
-    for column in ("member", "role", "leads", "priority", "address"):
-        table.add_column(column, overflow="fold")
+    rows = []
     for member in members:
         part = f"{member['part']}, witness" if member["witness"] else member["part"]
         leads = "leads" if member["leads"] else ""
-        table.add_row(one_line(member["id"]), part, leads, str(member["priority"]), one_line(member["address"] or "-"))
-    tables.console().print(table)
+        rows.append((one_line(member["id"]), part, leads, str(member["priority"]), one_line(member["address"] or "-")))
+    print_table(("member", "role", "leads", "priority", "address"), rows)
 
 
 @command.command()
@@ -115,7 +115,7 @@ def add(
       quorate member add n4 --client-endpoint db4:7201
     """
     if client_endpoint is not None:
-        if node_key is None and click.get_current_context().params["key_file"] is not None:
+        if node_key is None and option_value("key_file") is not None:
             raise click.UsageError(f"give --node-key, the public key of {id}, as printed by quorate keys show")
         joining = _status_of(client, client_endpoint, node_key, id, timeout)
         _check_node_version(client, min(timeout, LIST_TIMEOUT_S), joining)

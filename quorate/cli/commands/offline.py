@@ -3,21 +3,25 @@
 from __future__ import annotations
 
 import json
+import os
+import signal
 import sys
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stdout
 from pathlib import Path
-from typing import Any, NoReturn, TypeVar
+from typing import Any, BinaryIO, NoReturn, TypeVar
 
 import click
 
 from actors.lists import parts
 from actors.machine import import_machine
-from actors.storage.backup_file import DamagedBackup, FileIsThere
+from actors.storage.backup_file import BackupFile, DamagedBackup, FileIsThere
 from actors.storage.real_disk import DirectoryInUse, ReadableDirectory
 from actors.text import one_line
+from quorate.cli.options import PathType
 from quorate.cli.output import PIPE_CLOSED as PIPE_CLOSED
-from quorate.cli.path_type import PathType
+from quorate.cli.output import exit_with_error
 from raft.errors import FatalError, InvalidConfig, ProgramTooOld
 from raft.members.recovery import SKIPPED
 from raft.snapshot import Snapshot
@@ -35,7 +39,6 @@ Command = TypeVar("Command", bound=Callable[..., Any])
 DIRECTORY = PathType()
 FILE = PathType(dir_okay=False)
 FORCE = click.option("--force", is_flag=True, help="Replace FILE if it exists.")
-JSON = click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
 GAP = click.option(
     "--gap",
     type=int,
@@ -45,6 +48,9 @@ GAP = click.option(
     f"[default and minimum: {SKIPPED:,}]",
 )
 HELP_ON_MACHINES = "as in --machine actors:KeyValue, or --machine my_module:MyMachine"
+
+# A string, because `Path("./-")`, the way to name a file called "-", equals `Path("-")`.
+FILE_OR_DASH = PathType(str, dir_okay=False, allow_dash=True)
 
 
 def imported_machine(context: click.Context, option: click.Parameter, name: str | None) -> Callable[[], Any] | None:
@@ -165,8 +171,7 @@ def _no_data_directory(directory: Path, error: Exception) -> str:
 
 def end(code: int, problem: str) -> NoReturn:
     """Print an error and exit."""
-    say(f"quorate: {problem}")
-    sys.exit(code)
+    exit_with_error(problem, code)
 
 
 # Output
@@ -206,3 +211,68 @@ def progress(what: str) -> Iterator[Callable[[int, int], Any]]:
                 bar.update(task, completed=done, total=of)
 
         yield told
+
+
+# Shared code for the commands that read or write backups: `-` for the standard streams, and cleanup on signals.
+
+
+def backup_input(name: str) -> Path | BinaryIO:
+    """Return the path of a backup to read, or standard input for "-"."""
+    if name != "-":
+        return Path(name)
+    if sys.stdin is None or sys.stdin.isatty():
+        end(UNUSABLE, "standard input is a terminal or closed; pipe a backup into it, or name a file")
+    return sys.stdin.buffer
+
+
+@contextmanager
+def backup_output(name: str) -> Iterator[Path | BinaryIO]:
+    """Yield the path of a backup to write, or standard output for "-"; everything printed then goes to stderr."""
+    if name != "-":
+        if is_stdout(name):  # with --force, the backup would replace a link such as /dev/stdout
+            end(UNUSABLE, f"{name} is standard output; give - as the file to write the backup there")
+        yield Path(name)
+        return
+    if sys.stdout is None or sys.stdout.isatty():
+        end(UNUSABLE, "standard output is a terminal or closed; redirect it to a pipe or a file, or name a file")
+    # Bypass the buffer: at exit Python would flush it, and block or fail if the pipe is full or broken.
+    stream = getattr(sys.stdout.buffer, "raw", sys.stdout.buffer)
+    with redirect_stdout(sys.stderr):
+        yield stream
+
+
+def is_stdout(name: str) -> bool:
+    """Whether a path leads to the same file as standard output."""
+    try:
+        return sys.stdout is not None and os.path.samestat(os.stat(name), os.fstat(sys.stdout.fileno()))
+    except (OSError, ValueError):  # there is no such file, or stdout has no descriptor
+        return False
+
+
+@contextmanager
+def clean_up_on_signals() -> Iterator[None]:
+    """Turn SIGTERM and SIGHUP into `SystemExit`, so that temporary files are deleted as they are after Ctrl-C."""
+    is_main = threading.current_thread() is threading.main_thread()
+    # A signal that is ignored, as SIGHUP is under nohup, stays ignored.
+    numbers = [each for each in (signal.SIGTERM, signal.SIGHUP) if is_main and signal.getsignal(each) == signal.SIG_DFL]
+
+    def stop(number: int, _frame: object) -> NoReturn:
+        for each in numbers:
+            signal.signal(each, lambda *_: None)  # a second signal must not interrupt the cleanup
+        sys.exit(128 + number)
+
+    try:
+        for each in numbers:
+            signal.signal(each, stop)
+        yield
+    finally:
+        for each in numbers:
+            signal.signal(each, signal.SIG_DFL)
+
+
+def print_backup(backup: BackupFile, as_json: bool, verdict: str = "") -> None:
+    """Print the details of a complete backup."""
+    if as_json:
+        click.echo(json.dumps({"ok": True, **backup.as_object()}))
+    else:
+        say(f"{backup.file}: {verdict}entry {backup.snapshot.index:,}, {backup.size_bytes:,} bytes")

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import sys
+from typing import TYPE_CHECKING
 
 import click
 
 from actors.errors import LeaseExpired
-from quorate.client.client import Client
-from quorate.client.kv_json import Json
+from quorate.client.store.as_json import Json
 
 from .asking import NO, as_key, asks_servers_or_mesh, read_value, tell, with_key
 from .lease import LEASE_ID, missing
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
 
 
 @click.command("put")

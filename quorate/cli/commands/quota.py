@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import asdict
+from typing import TYPE_CHECKING
 
 import click
 
-from quorate.client.client import Client
-
 from .asking import asks, tell
 from .sizes import format_size, parse_size
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
+
 
 NONE = "none"
 MIN_BYTES = 1024  # anything less is a forgotten unit, and would refuse every write

@@ -14,14 +14,14 @@ from actors.storage.member_backup import stored_by
 from actors.storage.real_disk import held
 from actors.storage.survivor import check_place, recover
 from actors.text import one_line
+from quorate.cli.options import JSON
 from raft.snapshot import Snapshot
 
-from .backup_io import clean_up_on_signals
 from .offline import (
     DIRECTORY,
     GAP,
-    JSON,
     UNUSABLE,
+    clean_up_on_signals,
     end,
     exit_on_error,
     machine_option,

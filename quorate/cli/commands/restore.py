@@ -10,9 +10,20 @@ import click
 
 from actors.storage.backup_file import path_of
 from actors.storage.bootstrap import restore
+from quorate.cli.options import JSON
 
-from .backup_io import FILE_OR_DASH, backup_input, clean_up_on_signals
-from .offline import DIRECTORY, GAP, JSON, exit_on_error, machine_option, members_option, print_cluster, progress
+from .offline import (
+    DIRECTORY,
+    FILE_OR_DASH,
+    GAP,
+    backup_input,
+    clean_up_on_signals,
+    exit_on_error,
+    machine_option,
+    members_option,
+    print_cluster,
+    progress,
+)
 
 
 @click.command("restore", short_help="Create a new cluster from a backup.")

@@ -6,10 +6,9 @@ from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from actors.machine import make_machine, takes_snapshots, with_sessions
-from actors.storage.new_cluster import MachineFailed
-from actors.storage.store_section import Saved
-from quorate.client.kv_json import as_item
-from quorate.client.kv_types import Item
+from actors.storage.new_cluster import MachineFailed, Saved
+from quorate.client.store.as_json import as_item
+from quorate.client.store.types import Item
 from raft.errors import InvalidConfig
 from raft.machines import kv_leases, kv_ranges, sections, side_store
 from raft.machines.chunks import chunks_of

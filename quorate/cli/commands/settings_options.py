@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
 import click
 from click.shell_completion import CompletionItem
 
-from actors.text import one_line
+from quorate.cli.output import exit_with_error
 from quorate.client.environment import VARIABLES
 from quorate.daemon.errors import WRONG_SETTINGS, SettingsError, variable
-from quorate.daemon.options import LOG_FORMATS, LOG_LEVELS, OPTIONS, Option, flag
+from quorate.daemon.options import LOG_FORMATS, LOG_LEVELS, OPTIONS, Option, flag, flag_or_auto
 from quorate.daemon.settings import Given, gather
 
 from .asking import misspelt
@@ -37,6 +36,8 @@ def with_options(function: Callable[..., Any]) -> Callable[..., Any]:
 
 def gathered(flags: dict[str, Any]) -> dict[str, Given]:
     """Return each option's raw value and source; exit with an error if the settings file cannot be read."""
+    if flags.pop("no_join", None):
+        flags["join"] = False
     texts = {name.replace("_", "-"): _text(value) for name, value in flags.items() if value is not None}
     try:
         return gather(texts, os.environ)
@@ -51,8 +52,7 @@ def misspelt_variables() -> Iterator[str]:
 
 def refuse(problem: object, code: int = WRONG_SETTINGS) -> NoReturn:
     """Print the problem as one line on stderr and exit."""
-    click.echo(f"quorate: {one_line(problem)}", err=True)
-    sys.exit(code)
+    exit_with_error(problem, code)
 
 
 def _text(value: Any) -> str:
@@ -64,6 +64,10 @@ def _option(option: Option) -> Callable[[Callable[..., Any]], Callable[..., Any]
     help = f"{option.help}  [{variable(option.name)}{default}]"
     if option.read is flag:
         return click.option(f"--{option.name}/--no-{option.name}", default=None, help=help)
+    if option.read is flag_or_auto:
+        on = click.option(f"--{option.name}", is_flag=False, flag_value="true", metavar=option.metavar, help=help)
+        off = click.option(f"--no-{option.name}", is_flag=True, help=f"The same as --{option.name}=false.")
+        return lambda function: on(off(function))
     return click.option(f"--{option.name}", metavar=option.metavar, help=help, shell_complete=_completion(option))
 
 

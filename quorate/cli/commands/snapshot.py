@@ -13,18 +13,21 @@ from actors.storage.bootstrap import import_snapshot
 from actors.storage.ownership import check_is_vacant
 from actors.storage.real_disk import ReadableDirectory, read_with_retries
 from actors.text import one_line
+from quorate.cli.options import JSON
 from raft.storage import snapshots
 from raft.storage.errors import DamagedStorage
 from raft.storage.identity import read_identity
 from raft.storage.snapshots import SnapshotFile
 
-from .backup_io import FILE_OR_DASH, backup_input, backup_output, clean_up_on_signals
 from .offline import (
     DAMAGED,
     DIRECTORY,
+    FILE_OR_DASH,
     FORCE,
-    JSON,
     UNUSABLE,
+    backup_input,
+    backup_output,
+    clean_up_on_signals,
     end,
     exit_on_error,
     exit_on_read_error,

@@ -14,10 +14,10 @@ import click
 
 from actors.storage.backup_file import DamagedBackup, opened_backup, path_of
 from actors.storage.member_backup import backup_directory
-from quorate.cli.path_type import PathType
+from quorate.cli.options import PathType
 from quorate.client.client import Client
-from quorate.client.client_core import AnyMachine
-from quorate.client.kv_json import as_value
+from quorate.client.connections.remote import AnyMachine
+from quorate.client.store.as_json import as_value
 from quorate.typed.description import DESCRIBE_STATE, FORMAT
 from quorate.typed.json_snapshots import is_typed, snapshot_as_json
 from quorate.typed.machine import Machine
@@ -26,8 +26,7 @@ from transport_zmq.errors import NotAnswerable
 
 from .asking import USAGE, connected, fail, with_client_options
 from .backup import refuse_client_options
-from .backup_io import backup_input
-from .offline import exit_on_error, machine_option
+from .offline import backup_input, exit_on_error, machine_option
 from .saved_state import reloaded, split, store_as_json
 
 Factory = Callable[[], Any]
@@ -44,16 +43,7 @@ class UnreadableState(Exception):
 @click.option("--only", type=click.Choice(["store", "machine"]), help="Print only this part of the state.")
 @machine_option("needed for a typed machine in SOURCE, and for a directory with commands after its latest snapshot")
 @with_client_options
-def command(
-    source: str | None,
-    only: str | None,
-    machine: Factory | None,
-    endpoints: str,
-    key_file: Path | None,
-    server_key: tuple[str, ...],
-    timeout: float,
-    as_json: bool,
-) -> None:
+def command(source: str | None, only: str | None, machine: Factory | None, timeout: float, as_json: bool) -> None:
     """Print the state of a running cluster, or of SOURCE, as one JSON object.
 
     SOURCE is a backup, a snapshot file, a member's data directory, or - for a backup on standard input. It is only
@@ -80,7 +70,7 @@ def command(
     """
     try:
         if source is None:
-            with connected(endpoints, key_file, server_key, as_json, machine=AnyMachine) as client:
+            with connected(as_json, machine=AnyMachine) as client:
                 state = _from_cluster(client, timeout, only, machine)
         else:
             refuse_client_options("SOURCE")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 from rich.box import SIMPLE
@@ -15,14 +15,17 @@ from rich.table import Table
 from rich.text import Text
 
 from actors.text import one_line
-from quorate.client.client import Client
-from quorate.client.client_core import EndpointStatus
+from quorate.cli.console import table_console
 from transport_zmq.errors import NotConnected
 from transport_zmq.sockets.address import is_board
 
-from . import tables
 from .asking import NO, asks_servers_or_mesh, pause, uses_default_endpoints
 from .sizes import format_size
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
+    from quorate.client.core import EndpointStatus
+
 
 EVERY_S = 1.0
 SESSION_WARNING_RATIO = 0.9  # warn when this fraction of the session limit is in use
@@ -48,7 +51,7 @@ def command(client: Client, timeout: float, as_json: bool, watch: bool, cluster:
       contact  time since the node was last known to be up to date
       disk     size of its data directory
 
-    Problems follow below the table, one per line. They include problems of members that were not asked, as far as the
+    Schedules and problems follow below the table, including those of members that were not asked, as far as the
     leader knows them. --watch with --json prints one object per second, one per line.
 
     \b
@@ -69,7 +72,7 @@ def command(client: Client, timeout: float, as_json: bool, watch: bool, cluster:
                 sys.exit(0 if _is_healthy(found, require_ready) else NO)
             sys.stdout.flush()
             pause(EVERY_S)
-    console = tables.console()
+    console = table_console()
     if not watch:
         found = _ask(client, timeout, cluster)
         console.print(_report(found, cluster))
@@ -133,7 +136,15 @@ def _report(found: list[EndpointStatus], cluster: bool) -> Group:
             Text.assemble((one_line(id), "bold"), ": leads, but was not asked; --cluster asks all members")
             for id in sorted(unasked)
         ]
-    return Group(table, *([""] if problems else []), *problems)
+    newest = max(nodes, key=lambda node: (bool(node.get("schedules")), node.get("applied_index", 0)), default={})
+    lines = [*map(_schedule, newest.get("schedules", ())), *problems]
+    return Group(table, *([""] if lines else []), *lines)
+
+
+def _schedule(each: dict[str, Any]) -> Text:
+    last = "never run" if each["last"] is None else f"last {each['last']}{' (failed)' * each['failed']}"
+    upcoming = f"{'running' if each['running'] else 'next'} {each['next']}"
+    return Text(one_line(f"schedule {each['name']} ({each['when']}): {last}, {upcoming}"))
 
 
 def _row(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str | Text]:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
-from quorate.cli.path_type import PathType
+from quorate.cli.options import PathType
 from quorate.client import environment
-from quorate.client.client import Client
 from raft.errors import InvalidConfig
 from transport_zmq.errors import TransportError
 from transport_zmq.security.allow_list import CLIENT
@@ -16,6 +16,9 @@ from transport_zmq.security.secret import Secrets
 from transport_zmq.security.tokens import TOKEN_ROLES, Token
 
 from .asking import asks, fail, tell
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
 
 
 @click.group("token")
@@ -47,7 +50,8 @@ def command() -> None:
     type=click.Choice(TOKEN_ROLES),
     default=CLIENT,
     show_default=True,
-    help="A client reads and writes; an admin also changes the cluster, takes backups and revokes tokens.",
+    help="A reader reads, watches and queries; a client also writes; an admin also changes the cluster, takes backups "
+    "and revokes tokens.",
 )
 @click.option(
     "--secret-file",

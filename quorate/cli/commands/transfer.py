@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 import click
 
-from quorate.client.client import Client
-
 from .asking import asks, tell
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
 
 
 @click.command("transfer")

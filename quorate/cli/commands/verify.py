@@ -9,9 +9,9 @@ import click
 
 from actors.storage.backup_file import path_of
 from actors.storage.bootstrap import verify_backup
+from quorate.cli.options import JSON
 
-from .backup_io import FILE_OR_DASH, backup_input, print_backup
-from .offline import JSON, exit_on_error, machine_option
+from .offline import FILE_OR_DASH, backup_input, exit_on_error, machine_option, print_backup
 
 
 @click.command("verify", short_help="Check a backup without restoring it.")

@@ -16,6 +16,7 @@ from actors.storage import skipped
 from actors.storage.real_disk import ReadableDirectory, read_with_retries
 from actors.text import one_line
 from quorate.cli.console import plain_console
+from quorate.cli.options import JSON
 from raft.entries import COMMAND, CONFIGURATION, NOOP
 from raft.storage.errors import REPLACE_MEMBER, DamagedStorage
 from raft.storage.identity import read_identity
@@ -44,7 +45,7 @@ def command() -> None:
 
 @command.command(short_help="Check that the log and the snapshots are intact.")
 @click.argument("directory", type=DIRECTORY)
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+@JSON
 def verify(directory: Path, as_json: bool) -> None:
     """Check everything that a node reads from DIRECTORY when it starts, and every snapshot.
 

@@ -6,17 +6,23 @@ import base64
 import json
 import signal
 import sys
+from collections.abc import Callable
+from contextlib import closing
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from quorate.cli.output import PIPE_CLOSED as PIPE_CLOSED
-from quorate.client.client import Client
-from quorate.client.kv_json import as_change
-from quorate.client.mirrors import Mirror
-from quorate.client.watches import Event, Watch
+from quorate.client.store.as_json import as_change
 
 from .asking import as_line, asks_servers_or_mesh, complain, with_key
-from .trailing_command import WithTrailingCommand
+from .jobs import WithTrailingCommand
+
+if TYPE_CHECKING:
+    from quorate.client.client import Client
+    from quorate.client.store.mirrors import Mirror
+    from quorate.client.store.watches import Event, Watch
+
 
 MAX_VARIABLE_BYTES = 32 * 1024  # well below the operating system's limit on one variable
 
@@ -38,7 +44,10 @@ MAX_VARIABLE_BYTES = 32 * 1024  # well below the operating system's limit on one
     help="Print the existing keys first; requires --prefix. If the watch falls behind, it prints the net changes "
     "instead of failing.",
 )
-@asks_servers_or_mesh(servers_only=("from_revision", "previous"))
+@click.option(
+    "--latest", is_flag=True, help="Begin with the current value, and skip values that are replaced while COMMAND runs."
+)
+@asks_servers_or_mesh(servers_only=("from_revision", "previous", "latest"))
 def command(
     client: Client,
     timeout: float,
@@ -49,6 +58,7 @@ def command(
     from_revision: int | None,
     previous: bool,
     initial: bool,
+    latest: bool,
 ) -> None:
     """Print each change of KEY, one per line, until Ctrl-C.
 
@@ -76,6 +86,8 @@ def command(
       quorate watch --prefix --initial config/
       quorate watch --json --previous color
       quorate watch --prefix config/ -- ./reload.sh
+      quorate watch --latest version -- ./deploy.sh
+      quorate watch -- -key-with-a-dash -- ./reload.sh
 
     \b
     Exit codes:
@@ -92,27 +104,34 @@ def command(
         raise click.UsageError("--previous requires --json")
     if initial and (not prefix or from_revision is not None):
         raise click.UsageError("--initial requires --prefix, and cannot be used with --from-revision")
+    if latest and (previous or from_revision is not None):
+        raise click.UsageError("--latest cannot be used with --previous or --from-revision")
+    from quorate.cli.changes import Backlog, latest_values  # imported lazily: --help need not load the client
+
     if argv:
         from .jobs import require_executable  # imported lazily: most watches run no command
 
         require_executable(argv[0], as_json)
     wanted = {"prefix": key} if prefix else {"key": key}
-    events: Mirror | Watch
-    if initial:
+    events: Mirror | Watch | closing[Any]
+    if latest and not prefix:
+        events = closing(latest_values(client, key, timeout))
+    elif initial or latest:
         events = client.mirror(key, timeout=timeout)
     else:
         events = client.watch(**wanted, from_revision=from_revision, previous=previous, timeout=timeout)
     with events as changes:
-        for event in changes:
+        backlog = Backlog(changes, latest)
+        for event in backlog:
             if argv:
                 stdin = f"{_as_json(event, previous)}\n".encode() if as_json else event.value or b""
-                _run(argv, event, stdin, as_json)
+                _run(argv, event, stdin, as_json, backlog.select)
             else:
                 click.echo(_as_json(event, previous) if as_json else _as_text(event))
                 sys.stdout.flush()
 
 
-def _run(argv: tuple[str, ...], event: Event, stdin: bytes, as_json: bool) -> None:
+def _run(argv: tuple[str, ...], event: Event, stdin: bytes, as_json: bool, wait: Callable[..., Any]) -> None:
     """Run the command for one change. Exit if that was interrupted, or if nobody reads its output any more."""
     from .jobs import Job, Signals, exit_with
 
@@ -124,7 +143,7 @@ def _run(argv: tuple[str, ...], event: Event, stdin: bytes, as_json: bool) -> No
         "QUORATE_WATCH_VALUE": _as_variable(event.value),
     }
     with Signals() as signals:
-        outcome = Job(argv, variables, signals, stdin=stdin).run(as_json)
+        outcome = Job(argv, variables, signals, stdin=stdin).run(as_json, wait)
     code = outcome.returncode
     if signals.caught:
         exit_with(-signals.caught[0])

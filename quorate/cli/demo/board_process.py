@@ -6,18 +6,25 @@ import ast
 import asyncio
 import json
 import os
+import shutil
 import socket
+import subprocess
 from pathlib import Path
 from typing import Any
 
+from raft.errors import PortableError
 from transport_zmq.security.mesh import BOARD_FILE, Mesh, NewMember
 from transport_zmq.sockets.address import BOARD
-
-from .micropython import PACKAGES
 
 LOCALHOST = "127.0.0.1"
 ANSWERS_WITHIN_S = 30.0
 REFUSED = "Refused: "  # see `micro.board.Refused`
+
+PACKAGES = Path(__file__).resolve().parents[3]  # the directory that contains `micro` and `raft`
+FETCHED = PACKAGES / ".micropython"  # where `tests/micropython/fetch` installs it
+OLDEST = (1, 25)
+ASK_VERSION = "import sys; print(sys.implementation.name, *sys.implementation.version[:2])"
+PROBE_TIMEOUT_S = 20.0
 
 
 class Refused(Exception):
@@ -112,3 +119,54 @@ def _free_ports(count: int) -> list[int]:
     for each in held:
         each.close()
     return ports
+
+
+# Finds a MicroPython interpreter for the board demo.
+
+
+class NoMicroPython(PortableError):
+    """No suitable MicroPython interpreter was found; the message says how to install one."""
+
+
+def find(given: str | None = None, fetched: Path = FETCHED) -> str:
+    """Return the absolute path of an interpreter.
+
+    Args:
+        given: the interpreter's path, or its name on PATH; None to search for one.
+        fetched: the checkout's own copy, used if there is none on PATH.
+
+    Raises:
+        NoMicroPython: the interpreter is missing, or cannot run boards.
+    """
+    found = shutil.which(given or "micropython")
+    if found is None and given is None:
+        found = next((str(run) for run in sorted(fetched.glob("*/run"))), None)
+    oldest = ".".join(map(str, OLDEST))
+    if found is None:
+        missing = "MicroPython was not found" if given is None else f"{given} is not an executable"
+        raise NoMicroPython(
+            f"{missing}; install version {oldest} or newer (on Debian 13: apt install micropython), "
+            "or give its path with --micropython PATH"
+        )
+    version = _version(found)
+    if version is None or version < OLDEST:
+        is_what = "not MicroPython" if version is None else f"MicroPython {'.'.join(map(str, version))}"
+        raise NoMicroPython(f"{found} is {is_what}; select version {oldest} or newer with --micropython PATH")
+    return os.path.abspath(found)  # each board has its own working directory
+
+
+def _version(program: str) -> tuple[int, ...] | None:
+    try:
+        ran = subprocess.run(
+            [program, "-c", ASK_VERSION],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=PROBE_TIMEOUT_S,
+            check=False,
+        )
+    except (OSError, subprocess.TimeoutExpired):
+        return None
+    name, *version = ran.stdout.split() or [""]
+    return tuple(map(int, version)) if ran.returncode == 0 and name == "micropython" else None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import signal
 import tempfile
 import time
 from collections.abc import Callable
@@ -15,7 +14,7 @@ from gevent.pool import Pool
 from rich.console import Console
 
 from quorate.client.client import Client
-from quorate.daemon.local_daemons import SIGNALLED, DaemonProcess, signals_as_exceptions, three
+from quorate.daemon.local_daemons import DaemonProcess, signals_as_exceptions, three
 from raft.errors import RaftError
 
 from .report import Report
@@ -24,7 +23,6 @@ WRITES = 200  # before the crash, and again after the killed member has restarte
 READERS = 32  # concurrent reads at the end
 TIMEOUT_S = 30.0  # a step that takes longer has failed
 STATUS_S = 1.0
-TERMINATED = SIGNALLED + signal.SIGTERM  # the exit code after SIGTERM
 
 
 @signals_as_exceptions()

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from quorate.cli.number_range import NumberRange
-from quorate.cli.path_type import PathType
+from quorate.cli.console import figures_table
+from quorate.cli.options import NumberRange, PathType
 
-from .numbers import Positive
+from .options import JSON, Positive
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -43,7 +43,7 @@ SHOWN_CHARACTERS = 48  # values in tables are truncated to this length
     show_default=True,
     help="Extra seconds by which a stale read may exceed its reported age: the travel time of a heartbeat.",
 )
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object as the last line.")
+@JSON
 def command(history: Path, model: str, seconds: float, allowance: float, as_json: bool) -> None:
     """Check whether a history of client operations is linearizable.
 
@@ -95,11 +95,8 @@ def command(history: Path, model: str, seconds: float, allowance: float, as_json
 
 
 def _print(console: Console, verdict: Verdict) -> None:
-    from rich.table import Table
 
-    table = Table(min_width=46)
-    table.add_column("")
-    table.add_column("", justify="right")
+    table = figures_table(None, "")
     word = {True: "yes", False: "no", None: "undecided"}[verdict.linearizable]
     style = {True: "green", False: "bold red", None: "yellow"}[verdict.linearizable]
     table.add_row("linearizable", word, style=style)

@@ -8,16 +8,16 @@ from pathlib import Path
 
 import click
 
-from quorate.cli.path_type import PathType
+from quorate.cli.options import PathType
 
-from .refusal import refuse
+from .options import JSON, refuse
 
 
 @click.command("convert")
 @click.argument("trace", type=PathType())
 @click.option("--to", "format", type=click.Choice(["etcd-tla"]), required=True, help="The target format.")
 @click.option("--output", "-o", type=PathType(dir_okay=False), required=True, help="File to write.")
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object as the last line.")
+@JSON
 def command(trace: Path, format: str, output: Path, as_json: bool) -> None:
     """Translate TRACE into the format of another tool.
 

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import click
 
-from quorate.cli.path_type import PathType
+from quorate.cli.options import PathType
 
-from .refusal import refuse
+from .options import JSON, refuse
 
 
 @click.command("explain")
@@ -21,7 +21,7 @@ from .refusal import refuse
     type=PathType(dir_okay=False),
     help="The page to write.  [default: beside the trace, ending in .html]",
 )
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object as the last line.")
+@JSON
 def command(trace: Path, output: Path | None, as_json: bool) -> None:
     """Draw TRACE as a space-time diagram, in one HTML file.
 

@@ -6,64 +6,54 @@ import json
 import os
 import signal
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from quorate.cli.path_type import PathType
+from quorate.cli.console import figures_table
+from quorate.cli.options import PathType
 
-from .numbers import Positive
-from .refusal import refuse
+from .options import JSON, Positive, refuse
 
 if TYPE_CHECKING:
     from transport_sim.explore.bounds import Bounds
     from transport_sim.explore.walk import Limits, Progress, Walk
 
 VIOLATED = 1
-UNUSABLE = 2
 INTERRUPTED = 130  # the shell's exit code for Ctrl-C
 TERMINATED = 143  # the shell's exit code for SIGTERM
 
 
+def _bound(flag: str, least: int, most: int, default: int, help: str) -> Callable[[Any], Any]:
+    return click.option(flag, type=click.IntRange(least, most), default=default, show_default=True, help=help)
+
+
 @click.command("explore")
-@click.option("--nodes", type=click.IntRange(1, 4), default=3, show_default=True, help="Members of the cluster.")
-@click.option("--max-terms", type=click.IntRange(1, 8), default=2, show_default=True, help="Maximum number of terms.")
-@click.option(
-    "--max-timeouts", type=click.IntRange(0, 16), default=3, show_default=True, help="Election timeouts that may fire."
-)
-@click.option(
-    "--max-heartbeats", type=click.IntRange(0, 16), default=1, show_default=True, help="Heartbeat timeouts of leaders."
-)
-@click.option("--max-commands", type=click.IntRange(0, 8), default=1, show_default=True, help="Commands proposed.")
-@click.option(
-    "--max-crashes",
-    type=click.IntRange(0, 8),
-    default=1,
-    show_default=True,
-    help="Crashes. A crashed node may restart from its durable state.",
-)
-@click.option(
+@_bound("--nodes", 1, 4, default=3, help="Members of the cluster.")
+@_bound("--max-terms", 1, 8, default=2, help="Maximum number of terms.")
+@_bound("--max-timeouts", 0, 16, default=3, help="Election timeouts that may fire.")
+@_bound("--max-heartbeats", 0, 16, default=1, help="Heartbeat timeouts of leaders.")
+@_bound("--max-commands", 0, 8, default=1, help="Commands proposed.")
+@_bound("--max-crashes", 0, 8, default=1, help="Crashes. A crashed node may restart from its durable state.")
+@_bound(
     "--max-drops",
-    type=click.IntRange(0, 8),
+    0,
+    8,
     default=0,
-    show_default=True,
     help="Messages removed from the network. With 0, every loss is still covered, as a message that never arrives; "
     "a higher number only adds states.",
 )
-@click.option(
-    "--max-duplicates", type=click.IntRange(0, 8), default=1, show_default=True, help="Messages delivered twice."
-)
-@click.option(
+@_bound("--max-duplicates", 0, 8, default=1, help="Messages delivered twice.")
+@_bound(
     "--past-terms",
-    type=click.IntRange(0, 3),
+    0,
+    3,
     default=0,
-    show_default=True,
     help="Besides empty disks, start from every disk state that this many earlier terms can produce.",
 )
-@click.option(
-    "--append-entries", type=click.IntRange(1, 8), default=2, show_default=True, help="Entries per append, at most."
-)
+@_bound("--append-entries", 1, 8, default=2, help="Entries per append, at most.")
 @click.option("--max-states", type=click.IntRange(min=1), help="Stop after this many states.  [default: no limit]")
 @click.option("--seconds", type=Positive(), help="Stop after this time.  [default: no limit]")
 @click.option(
@@ -81,7 +71,7 @@ TERMINATED = 143  # the shell's exit code for SIGTERM
     type=PathType(dir_okay=False),
     help="The file for the trace of a violation.  [default: violation.ndjson]",
 )
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object as the last line.")
+@JSON
 @click.pass_context
 def command(
     context: click.Context,
@@ -115,8 +105,7 @@ def command(
     from transport_sim.explore import checkpoint as checkpoints
     from transport_sim.explore import trace
     from transport_sim.explore.bounds import Bounds
-    from transport_sim.explore.shares import ShareFailed
-    from transport_sim.explore.walk import Limits, Walk
+    from transport_sim.explore.walk import Limits, ShareFailed, Walk
 
     ended_by: list[int] = []
     trace_file = output or Path("violation.ndjson")
@@ -216,15 +205,12 @@ def _as_object(bounds: Bounds, progress: Progress, trace_file: Path) -> dict[str
 
 
 def _print(found: dict[str, Any], checkpoint: Path | None) -> None:
-    from rich.table import Table
 
     from actors.text import lines
     from quorate.cli.console import plain_console
 
     console = plain_console(stderr=True)
-    table = Table(title="exploration", min_width=46)
-    table.add_column("")
-    table.add_column("total", justify="right")
+    table = figures_table("exploration", "total")
     for name in ("states", "transitions", "depth", "frontier", "elections", "committed", "states_per_second"):
         table.add_row(name.replace("_", " "), f"{found[name]:,}")
     table.add_row("complete", "yes" if found["complete"] else "no")

@@ -9,12 +9,10 @@ from pathlib import Path
 
 import click
 
-from quorate.cli.path_type import PathType
+from quorate.cli.options import PathType
 from transport_sim.faults.fault_profile import CLIMATES
 
-from .numbers import Positive
-from .refusal import refuse
-from .storage import storage_option
+from .options import JSON, Positive, fault_kinds, refuse, storage_option
 
 
 @click.command("replay")
@@ -31,7 +29,7 @@ from .storage import storage_option
     show_default=True,
     help="With --seed: see `quorate sim run`.",
 )
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object as the last line.")
+@JSON
 def command(
     trace: Path | None,
     seed: int | None,
@@ -55,7 +53,6 @@ def command(
     Exit codes: 0 the runs are equal, 1 they differ, 2 the trace cannot be read.
     """
     from actors.text import lines, one_line
-    from transport_sim.faults.kinds import parse_kinds
     from transport_sim.replay.replaying import Recipe, replay, replay_recipe
     from transport_sim.traces.reading import TraceError
 
@@ -66,10 +63,7 @@ def command(
             replayed = replay(trace)
         else:
             assert seed is not None
-            try:
-                kinds = parse_kinds(faults)
-            except ValueError as error:
-                raise click.BadParameter(str(error), param_hint="--faults") from None
+            kinds = fault_kinds(faults)
             replayed = replay_recipe(Recipe(seed, nodes, kinds, seconds, climate=climate, storage=storage))
     except TraceError as error:
         refuse("replay", error)

@@ -9,21 +9,25 @@ import sys
 from pathlib import Path
 
 import click
+from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-from quorate.cli.console import plain_console
-from quorate.cli.path_type import PathType
-from transport_sim.faults.kinds import format_kinds, parse_kinds
+from actors.text import lines
+from quorate.cli.console import figures_table, plain_console
+from quorate.cli.options import PathType
+from transport_sim.checks.cost import WHOLE
+from transport_sim.checks.situations import SITUATIONS
+from transport_sim.faults.kinds import format_kinds
+from transport_sim.simulation import COUNTED
 from transport_sim.soaking.runner import Plan, Summary, UnwritableHistory, run_seeds
-from transport_sim.traces.writing import UnwritableTrace
+from transport_sim.traces.recording import UnwritableTrace
 
-from .numbers import Positive
-from .refusal import refuse
-from .storage import storage_option
-from .summary import as_object, print_summary
+from .options import JSON, Positive, fault_kinds, refuse, storage_option
 
 TERMINATED = 143  # the shell's exit code for SIGTERM
 MIN_WIDTH_FOR_TOTALS = 100  # minimum terminal width for totals in the progress bar
+
+SHOWN_VIOLATIONS = 10
 
 
 @click.command("run")
@@ -65,7 +69,7 @@ MIN_WIDTH_FOR_TOTALS = 100  # minimum terminal width for totals in the progress 
     help="With --seed: record the operations of the clients in this file, for `check`.",
 )
 @click.option("--profile", is_flag=True, help="Measure the cost of each check. The runs are the same, but slower.")
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object as the last line.")
+@JSON
 def command(
     seed: int | None,
     seeds: int | None,
@@ -87,10 +91,7 @@ def command(
 
     Exit codes: 0 every promise held, 1 a promise was broken, 2 usage error, 130 interrupted.
     """
-    try:
-        kinds = parse_kinds(faults)
-    except ValueError as error:
-        raise click.BadParameter(str(error), param_hint="--faults") from None
+    kinds = fault_kinds(faults)
     if seed is not None and (seeds is not None or first_seed is not None):
         raise click.UsageError("--seed runs one seed; leave out --seeds and --first-seed, or use them without --seed")
     if trace is not None and seed is None:
@@ -151,3 +152,74 @@ class _Progress:
             f"{len(summary.violations)} violations"
         )
         self._bar.update(self._task, completed=summary.runs, seen=seen)
+
+
+# The summary that `quorate sim run` prints.
+
+
+def print_summary(summary: Summary, plan: Plan, replays: list[str]) -> None:
+    """Print a human-readable summary of all runs on stderr.
+
+    Args:
+        replays: for each violation, the command that reproduces it.
+    """
+    console = plain_console(stderr=True)
+    table = figures_table(f"seeds run: {summary.runs}, nodes: {plan.nodes}, faults: {plan.seconds:g} s each", "total")
+    table.add_row("events per second and core", f"{summary.events_per_second:,}")
+    for name in COUNTED:
+        table.add_row(name.replace("_", " "), f"{getattr(summary, name):,}")
+    table.add_section()
+    for kind, count in sorted(summary.faults.items()):
+        table.add_row(f"fault: {kind}", f"{count:,}")
+    table.add_section()
+    reached = [name for name in SITUATIONS if summary.situations[name]]
+    for name in reached:
+        table.add_row(f"situation: {name}", f"{summary.situations[name]:,}")
+    table.add_row("situations not reached (see --json)", str(len(SITUATIONS) - len(reached)))
+    table.add_section()
+    table.add_row("violations", f"{len(summary.violations):,}", style="bold red" if summary.violations else "green")
+    console.print(table)
+    if plan.profile:
+        _print_cost(summary, console)
+    console.print(f"digest {summary.digest}", style="dim")
+    for violation, replay in zip(summary.violations[:SHOWN_VIOLATIONS], replays, strict=False):
+        console.print(f"{violation.invariant} is broken with seed {violation.seed}:", style="bold red", end=" ")
+        console.print(lines(violation.message))
+        console.print(f"  replay: {replay}", soft_wrap=True)
+    if len(replays) > SHOWN_VIOLATIONS:
+        console.print(f"and {len(replays) - SHOWN_VIOLATIONS} more; --json lists them all")
+
+
+def _print_cost(summary: Summary, console: Console) -> None:
+    table = figures_table("cost of each check", "seconds", "share")
+    for part, cost in _costs(summary).items():
+        table.add_row(part, f"{cost['seconds']:.2f}", f"{cost['share']:.1%}")
+    console.print(table)
+
+
+def _costs(summary: Summary) -> dict[str, dict[str, float]]:
+    """Return the CPU seconds and share of each measured component, most expensive first."""
+    whole = summary.cost.get(WHOLE, 0.0)
+    parts = sorted(summary.cost.items(), key=lambda item: -item[1])
+    shares = {part: seconds / whole for part, seconds in parts}
+    return {
+        part: {"seconds": round(share * summary.busy_seconds, 3), "share": round(share, 4)}
+        for part, share in shares.items()
+    }
+
+
+def as_object(summary: Summary, replays: list[str]) -> dict[str, object]:
+    """Return the totals of all simulation runs as a JSON object."""
+    return {
+        "runs": summary.runs,
+        "violations": [
+            {"seed": v.seed, "invariant": v.invariant, "message": v.message, "replay": replay}
+            for v, replay in zip(summary.violations, replays, strict=True)
+        ],
+        "events_per_second": summary.events_per_second,
+        **{name: getattr(summary, name) for name in COUNTED},
+        "faults": dict(sorted(summary.faults.items())),
+        "situations": {name: summary.situations[name] for name in SITUATIONS},
+        **({"cost": _costs(summary)} if summary.cost else {}),
+        "digest": summary.digest,
+    }

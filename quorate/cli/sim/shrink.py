@@ -9,10 +9,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from quorate.cli.path_type import PathType
+from quorate.cli.options import PathType
 
-from .numbers import Positive
-from .refusal import refuse
+from .options import JSON, Positive, refuse
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -30,7 +29,7 @@ if TYPE_CHECKING:
     help="Time limit. The smallest run found by then is written.",
 )
 @click.option("--jobs", type=click.IntRange(1, 256), help="Parallel runs.  [default: one per core]")
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object as the last line.")
+@JSON
 def command(trace: Path, output: Path, seconds: float, jobs: int | None, as_json: bool) -> None:
     """Reduce the failing run in TRACE to the fewest members, faults and commands.
 
@@ -52,7 +51,7 @@ def command(trace: Path, output: Path, seconds: float, jobs: int | None, as_json
     from transport_sim.replay.replaying import Recipe
     from transport_sim.replay.shrinking import NothingToShrink, shrink
     from transport_sim.traces.reading import TraceError, opened
-    from transport_sim.traces.writing import UnwritableTrace, check_writable, trace_file
+    from transport_sim.traces.recording import UnwritableTrace, check_writable, trace_file
 
     console = plain_console(stderr=True)
     try:

@@ -16,11 +16,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from quorate.cli.path_type import PathType
+from quorate.cli.console import figures_table
+from quorate.cli.options import PathType
 
-from .numbers import Positive
-from .refusal import refuse
-from .storage import storage_option
+from .options import JSON, Positive, fault_kinds, refuse, storage_option
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -62,7 +61,7 @@ SHOWN_FAULTS = 8
     show_default=True,
     help="Wall-clock seconds after which a run is considered hung and fails.",
 )
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object as the last line.")
+@JSON
 def command(
     minutes: float | None,
     jobs: int | None,
@@ -91,15 +90,11 @@ def command(
     error or an unusable directory, 130 interrupted.
     """
     from quorate.cli.console import plain_console
-    from transport_sim.faults.kinds import parse_kinds
     from transport_sim.soaking.journal import SoakError
     from transport_sim.soaking.runner import Plan
     from transport_sim.soaking.soak import MAX_FAILURES, soak
 
-    try:
-        kinds = parse_kinds(faults)
-    except ValueError as error:
-        raise click.BadParameter(str(error), param_hint="--faults") from None
+    kinds = fault_kinds(faults)
     console = plain_console(stderr=True)
     display = _Display(console, state)
     interrupted = False
@@ -196,13 +191,10 @@ class _Display:
 
 
 def _table(progress: Progress, rate: float, running_s: float | None = None) -> Table:
-    from rich.table import Table
 
     summary = progress.summary
     plan = progress.plan
-    table = Table(title=f"soak of {plan.nodes} nodes, faults: {plan.seconds:g} s each", min_width=46)
-    table.add_column("")
-    table.add_column("total", justify="right")
+    table = figures_table(f"soak of {plan.nodes} nodes, faults: {plan.seconds:g} s each", "total")
     if running_s is not None:
         table.add_row("running for", _duration(running_s))
     table.add_row("elapsed", _duration(progress.elapsed_s))

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+import json
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -22,12 +23,24 @@ from actors.runtime.gevent_actor import GeventFuture
 from actors.supervision.node import NodeActor
 from raft.driver.requests import LINEARIZABLE, Propose, Read
 from raft.errors import OutcomeUnknown, ProposalRefused, ReadFailed
-from raft.machines.kv import KeyValue, Result
+from raft.machines import kv_commands
+from raft.machines.kv import CONFLICT, INVALID, KeyValue, Result
+from raft.machines.kv_commands import OutOfBounds
 from raft.machines.session_commands import plain
 from raft.machines.session_table import APPLIED, Reply
 
-from . import lin_kv
-from .envelope import CRASH, MALFORMED_REQUEST, NOT_SUPPORTED, TEMPORARILY_UNAVAILABLE, TIMEOUT, Envelope, Failure
+from .envelope import (
+    ABORT,
+    CRASH,
+    KEY_DOES_NOT_EXIST,
+    MALFORMED_REQUEST,
+    NOT_SUPPORTED,
+    PRECONDITION_FAILED,
+    TEMPORARILY_UNAVAILABLE,
+    TIMEOUT,
+    Envelope,
+    Failure,
+)
 
 FORWARD = "forward"
 FORWARDED = "forward_ok"
@@ -36,6 +49,11 @@ TIMEOUT_S = 4.0  # Maelstrom's clients give up after 5 s, and need a definite an
 MAX_PENDING_REQUESTS = 4096  # maximum number of concurrent requests
 
 Body = dict[str, Any]
+
+READ = "read"
+WRITE = "write"
+CAS = "cas"
+TYPES = (READ, WRITE, CAS)
 
 
 class _Refused(Exception):
@@ -105,11 +123,11 @@ class RequestHandler:
             except _Refused as refusal:
                 raise Failure(TEMPORARILY_UNAVAILABLE, str(refusal)) from None
             return {"type": FORWARDED, "result": base64.b64encode(encoded).decode()}
-        if body["type"] not in lin_kv.TYPES:
+        if body["type"] not in TYPES:
             raise Failure(NOT_SUPPORTED, f"unknown type {body['type']!r}; this node supports lin-kv, init and topology")
-        command = lin_kv.command_in(body)
-        ask = self._read if body["type"] == lin_kv.READ else self._execute_or_forward
-        return lin_kv.answer(body, self._asked(partial(ask, command, deadline), deadline))
+        command = command_in(body)
+        ask = self._read if body["type"] == READ else self._execute_or_forward
+        return answer(body, self._asked(partial(ask, command, deadline), deadline))
 
     def _asked(self, ask: Callable[[], Result], deadline: Deadline) -> Result:
         """Retry a request until it is accepted or the deadline passes."""
@@ -185,3 +203,56 @@ def _bytes_in(body: Body, field: str) -> bytes:
         return base64.b64decode(body[field], validate=True)
     except (KeyError, TypeError, ValueError, binascii.Error):
         raise _NoBytes(f"the field {field!r} is required, in base64") from None
+
+
+# The `lin-kv` workload: a linearizable map from JSON keys to JSON values, backed by the key-value store.
+
+
+def command_in(body: dict[str, Any]) -> bytes:
+    """Return the command for a request, or the query for a read.
+
+    Raises:
+        Failure: a field is missing, or too large.
+    """
+    try:
+        key = _encoded(body["key"])
+        if body["type"] == READ:
+            return kv_commands.get(key)
+        if body["type"] == WRITE:
+            return kv_commands.put(key, _encoded(body["value"]))
+        return kv_commands.cas(key, _encoded(body["from"]), _encoded(body["to"]))
+    except KeyError as missing:
+        raise Failure(MALFORMED_REQUEST, f"a {body['type']} request needs the field {missing.args[0]!r}") from None
+    except OutOfBounds as error:
+        raise Failure(MALFORMED_REQUEST, f"{error}, when encoded as JSON") from None
+    except RecursionError:
+        raise Failure(MALFORMED_REQUEST, "the request is nested too deeply") from None
+
+
+def answer(body: dict[str, Any], result: Result) -> dict[str, Any]:
+    """Return the response to a request that the store has executed.
+
+    Raises:
+        Failure: the key does not exist, or does not hold the expected value; nothing has changed.
+    """
+    kind = body["type"]
+    if result.outcome == INVALID:
+        raise Failure(ABORT, f"the store refused the request: {result.problem}")
+    if kind == READ:
+        if result.value is None:
+            raise _absent(body)
+        return {"type": "read_ok", "value": json.loads(result.value)}
+    if result.outcome == CONFLICT:
+        if result.value is None:
+            raise _absent(body)
+        raise Failure(PRECONDITION_FAILED, f"expected {body['from']!r}, but had {json.loads(result.value)!r}")
+    return {"type": f"{kind}_ok"}
+
+
+def _absent(body: dict[str, Any]) -> Failure:
+    return Failure(KEY_DOES_NOT_EXIST, f"there is no key {body['key']!r}")
+
+
+def _encoded(value: Any) -> bytes:
+    """Encode a JSON value canonically, so that equal values produce equal bytes."""
+    return json.dumps(value, sort_keys=True, separators=(",", ":")).encode()

@@ -6,33 +6,50 @@ Maelstrom is the network, so there are no ports. All messages are lines on stdin
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections import deque
+from collections.abc import Iterator, Mapping
+from pathlib import Path
 from typing import Any
 
 import gevent
 from gevent.event import Event
+from gevent.os import make_nonblocking, nb_read, nb_write
 
 from actors.log import logger, loguru_logger
 from actors.logging.process_log import ProcessLog
 from actors.runtime.gevent_actor import describe
+from actors.storage.ownership import names_a_folder
 from quorate.daemon import signals
-from quorate.daemon.errors import FAILED, STOPPED, UNUSABLE_DIRECTORY
+from quorate.daemon.errors import FAILED, STOPPED, UNUSABLE_DIRECTORY, ConflictingSettings, InvalidSetting
 from quorate.daemon.service import CannotStart, cannot_start
-from quorate.daemon.settings import Given
+from quorate.daemon.settings import DEFAULT, NOWHERE, Given, Settings, settle
 from raft.membership import MAX_ID_LENGTH, MAX_MEMBERS
 from raft.storage.errors import StorageError
 from transport_zmq.wire.limits import Limits
 
 from .envelope import MALFORMED_REQUEST, TEMPORARILY_UNAVAILABLE, Envelope, Failure, NoEnvelope, decode
-from .lines import Lines
 from .member import MaelstromMember
-from .settings import is_durable, member_settings
 
 INIT = "init"
 TOPOLOGY = "topology"
 UNNAMED = "unnamed"  # until Maelstrom assigns an id
 WAITING_BYTES = 64 * 1024 * 1024
 GROWTH = 2  # maximum expansion factor of a base64 frame in JSON, or of a JSON-escaped value
+
+MAELSTROM = "Maelstrom"
+USED = (
+    "data-dir",
+    "election-timeout-ms",
+    "heartbeat-interval-ms",
+    "snapshot-entries",
+    "snapshot-bytes",
+    "snapshot-tail-entries",
+    "stop-timeout-ms",
+    "log-level",
+    "log-format",
+)
+
+READ_BYTES = 64 * 1024
 
 
 class MaelstromService:
@@ -149,3 +166,119 @@ class MaelstromService:
 
 def _are_ids(values: list[object]) -> bool:
     return len(values) <= MAX_MEMBERS and all(isinstance(id, str) and 1 <= len(id) <= MAX_ID_LENGTH for id in values)
+
+
+# The settings of a Maelstrom member: the daemon's settings, minus addresses, keys and the member list.
+
+
+def member_settings(given: Mapping[str, Given], member: str) -> Settings:
+    """Return the settings of a member.
+
+    Args:
+        member: the id that Maelstrom has assigned.
+
+    Raises:
+        ConflictingSettings: an option is set that has no effect here.
+        SettingsError: a value is invalid.
+    """
+    for name, value in given.items():
+        if name not in USED and value.source not in (DEFAULT, NOWHERE):
+            raise ConflictingSettings(
+                ("maelstrom", name),
+                f"{name} is set ({value.source}), but has no effect with --maelstrom, where Maelstrom names the "
+                f"members and carries all messages; remove it (these options have an effect: {', '.join(USED)})",
+            )
+    if not names_a_folder(member):
+        raise InvalidSetting("name", member, "an id that can be the name of a directory", MAELSTROM)
+    folder = given["data-dir"].text
+    own = Given(str(Path(folder or ".") / member), given["data-dir"].source)
+    return settle({**given, "name": Given(member, MAELSTROM), "data-dir": own})
+
+
+def is_durable(given: Mapping[str, Given]) -> bool:
+    """Return whether members persist their state; otherwise the state is lost when they exit."""
+    return given["data-dir"].text is not None
+
+
+class Lines:
+    """Reads lines from one file descriptor and writes lines to another; both may be pipes, sockets or terminals.
+
+    Args:
+        longest_bytes: maximum length of a line that is read; longer ones are dropped, with rate-limited logging.
+        waiting_bytes: maximum size of the write queue; further lines are dropped, as a network would drop them.
+
+    Attributes:
+        dropped: number of dropped lines, in both directions.
+    """
+
+    def __init__(self, incoming: int, outgoing: int, longest_bytes: int, waiting_bytes: int) -> None:
+        self.dropped = 0
+        self._incoming = incoming
+        self._outgoing = outgoing
+        self._max_line_bytes = longest_bytes
+        self._waiting_bytes = waiting_bytes
+        self._waiting: deque[bytes] = deque()
+        self._size = 0
+        self._closing = False
+        self._some = Event()
+        make_nonblocking(incoming)
+        make_nonblocking(outgoing)
+        self._writer = gevent.spawn(self._write_all)
+
+    def read(self) -> Iterator[bytes]:
+        """Yield lines, without newlines, until EOF."""
+        rest = bytearray()
+        skips = False  # whether the next data belongs to a line that was too long
+        while data := nb_read(self._incoming, READ_BYTES):
+            *ends, beginning = data.split(b"\n")
+            for end in ends:
+                line = bytes(rest + end)
+                rest.clear()
+                if skips or len(line) > self._max_line_bytes:
+                    self._drop(f"a line of more than {self._max_line_bytes} bytes")
+                    skips = False
+                elif line:
+                    yield line
+            rest += beginning
+            if len(rest) > self._max_line_bytes:
+                rest.clear()
+                skips = True
+
+    def write(self, line: bytes) -> None:
+        """Queue a newline-terminated line for writing."""
+        if self._waiting and self._size + len(line) > self._waiting_bytes:
+            self._drop("a line because Maelstrom is not reading stdout")
+            return
+        self._waiting.append(line)
+        self._size += len(line)
+        self._some.set()
+
+    def close(self, timeout_s: float) -> None:
+        """Flush queued lines, up to the timeout, and make the descriptors blocking again."""
+        self._closing = True
+        self._some.set()
+        self._writer.join(timeout_s)
+        self._writer.kill()
+        os.set_blocking(self._incoming, True)
+        os.set_blocking(self._outgoing, True)
+
+    def _write_all(self) -> None:
+        try:
+            while self._waiting or not self._closing:
+                self._some.wait()
+                self._some.clear()
+                while self._waiting:
+                    self._write_line(self._waiting[0])
+                    self._size -= len(self._waiting.popleft())
+        except OSError as error:  # the reader is gone, so the input will end soon, too
+            logger.warning("cannot write to stdout: {}", error.strerror or error)
+
+    def _write_line(self, line: bytes) -> None:
+        left = memoryview(line)
+        while left:
+            left = left[nb_write(self._outgoing, left) :]
+
+    def _drop(self, what: str) -> None:
+        self.dropped += 1
+        if self.dropped & (self.dropped - 1) == 0:  # log only at powers of two
+            logger.warning("dropped {} ({} lines so far)", what, self.dropped)

@@ -7,7 +7,7 @@ import gevent
 from gevent.event import AsyncResult
 
 from quorate.daemon.maelstrom.envelope import Envelope, decode
-from quorate.daemon.maelstrom.lines import Lines
+from quorate.daemon.maelstrom.service import Lines
 from raft.config import Config
 from raft.messages import Append, Heartbeat
 from tests.support.daemons import quorate

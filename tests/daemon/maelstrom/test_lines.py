@@ -5,7 +5,7 @@ import os
 import gevent
 import pytest
 
-from quorate.daemon.maelstrom.lines import Lines
+from quorate.daemon.maelstrom.service import Lines
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from quorate.daemon.maelstrom.envelope import (
     TEMPORARILY_UNAVAILABLE,
     TIMEOUT,
 )
-from quorate.daemon.maelstrom.settings import member_settings
+from quorate.daemon.maelstrom.service import member_settings
 from quorate.daemon.settings import gather
 from tests.daemon.maelstrom.network import Maelstrom, T
 from tests.support.daemons import quorate

@@ -13,13 +13,10 @@ from transport_sim.explore import canonical, promises, together
 from transport_sim.explore.bounds import Bounds, InvalidBounds
 from transport_sim.explore.clone import clone, field_names
 from transport_sim.explore.history import Elected, History
-from transport_sim.explore.initial_states import initial_states
 from transport_sim.explore.member import Disk, Member, started
-from transport_sim.explore.space import Space, as_broken
-from transport_sim.explore.symmetry_hash import SymmetryHash
+from transport_sim.explore.partition import Visited, packed, unpacked
+from transport_sim.explore.space import Space, SymmetryHash, as_broken, initial_states
 from transport_sim.explore.turn import DURABLE, Turn, take_turn
-from transport_sim.explore.visited import Visited
-from transport_sim.explore.wire import packed, unpacked
 from transport_sim.explore.world import Worlds
 from transport_sim.world.checker_state import InvariantError
 

@@ -12,8 +12,7 @@ import pytest
 from tests.transport_sim.explore.worlds import ONE_COMMAND, PARTED_LOGS, THREE_NODES, TWO_NODES, TWO_TERMS
 from transport_sim.explore import checkpoint
 from transport_sim.explore.bounds import Bounds
-from transport_sim.explore.shares import ShareFailed, Shares
-from transport_sim.explore.walk import Limits, Walk
+from transport_sim.explore.walk import Limits, ShareFailed, Shares, Walk
 
 CHECKOUT = Path(__file__).resolve().parents[3]
 

@@ -9,7 +9,7 @@ from quorate.cli.sim.check import MODELS, command
 from tests.transport_sim.histories.executed import executed, with_stale_result
 from tests.transport_sim.histories.notation import history
 from transport_sim.histories import MODELS as KNOWN_MODELS
-from transport_sim.histories import checker, core, write_history
+from transport_sim.histories import checker, explanation, write_history
 
 GOOD = '0 put "a" 0-1\n1 get = "a" 2-3\n2 put "b" 2-?'
 BAD = '0 put "a" 0-1\n0 put "[b]" 2-3\n1 get = "a" 4-5'
@@ -69,7 +69,7 @@ def test_text_output_explains_the_violation(run):
 
 
 def test_text_output_says_when_the_explanation_is_incomplete(run, monkeypatch):
-    monkeypatch.setattr(core, "ALL_TRIES", 0)
+    monkeypatch.setattr(explanation, "ALL_TRIES", 0)
 
     told = run(with_stale_result(executed(1, "kv", 400)), "--model", "kv").stderr
 

@@ -7,10 +7,10 @@ import pytest
 
 from tests.transport_sim.histories.executed import executed, with_stale_result
 from tests.transport_sim.histories.notation import history
-from transport_sim.histories import check, checker, core
+from transport_sim.histories import check, checker
+from transport_sim.histories import explanation as explaining
 from transport_sim.histories.budget import Budget
-from transport_sim.histories.core import Core, weakened
-from transport_sim.histories.explanation import Explainer
+from transport_sim.histories.explanation import Core, Explainer, weakened
 from transport_sim.histories.models import problem_of
 from transport_sim.histories.search import Search
 
@@ -18,7 +18,7 @@ from transport_sim.histories.search import Search
 @pytest.fixture(autouse=True)
 def no_hurry(monkeypatch):
     """What is found does not depend on how busy this machine is."""
-    monkeypatch.setattr(core, "ALL_TRIES_S", math.inf)
+    monkeypatch.setattr(explaining, "ALL_TRIES_S", math.inf)
 
 
 def test_explanation_names_the_first_inconsistent_result_and_its_conflicts():
@@ -99,8 +99,8 @@ def counted(monkeypatch):
             budgets.append(self)
 
     monkeypatch.setattr(checker, "Budget", Counted)
-    monkeypatch.setattr(core, "Budget", Counted)
-    monkeypatch.setattr(core, "ALL_TRIES_S", math.inf)
+    monkeypatch.setattr(explaining, "Budget", Counted)
+    monkeypatch.setattr(explaining, "ALL_TRIES_S", math.inf)
     return budgets
 
 
@@ -139,7 +139,7 @@ def test_search_for_the_inconsistent_operation_stays_within_its_budget(stale, co
 
 @pytest.mark.extended
 def test_conflict_search_stays_within_its_budget(stale, counted, monkeypatch):
-    monkeypatch.setattr(core, "ALL_TRIES", 10_000)
+    monkeypatch.setattr(explaining, "ALL_TRIES", 10_000)
 
     explanation = check(stale, "kv").explanation
 
@@ -150,7 +150,7 @@ def test_conflict_search_stays_within_its_budget(stale, counted, monkeypatch):
 
 @pytest.mark.extended
 def test_conflict_search_continues_after_one_attempt_exceeds_its_budget(stale, counted, monkeypatch):
-    monkeypatch.setattr(core, "TRY", 5000)
+    monkeypatch.setattr(explaining, "TRY", 5000)
 
     explanation = check(stale, "kv").explanation
 
@@ -163,7 +163,7 @@ def test_conflict_search_continues_after_one_attempt_exceeds_its_budget(stale, c
 @pytest.mark.extended
 def test_exhausted_budget_is_not_treated_as_a_contradiction(most, monkeypatch):
     operations = with_stale_result(executed(3, "register", 300, ops=("get", "put")))
-    monkeypatch.setattr(core, "TRY", most)
+    monkeypatch.setattr(explaining, "TRY", most)
 
     found = check(operations, "register").explanation.core
 

@@ -9,8 +9,30 @@ from click.testing import CliRunner
 
 from quorate.cli.sim.convert import command
 from tests.transport_sim.traces import sample
-from transport_sim.traces.etcd import NAMES, translate
+from transport_sim.traces.etcd import translate
 from transport_sim.traces.reading import opened
+
+# The events in a translation. etcd also lists SendSnapshot and ReceiveSnapshot, but never writes them.
+NAMES = (
+    "InitState",
+    "BecomeCandidate",
+    "BecomeFollower",
+    "BecomeLeader",
+    "Commit",
+    "Replicate",
+    "ChangeConf",
+    "ApplyConfChange",
+    "Ready",
+    "SendAppendEntriesRequest",
+    "ReceiveAppendEntriesRequest",
+    "SendAppendEntriesResponse",
+    "ReceiveAppendEntriesResponse",
+    "SendRequestVoteRequest",
+    "ReceiveRequestVoteRequest",
+    "SendRequestVoteResponse",
+    "ReceiveRequestVoteResponse",
+)
+
 
 # The names that state_trace.go of etcd-io/raft can write.
 PUBLISHED = {

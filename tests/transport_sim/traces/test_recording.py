@@ -10,8 +10,7 @@ import pytest
 from raft.machines.kv_commands import get
 from transport_sim import Simulation
 from transport_sim.traces.reading import opened
-from transport_sim.traces.recording import STATE
-from transport_sim.traces.writing import trace_file
+from transport_sim.traces.recording import STATE, trace_file
 
 pytestmark = pytest.mark.long  # its tests share five recorded runs
 

@@ -13,7 +13,7 @@ from transport_sim import Simulation
 from transport_sim.faults.kinds import KINDS
 from transport_sim.replay.replaying import Recipe, replay, replay_recipe
 from transport_sim.traces.reading import MalformedTrace, NoTrace, TraceError, TruncatedTrace
-from transport_sim.traces.writing import trace_file
+from transport_sim.traces.recording import trace_file
 
 
 @pytest.fixture(scope="module")

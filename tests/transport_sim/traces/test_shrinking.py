@@ -17,7 +17,7 @@ from transport_sim import Simulation
 from transport_sim.replay.replaying import Recipe
 from transport_sim.replay.shrinking import NothingToShrink, shrink
 from transport_sim.traces.reading import opened
-from transport_sim.traces.writing import trace_file
+from transport_sim.traces.recording import trace_file
 
 # Run on the mutated sources: shrinks with one job and with two, and judges what is left by running it again.
 JUDGE = """

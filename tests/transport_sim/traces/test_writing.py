@@ -7,7 +7,7 @@ import signal
 import pytest
 
 from transport_sim import Simulation
-from transport_sim.traces.writing import UnwritableTrace, check_writable, trace_file
+from transport_sim.traces.recording import UnwritableTrace, check_writable, trace_file
 
 
 def test_file_appears_only_when_complete(tmp_path):

@@ -50,7 +50,7 @@ spec:
               valueFrom: {configMapKeyRef: {name: {{ print $name "-client" | quote }}, key: QUORATE_ENDPOINTS}}
           ports:
             - {name: https, containerPort: 7401}
-          # Every route needs a token, so the probes cannot use HTTP. Without a quorum, callers get status 503.
+          # The probes do not ask the cluster. Without a quorum, callers get status 503.
           startupProbe:
             tcpSocket: {port: https}
             periodSeconds: 2

@@ -1,0 +1,188 @@
+"""Sends a gateway requests at and just under its limits: how much memory does it take, and do others have to wait?
+
+python -m bench.gateway_limits [--seed N] [--rounds N] [--crowd N]
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import resource
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections import Counter
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from http.client import HTTPException, HTTPResponse
+from pathlib import Path
+from random import Random
+from typing import NamedTuple
+
+from quorate import Machine, query
+from quorate.daemon.process import raise_open_file_limit
+from quorate.gateway.limits import Limits
+
+MIB = 1024 * 1024
+CAP_BYTES = 512 * MIB  # the Helm chart's limit
+MAX_PEAK_MIB = 300
+MAX_WAIT_S = 1.0
+TIMEOUT_S = 120
+LIMITS = Limits()
+
+
+class Catalog(Machine):
+    """Takes arguments that are expensive to translate."""
+
+    @query
+    def count(self, ids: list[int | str | list[int]], blob: bytes = b"") -> int:
+        return len(ids)
+
+
+class Outcome(NamedTuple):
+    """What a run measured. Status 0 stands for a connection that the gateway cut off."""
+
+    peak_mib: int
+    slowest_s: float
+    statuses: Counter[int]
+    small_statuses: Counter[int]
+
+
+def request(line: str, body: bytes = b"", headers: str = "") -> bytes:
+    """Return a request with two headers besides the given ones."""
+    head = f"{line} HTTP/1.1\r\nContent-Type: application/json\r\nContent-Length: {len(body)}\r\n{headers}\r\n"
+    return head.encode() + body
+
+
+def bursts(random: Random, crowd: int) -> list[list[bytes]]:
+    """Return one burst of requests for each limit, in random order."""
+
+    def near(limit: int) -> int:
+        return limit - random.choice((0, 1, random.randrange(limit // 20)))
+
+    def post(path: str, body: object) -> bytes:
+        return request(f"POST /v1/{path}", json.dumps(body, ensure_ascii=False).encode())
+
+    put = request("PUT /v1/kv/large", bytes(near(MIB)))  # as JSON, each byte becomes six
+    depth, size, values = near(LIMITS.json_depth), near(LIMITS.body_bytes - 100), near(LIMITS.json_values - 2)
+    cheap = [
+        request("GET /v1/kv/large"),
+        request("GET /v1/kv?prefix=large"),
+        request("GET /v1/health", headers="A: b\r\n" * near(LIMITS.headers - 2)),
+        request("GET /v1/health", headers=f"A: {'b' * near(LIMITS.head_bytes - 100)}\r\n"),
+        request("POST /v1/txn", b"[" * depth + b"]" * depth),
+    ]
+    costly = [
+        put,
+        post("txn", {"then": [{"op": "get", "key": "large"}]}),
+        post("txn", dict.fromkeys(range(near(LIMITS.store_json_values)), 1)),
+        post("txn", dict.fromkeys(range(values), 1)),
+        post("txn", {"unknown": "x" * size + "\N{ROCKET}"}),  # in memory, each character takes four bytes
+        post("txn", {"then": [{"op": "put", "key": "k", "value": "x" * size + "\N{ROCKET}"}]}),
+        request("POST /v1/txn", b'"' + b"x" * size),
+        post("call/count", {"ids": [7, "a"] * (values // 2)}),
+        post("call/count", {"ids": dict.fromkeys(range(values), "ab")}),
+        post("call/count", {"ids": [], "blob": "AAAA" * (size // 4)}),
+    ]
+    watches = [request("GET /v1/watch/large?previous=true&duration=3")] * min(crowd, LIMITS.streams)
+    found = [[each] * crowd for each in cheap] + [[each] * max(1, crowd // 30) for each in costly] + [[*watches, put]]
+    random.shuffle(found)
+    return [[put], *found]
+
+
+def _dial(port: int, data: bytes) -> socket.socket:
+    connection = socket.create_connection(("127.0.0.1", port), TIMEOUT_S)
+    connection.sendall(data)
+    return connection
+
+
+def _read(connection: socket.socket, pause_s: float | None = 0) -> int:
+    """Return a response's status. Pause after each piece of its body, or for None leave the body unread."""
+    try:
+        with HTTPResponse(connection) as response:
+            response.begin()
+            while pause_s is not None and response.read(MIB // 4):
+                time.sleep(pause_s)
+            return response.status
+    except (ConnectionError, HTTPException):
+        return 0
+
+
+def _health(port: int) -> int:
+    try:
+        with _dial(port, request("GET /v1/health")) as connection:
+            return _read(connection)
+    except ConnectionError:
+        return 0
+
+
+def _send_all(port: int, random: Random, rounds: int, crowd: int) -> Counter[int]:
+    statuses: Counter[int] = Counter()
+    for _ in range(rounds):
+        with ExitStack() as absent, ThreadPoolExecutor(32) as readers:
+            for burst in bursts(random, crowd):
+                pauses = {absent.enter_context(_dial(port, data)): random.choice((0, 0.01, None)) for data in burst}
+                statuses.update(readers.map(_read, pauses, pauses.values()))
+                for connection, pause_s in pauses.items():
+                    if pause_s is not None:
+                        connection.close()
+                if random.random() < 1 / 3:  # or they would keep the gateway too full to parse any large body
+                    absent.close()
+    return statuses
+
+
+def measure(port: int, pid: int, seed: int, rounds: int, crowd: int) -> Outcome:
+    """Cap the memory of a gateway to a `Catalog`, and load it while timing small requests."""
+    resource.prlimit(pid, resource.RLIMIT_DATA, (CAP_BYTES, CAP_BYTES))
+    small: Counter[int] = Counter()
+    slowest_s = 0.0
+    with ThreadPoolExecutor(1) as thread:
+        load = thread.submit(_send_all, port, Random(seed), rounds, crowd)
+        while not load.done():
+            time.sleep(0.05)
+            started_s = time.monotonic()
+            small[_health(port)] += 1
+            slowest_s = max(slowest_s, time.monotonic() - started_s)
+    peak_kib = int(Path(f"/proc/{pid}/status").read_text(encoding="utf-8").split("VmHWM:")[1].split()[0])
+    return Outcome(peak_kib // 1024, slowest_s, load.result(), small)
+
+
+@contextmanager
+def _gateway() -> Iterator[tuple[int, int]]:
+    with ExitStack() as stack:
+        ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]
+    web, peer, endpoint = (f"127.0.0.1:{port}" for port in ports)
+    serve = f"serve --name n1 --peers n1={peer} --listen {peer} --client-listen {endpoint} --http off"
+    with tempfile.TemporaryDirectory() as folder, ExitStack() as stack:
+        for arguments in (
+            [*serve.split(), "--data-dir", folder, "--machine", "bench.gateway_limits:Catalog"],
+            ["gateway", "--listen", web, "--endpoints", endpoint],
+        ):
+            process = stack.enter_context(subprocess.Popen([sys.executable, "-m", "quorate", *arguments]))
+            stack.callback(process.kill)
+        while process.poll() is None and _health(ports[0]) != 200:
+            time.sleep(0.2)
+        yield ports[0], process.pid
+
+
+def main() -> None:
+    """Run the benchmark, and exit with 1 if it misses a target."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--crowd", type=int, default=300, help="requests in a burst; a thirtieth if they are costly")
+    options = parser.parse_args()
+    raise_open_file_limit()
+    with _gateway() as (port, pid):
+        outcome = measure(port, pid, options.seed, options.rounds, options.crowd)
+    print(f"statuses: {dict(outcome.statuses)}; of small requests: {dict(outcome.small_statuses)}")
+    print(f"peak memory: {outcome.peak_mib} MiB (target: under {MAX_PEAK_MIB})")
+    print(f"slowest small request: {outcome.slowest_s:.2f} s (target: under {MAX_WAIT_S:g})")
+    sys.exit(outcome.peak_mib >= MAX_PEAK_MIB or outcome.slowest_s >= MAX_WAIT_S or {*outcome.small_statuses} != {200})
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,1 @@
+"""Connections to the members, in the client protocol."""

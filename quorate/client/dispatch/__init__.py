@@ -1,0 +1,136 @@
+"""Routes each call to a core, in the thread that owns the core's sockets and event loop.
+
+This module must not import gevent, which would slow down the command line. `background` and `threads` have the
+parts that need it.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Coroutine
+from typing import Any, Generic, TypeVar
+
+from actors.client.blocking_query import Waiter
+from actors.client.deadline import Deadline
+from actors.errors import Unavailable
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.loop import Loop
+from quorate.client.core import Core, L
+from quorate.client.links import DaemonRequest as DaemonRequest
+from quorate.client.links import Links
+
+T = TypeVar("T")
+
+
+class Dispatcher(Generic[L]):
+    """Runs calls on a core. This base class does so directly, in the calling thread.
+
+    Args:
+        caller_loop: the event loop on which callers wait.
+        check_caller: raises an error if no call may be made from where it is called.
+
+    Attributes:
+        is_thread_safe: whether any thread may make calls.
+    """
+
+    is_thread_safe = False
+    caller_loop: Loop = GEVENT
+
+    def __init__(
+        self, core: Core[L], caller_loop: Loop = GEVENT, check_caller: Callable[[], None] = lambda: None
+    ) -> None:
+        self.core = core
+        self.caller_loop = caller_loop
+        self._check_caller = check_caller
+
+    def here(self) -> Dispatcher[L]:
+        """Return the dispatcher whose `core`, `run` and `do` the calling thread may use."""
+        self._check_caller()
+        return self
+
+    def shared(self) -> Dispatcher[L]:
+        """Like `here`, but return the dispatcher that any thread may use, if there is one."""
+        return self.here()
+
+    def call(
+        self, start: Callable[[Core[L], Deadline], Coroutine[Any, Any, T]], timeout: float, is_read: bool = False
+    ) -> Coroutine[Any, Any, T]:
+        """Return a coroutine that runs `start(core, deadline)` on the calling thread's core."""
+        here = self.here()
+        here.core.check_open()
+        deadline = Deadline(timeout)
+        return here.run(start(here.core, deadline), deadline, is_read)
+
+    def propose(self, command: bytes, timeout: float, session: bool = True) -> Coroutine[Any, Any, Any]:
+        """Call `Core.propose`."""
+        return self.call(lambda core, deadline: core.propose(command, deadline, session), timeout)
+
+    def read(
+        self, query: Any, timeout: float, consistency: str, node: str | int | None = None
+    ) -> Coroutine[Any, Any, Any]:
+        """Call `Core.read`."""
+        return self.call(lambda core, deadline: core.read(query, deadline, consistency, node), timeout, True)
+
+    def run(
+        self, coroutine: Coroutine[Any, Any, T], deadline: Deadline | None = None, is_read: bool = False
+    ) -> Coroutine[Any, Any, T]:
+        """Return a coroutine that runs `coroutine` in the core's thread.
+
+        Args:
+            deadline: when the call times out by itself; None if it may take arbitrarily long.
+            is_read: whether the call is free of side effects, so that its outcome is never unknown.
+        """
+        return coroutine
+
+    def do(self, function: Callable[[], object]) -> None:
+        """Have the core's thread call a non-blocking function, without waiting for that thread."""
+        function()
+
+    def close(self) -> None:
+        """Close the core. Idempotent."""
+        self.core.close()
+
+
+class DispatchedWaiter(Waiter):
+    """A waiter that may move between threads. When its core changes, it sends the pending query again."""
+
+    def __init__(self, dispatcher: Dispatcher[Links], first: Waiter) -> None:
+        self._waiter = first
+        self._dispatcher = dispatcher
+        self._home = dispatcher.here()
+        self._core = self._home.core
+        self._closed = False
+
+    async def answer(self, query: Any, timeout: float | None = None) -> Any:
+        """Return the state machine's next answer to the query; None on timeout or after `close`."""
+        here = self._dispatcher.here()
+        if here.core is not self._core:
+            # A late answer to the old query must not be mistaken for the answer to the next one.
+            self._close_waiter()
+            waiter = here.core.new_waiter()
+            waiter.take_over(self._waiter)
+            self._home, self._core, self._waiter = here, here.core, waiter
+            if self._closed:
+                self._waiter.close()
+        deadline = None if timeout is None else Deadline(timeout)
+        try:
+            return await here.run(self._waiter.answer(query, timeout), deadline, True)
+        except Unavailable:  # the background thread is blocked
+            return None
+
+    def close(self) -> None:
+        """Stop waiting. Any thread may call this, more than once."""
+        self._closed = True
+        self._close_waiter()
+
+    def _close_waiter(self) -> None:
+        if self._waiter.is_in_process:
+            self._home.do(self._waiter.close)
+
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        # A pending query counts against the client's limit. At exit, globals and the event loop may be gone already.
+        if not is_finalizing():
+            self._waiter.close_soon()
+
+
+Runner = Dispatcher  # the name in 0.2

@@ -1,0 +1,1 @@
+"""The calls of the key-value store, and the objects that they return."""

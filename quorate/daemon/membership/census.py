@@ -1,0 +1,67 @@
+"""Asks other members which cluster they belong to, and answers them."""
+
+from __future__ import annotations
+
+import secrets
+
+from actors.address_book import MAX_PEERS
+from raft.membership import Configuration
+from transport_zmq.wire.frame import Header
+from transport_zmq.wire.reports import Report
+
+from .origin import Origin, Parts
+
+QUESTIONS_PER_TIMEOUT = 4  # to each member of another cluster, for as long as its frames arrive
+
+
+class Census:
+    """Exchanges `Report`s with members of any cluster, or of none.
+
+    Attributes:
+        initial: the configuration that this member's settings describe; None if they do not list this member.
+        answers: each peer's latest answer to `ask`.
+        seen_s: since when each peer has been seen with a cluster id, and has not answered `ask`.
+    """
+
+    def __init__(self, parts: Parts, origin: Origin) -> None:
+        self._actor, self._origin, self._now_s = parts.actor, origin, parts.loop.now_s
+        self._transport = parts.forwarding.transport
+        self._interval_s = parts.settings.election_timeout_ms / 1000 / QUESTIONS_PER_TIMEOUT
+        self._nonce = secrets.randbits(64) or 1  # an answer from before this start may predate a cluster
+        self._asked_s: dict[str, float] = {}
+        peers, witnesses = parts.settings.peers, parts.settings.witnesses
+        is_listed = parts.settings.name in peers
+        self.initial = Configuration(tuple(peers), witnesses=witnesses, addresses=peers) if is_listed else None
+        self.answers: dict[str, Report] = {}
+        self.seen_s: dict[str, float] = {}
+
+    def ask(self, member: str, address: str = "") -> None:
+        """Ask for a report. Without an address, the one in the address book is used."""
+        self.send(member, address, self._nonce, is_question=True)
+
+    def send(self, member: str, address: str = "", nonce: int = 0, is_question: bool = False) -> None:
+        """Send this member's report."""
+        actor = self._actor
+        configuration = actor.configuration if actor.configuration.members else self.initial
+        report = Report(configuration, actor.is_current, self._origin.known_ms, actor.yield_reason, is_question, nonce)
+        self._transport.send_report(member, address, report)
+
+    def meet(self, header: Header) -> None:
+        """Handle a frame from a member of a cluster, which may be another one."""
+        sender, now_s = header.sender, self._now_s()
+        if not self._actor.cluster:
+            if len(self.seen_s) < MAX_PEERS:
+                self.seen_s.setdefault(sender, now_s)
+        elif header.cluster != self._actor.cluster and header.address:
+            self._asked_s = {id: at_s for id, at_s in self._asked_s.items() if now_s < at_s + self._interval_s}
+            if sender not in self._asked_s and len(self._asked_s) < MAX_PEERS:
+                self._asked_s[sender] = now_s
+                self.ask(sender, header.address)
+
+    def receive(self, header: Header, report: Report) -> None:
+        """Answer a question, or record an answer."""
+        if report.is_question:
+            self.send(header.sender, header.address, report.nonce)
+        elif report.nonce == self._nonce and not self._actor.cluster:
+            self.answers[header.sender] = report
+            self.seen_s.pop(header.sender, None)

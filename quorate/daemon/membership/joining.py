@@ -1,0 +1,350 @@
+"""A member bootstraps a cluster, adds itself to one, or leaves it, through the peer ports (contract M18, M20, M21).
+
+Joining takes two membership changes. The first adds the member as a learner, and names its incarnation. The second
+promotes it once it has caught up, and names none, so the leader refuses it if the member has been removed in between. A
+file in the data directory records the step, so that a restart resumes an unfinished join, and undoes no later change.
+
+With `join="auto"` the node starts without a configuration, so it neither campaigns nor helps to bootstrap. It gets one
+when all its peers have answered that they are empty.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from itertools import cycle
+
+from actors.client.deadline import Deadline
+from actors.log import logger
+from actors.runtime.loop import TimedOut
+from actors.storage.small_file import SmallFile
+from quorate.daemon.advice import ADD_AGAIN
+from quorate.daemon.options import AUTO
+from raft.changes import LEARNER, REMOVED, VOTER, Change
+from raft.driver.requests import ChangeMembership
+from raft.errors import (
+    ChangeInProgress,
+    ChangeRefused,
+    InvalidChange,
+    NotLeader,
+    OutcomeUnknown,
+    QuorateError,
+    TermNotCommitted,
+)
+from raft.membership import Configuration
+from transport_zmq.sockets.address import is_board
+
+from .census import Census
+from .origin import Parts
+
+ANSWER_S = 1.0  # the changes are idempotent, so asking again is harmless
+RETRY_S = 0.05
+REFUSED_RETRY_S = 2.0
+GRACE_TIMEOUTS = 5  # election timeouts after which a member logs whom it waits for
+
+_ADD, _PROMOTE, _BOOTSTRAP = "add", "promote", "bootstrap"
+
+
+class Joining:
+    """Keeps one member in its cluster, as far as its `join` setting asks for that.
+
+    Attributes:
+        problem: why the member has not joined yet; empty once it has, or if it is not joining.
+        is_newcomer: whether it has asked to be added since it started, other than in place of its own lost disk.
+    """
+
+    def __init__(self, parts: Parts, census: Census, file: SmallFile) -> None:
+        self._parts, self._loop, self._actor = parts, parts.loop, parts.actor
+        self._settings = settings = parts.settings
+        self._transport = parts.forwarding.transport
+        self._census, self._file = census, file
+        self._peers = {id: at for id, at in settings.peers.items() if id != settings.name and not is_board(at)}
+        self._timeout_s = settings.election_timeout_ms / 1000
+        self._recorded = file.read()
+        self._step = next((step for step in (_ADD, _PROMOTE) if self._recorded == self._line(step)), None)
+        self._role = Change(settings.name, VOTER)
+        self._was_member = False  # whether it has followed a leader as a member since it started
+        self._is_leaving = self.is_newcomer = self._has_removed_itself = False
+        self._answers: dict[str, str] = {}  # each member's last answer
+        self._logged = ""  # the last obstacle that was logged
+        self._began_s = self._loop.now_s()  # when the current step began
+        # A daemon with --join waits for an operator to add it.
+        if settings.join is True and settings.is_embedded and self._peers and not self._actor.configuration.members:
+            self._step = self._step or _ADD
+            # Before the node runs: once it has stored entries meant for its predecessor, it no longer looks new.
+            with suppress(OSError):  # `run` tries again, and reports the error
+                file.write_now(self._line(self._step))
+        self.problem = "" if self._step is None else "it is joining the cluster"
+
+    async def run(self) -> None:
+        """Run until the member stops. The leader may still complete a change that it has begun by then."""
+        while True:
+            try:
+                if not self._is_leaving and (self._step is not None or await self._must_join()):
+                    await self._join()
+                    continue
+            except OSError as error:
+                self.problem = f"it cannot record its progress in joining the cluster: {error}"
+                self._warn(self.problem)
+            is_settled = self._was_member or self._settings.join != AUTO
+            await self._loop.sleep(self._timeout_s if is_settled else self._retry_s)
+
+    async def leave(self, deadline: Deadline) -> None:
+        """Remove this member from its cluster; see `Member.leave`."""
+        actor, name = self._actor, self._settings.name
+        if not actor.configuration.members:
+            raise InvalidChange(
+                name, "it has not joined a cluster; if one lists this name, remove it at another member"
+            )
+
+        async def ask_if_removed() -> None:  # the leader does not answer a former member
+            while True:
+                await self._loop.sleep(2 * RETRY_S)
+                actor.ask_if_removed()
+
+        self._is_leaving, stop_asking = True, self._loop.spawn(ask_if_removed)
+        try:
+            while not actor.is_removed:
+                if not deadline.left_s:
+                    raise OutcomeUnknown(f"{name} saw no leader confirm its removal within {deadline.timeout_s:g} s")
+                error = await self._ask(actor.leader or name, Change(name, REMOVED, incarnation=actor.incarnation))
+                if error is None:
+                    break
+                if _is_refusal(error):
+                    raise error
+                await self._loop.sleep(4 * RETRY_S)
+        except BaseException:
+            self._is_leaving = False
+            raise
+        finally:
+            stop_asking()
+
+    # Deciding
+
+    async def _must_join(self) -> bool:
+        """Return whether this member has to ask a cluster to add it. If there is none, bootstrap one when it may."""
+        actor, name, census = self._actor, self._settings.name, self._census
+        self.problem = ""
+        if self._is_vindicated:
+            part = LEARNER if name in actor.configuration.learners else VOTER
+            self._role = Change(name, part, priority=actor.configuration.priority(name))
+            logger.warning("{} has all the entries that were missing on a copy of its directory, and joins again", name)
+            return True
+        if self._settings.join != AUTO:
+            return False
+        if self._is_bound(actor.configuration) and not actor.is_removed:
+            self._was_member |= actor.leader is not None
+            return False
+        if self._is_bound(actor.configuration) and self._other_disk:  # it was rolled back, copied or replaced
+            self.problem = self._settings.spelled(f"its id belongs to another data directory; {ADD_AGAIN}")
+            return False
+        if self._was_member or actor.is_removed:
+            return self._may_return
+        if clusters := self._find_clusters():
+            self.problem = "it waits for the leader of its cluster"  # who binds an initial member by itself
+            return not all(self._is_bound(each) or self._is_awaited(each) for each in clusters)
+        if any(self._loop.now_s() > seen_s + 2 * self._timeout_s for seen_s in census.seen_s.values()):
+            return True  # members of earlier releases send no reports
+        if not actor.configuration.members:
+            await self._bootstrap()
+        return False
+
+    def _find_clusters(self) -> list[Configuration]:
+        """Ask the peers again, and return the configurations of existing clusters that are known so far."""
+        self._transport.introduce(self._peers)
+        for peer in self._peers:
+            self._census.ask(peer)
+        known = [self._actor.configuration, *(report.configuration for report in self._census.answers.values())]
+        return [each for each in known if each is not None and each.cluster]
+
+    async def _bootstrap(self) -> None:
+        """Give the node its initial configuration, unless a peer has not answered that it is empty."""
+        initial, name = self._census.initial, self._settings.name
+        if initial is None:
+            self.problem = f"it waits for a cluster to join at {', '.join(self._peers)}, as it is not among its peers"
+            return
+        line = f"{self._line(_BOOTSTRAP)} {_names(initial)!a}"
+        obstacles = [text for id in initial.members if id != name and (text := self._obstacle(id, initial))]
+        # Once an election has begun, the answers hold across a restart: a member must be able to vote again.
+        has_decided = self._recorded == line and self._actor.status().term > 0
+        if obstacles and not has_decided:
+            self.problem = (
+                f"it bootstraps a cluster only when all peers answer that they are empty: {', '.join(obstacles)}"
+            )
+            if self._loop.now_s() > self._began_s + GRACE_TIMEOUTS * self._timeout_s:
+                self._warn(self.problem)
+            return
+        if not has_decided and (problem := self._parts.why_not_bootstrap()):
+            self.problem = f"it refuses to bootstrap a cluster: {problem}"
+            self._warn(self.problem)
+            return
+        await self._file.write(line)
+        self._recorded = line
+        # Each member's entry for itself is the one that it listens at; another's may have a typo.
+        lists = {id: report.configuration for id, report in self._census.answers.items() if report.configuration}
+        own = {id: at for id, each in lists.items() if (at := each.addresses.get(id))}
+        self._actor.bootstrap(initial.replaced(addresses=initial.addresses | own))
+
+    def _obstacle(self, id: str, initial: Configuration) -> str:
+        report = self._census.answers.get(id)
+        if id not in self._peers:
+            return f"{id} is a board, which cannot answer (bootstrap without QUORATE_JOIN)"
+        if report is None:
+            return f"{id} {self._parts.why_unreachable(id) or 'has not answered'}"
+        if report.configuration is None or _names(report.configuration) != _names(initial):
+            return f"{id} lists other peers or witnesses"
+        return ""
+
+    def _is_bound(self, configuration: Configuration) -> bool:
+        return configuration.incarnations.get(self._settings.name) == self._actor.incarnation
+
+    def _is_awaited(self, configuration: Configuration) -> bool:
+        name = self._settings.name
+        return name in configuration.members and name not in configuration.incarnations
+
+    @property
+    def _may_return(self) -> bool:
+        """Whether to undo a removal. One that happened while this member ran was deliberate, unless for absence."""
+        return self._settings.join == AUTO and (not self._was_member or bool(self._settings.remove_absent_after_ms))
+
+    @property
+    def _is_vindicated(self) -> bool:
+        """Whether it is refused for having lost entries, and yet has them; see `raft.leader.lost_acknowledged`."""
+        bound = self._other_disk
+        return bound != 0 and 0 < bound ^ self._actor.incarnation <= self._actor.status().last_index
+
+    @property
+    def _other_disk(self) -> int:
+        """The incarnation that has this member's id, if a peer has refused it for that reason; otherwise 0."""
+        refused = self._parts.supervisor.status().refused
+        return self._actor.replaced_by if refused is None else refused.bound
+
+    @property
+    def _is_outside(self) -> bool:
+        return self._actor.is_removed or self._is_vindicated
+
+    # Joining
+
+    async def _join(self) -> None:
+        name = self._settings.name
+        self.problem = "it is joining the cluster"
+        if self._step != _PROMOTE:
+            await self._record(_ADD)
+            if not await self._add():
+                await self._record(None)
+                return
+            await self._record(_PROMOTE)
+            logger.info("{} has been added to the cluster, and is catching up", name)
+        if await self._promote():
+            await self._record(None)
+            self.problem, self._was_member = "", True
+            logger.info("{} has joined the cluster as a {}", name, self._role.part)
+        else:
+            self._step = _ADD
+
+    async def _add(self) -> bool:
+        """Return True once this member has been added, or False if the cluster has vanished."""
+        actor, name = self._actor, self._settings.name
+        add = Change(name, LEARNER, self._transport.book.own, actor.incarnation, actor.machine is None)
+        others = cycle(
+            [id for id in dict.fromkeys([*self._peers, *actor.configuration.members]) if id != name] or [name]
+        )
+        target, self.is_newcomer = next(others), True
+        while (self._is_outside or not self._is_bound(actor.committed[1])) and not self._is_leaving:
+            is_looking = self._settings.join == AUTO and not actor.configuration.cluster
+            if is_looking and not self._find_clusters() and self._peers.keys() <= self._census.answers.keys():
+                return False
+            self._transport.introduce({target: "", **self._peers})
+            error = await self._ask(target, add)
+            if error is None:
+                return True
+            if self._is_vindicated and isinstance(error, (InvalidChange, TimedOut)):
+                # Until the removal, answers go to the copy's address, if the cluster has recorded that.
+                self.is_newcomer, self._has_removed_itself = False, True
+                if error := await self._ask(target, Change(name, REMOVED)):
+                    target = next(others)
+            elif isinstance(error, InvalidChange) and self._other_disk:
+                # The leader sends answers to the address that it has for this id. This one has arrived here, so the
+                # member that used to have the id is not running.
+                logger.warning("{} replaces the member with the same name and address, whose disk is gone", name)
+                self.is_newcomer = False
+                error = await self._ask(target, Change(name, REMOVED))
+            elif isinstance(error, NotLeader) and error.leader not in (None, name, target):
+                target = str(error.leader)
+            else:
+                target = next(others)
+            await self._pause(error)
+        return not self._is_leaving
+
+    async def _promote(self) -> bool:
+        """Return True once this member has its role, or False if it has to be added again."""
+        actor, name = self._actor, self._settings.name
+        self._answers.clear()
+        self.problem = "it has been added to the cluster, and is catching up"
+        is_granted = False  # its own log may be from before a removal
+        while not self._is_leaving:
+            committed = actor.committed[1]
+            if is_granted and self._is_bound(committed) and (name in committed.voters or self._role.part != VOTER):
+                return True
+            await self._loop.sleep(REFUSED_RETRY_S if actor.is_removed else self._retry_s)
+            if actor.is_removed and (self._may_return or self._has_removed_itself):
+                return False
+            if actor.leader is not None:
+                error = await self._ask(actor.leader, self._role)
+                is_granted = error is None
+                await self._pause(error)
+        return False
+
+    async def _ask(self, member: str, change: Change) -> Exception | None:
+        """Request a change from a member, and return its error, if any."""
+        future = self._loop.future()
+        self._parts.forwarding.connection(member).ask(ChangeMembership([change], future.answer))
+        try:
+            await self._loop.outcome(future, ANSWER_S)
+        except (QuorateError, TimedOut) as error:
+            if self._step is not None:
+                self._note(member, error)
+            return error
+        return None
+
+    def _note(self, member: str, error: Exception) -> None:
+        self._answers[member] = "no answer" if isinstance(error, TimedOut) else str(error)
+        answers = "; ".join(f"{id}: {answer}" for id, answer in sorted(self._answers.items()))
+        self.problem = f"it has not joined the cluster yet ({answers})"
+        if self._step == _ADD and not isinstance(error, ChangeRefused):
+            self.problem += (
+                "; check that a majority of the members is running, that they and this member can reach each other, "
+                f"and that no member at another address is named {self._settings.name}"
+            )
+
+    async def _pause(self, error: Exception | None) -> None:
+        if _is_refusal(error):
+            self._warn(str(error))
+        if error is not None:
+            await self._loop.sleep(REFUSED_RETRY_S if _is_refusal(error) else self._retry_s)
+
+    @property
+    def _retry_s(self) -> float:
+        """A pause that grows with the wait, which may last for days."""
+        return max(RETRY_S, min((self._loop.now_s() - self._began_s) / 10, self._timeout_s / 2))
+
+    def _warn(self, obstacle: str) -> None:
+        if obstacle != self._logged:
+            self._logged = obstacle
+            logger.warning("{} cannot join the cluster yet: {}", self._settings.name, obstacle)
+
+    async def _record(self, step: str | None) -> None:
+        """Durably record the next step, or with None that the member has joined."""
+        await self._file.write("joined" if step is None else self._line(step))
+        self._step, self._began_s = step, self._loop.now_s()
+
+    def _line(self, step: str) -> str:
+        return f"{step} {self._actor.incarnation:x}"
+
+
+def _names(configuration: Configuration) -> tuple[tuple[str, ...], ...]:
+    return configuration.members, configuration.witnesses
+
+
+def _is_refusal(error: Exception | None) -> bool:
+    """Whether the leader objects to a change itself, and not just to its timing."""
+    return isinstance(error, ChangeRefused) and not isinstance(error, (ChangeInProgress, TermNotCommitted))

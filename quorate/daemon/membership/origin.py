@@ -1,0 +1,102 @@
+"""What membership knows of its own member: the running parts, and when its cluster was bootstrapped."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from contextlib import suppress
+from typing import NamedTuple
+
+from actors.log import logger
+from actors.runtime.loop import Loop
+from actors.storage.small_file import SmallFile
+from actors.supervision.node import NodeActor
+from actors.supervision.supervisor import Supervisor
+from quorate.daemon.forwarding import Forwarding
+from quorate.daemon.settings import Settings
+from transport_zmq.wire.reports import UNKNOWN_AGE_MS
+
+MAX_TIME_S = 1e12  # a stored time beyond this is damaged, and would not fit into a report
+
+
+class Parts(NamedTuple):
+    """The parts of a running member that its membership uses."""
+
+    settings: Settings
+    loop: Loop
+    actor: NodeActor
+    supervisor: Supervisor
+    forwarding: Forwarding
+    why_unreachable: Callable[[str], str]
+    why_not_bootstrap: Callable[[], str] = lambda: ""
+
+
+class Origin:
+    """Since when this member has known its cluster, and whether it has found that cluster to be an accident.
+
+    The log's timestamps cannot tell a cluster's age, because they do not count downtime. So this is stored in a file,
+    as a JSON object. A directory from a restore, a recovery or an earlier release has none.
+
+    Attributes:
+        reason: why the cluster yields; empty if this member knows of no reason itself.
+        holder: the initial member that holds another cluster's data, if that is the reason.
+    """
+
+    def __init__(self, parts: Parts, file: SmallFile, wall_s: Callable[[], float]) -> None:
+        self._parts, self._actor, self._file, self._wall_s = parts, parts.actor, file, wall_s
+        self._changed = parts.loop.event()
+        self._known_s: float | None = None  # when it learned the cluster's id
+        self._voted_s: float | None = None  # when it voted for the leader that drew that id
+        self.reason = self.holder = ""
+        self._vote_term = self._actor.vote_term
+        with suppress(ValueError, RecursionError):
+            match json.loads(file.read()):
+                case {"cluster": self._actor.cluster, "known_s": float(known_s), "voted_s": float() | None} as stored:
+                    self._known_s, self._voted_s = known_s if abs(known_s) < MAX_TIME_S else None, stored["voted_s"]
+                    self.reason, self.holder = str(stored.get("reason", "")), str(stored.get("holder", ""))
+                case {"cluster": 0}:  # it crashed just after it had learned the id
+                    self._known_s = wall_s()
+                    self._changed.set()
+        if not self._actor.cluster:
+            self._actor.signals.role.add(self._follow_bootstrap)
+            self._changed.set()  # without the file, its next cluster could pass for an old one
+
+    @property
+    def known_ms(self) -> int:
+        """A lower bound of the cluster's age, or `UNKNOWN_AGE_MS`."""
+        return UNKNOWN_AGE_MS if self._known_s is None else max(0, int(1000 * (self._wall_s() - self._known_s)))
+
+    @property
+    def age_s(self) -> float | None:
+        """An upper bound of the cluster's age; None unless this member took part in its bootstrap."""
+        age_s = -1.0 if self._voted_s is None else self._wall_s() - self._voted_s
+        return age_s if age_s >= 0 else None  # the clock may have been set back
+
+    def set_reason(self, reason: str, holder: str = "") -> None:
+        """Record why the cluster yields, or that it no longer does."""
+        if (reason, holder) != (self.reason, self.holder):
+            self.reason, self.holder = reason, holder
+            self._changed.set()
+
+    async def save_or_wait(self, timeout_s: float) -> None:
+        """Wait for a change, and store it."""
+        if not await self._parts.loop.wait(self._changed, timeout_s):
+            return
+        self._changed.clear()
+        times = {"known_s": self._known_s, "voted_s": self._voted_s}
+        stored = {"cluster": self._actor.cluster, **times, "reason": self.reason, "holder": self.holder}
+        try:
+            await self._file.write(json.dumps(stored))
+        except OSError as error:
+            logger.warning("cannot record when the cluster was bootstrapped, so it may fail to yield: {}", error)
+
+    def _follow_bootstrap(self) -> None:
+        actor = self._actor
+        if actor.vote_term > self._vote_term:
+            self._vote_term, self._voted_s = actor.vote_term, self._wall_s()
+        if actor.cluster:
+            actor.signals.role.discard(self._follow_bootstrap)
+            self._known_s = self._wall_s()
+            if actor.bootstrap_term != self._vote_term:
+                self._voted_s = None
+            self._changed.set()

@@ -1,0 +1,94 @@
+"""Lets streams share their work: one query for all who wait for the same changes, and one encoding of its answer.
+
+Only the streams of one client share a query, so the members still judge each token.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from typing import Any
+from weakref import WeakValueDictionary
+
+from actors.client.blocking_query import Waiter
+from actors.client.deadline import Deadline
+from quorate.client.store.as_json import as_change
+from quorate.client.store.watches import Event
+from raft.machines import kv_history
+from raft.machines.kv import COMPACTED, INVALID, Result
+
+
+class _Encoded(bytearray):
+    """Server-sent events. Unlike `bytes`, this can be referenced weakly."""
+
+
+class _Queries(dict[int, asyncio.Task[Result | None]]):
+    """The pending queries for one key or prefix, by their first revision."""
+
+
+_encoded: WeakValueDictionary[object, _Encoded] = WeakValueDictionary()
+_queries: WeakValueDictionary[object, _Queries] = WeakValueDictionary()
+
+
+class Feed:
+    """Stands in for the `Waiter` of a watch, which then returns one event per answer, whose value is ready to send."""
+
+    def __init__(self, client: object, waiter: Waiter) -> None:
+        self._client = client
+        self._waiter = waiter
+        self._joined: tuple[int, asyncio.Task[Result | None]] | None = None
+        self.close = waiter.close  # ends this feed's query with None, so that those who share it ask again
+
+    @property
+    def closed(self) -> bool:
+        return self._waiter.closed
+
+    async def answer(self, query: bytes, timeout: float) -> Result | None:
+        """Return the answer to a query for changes; None on timeout or once the feed is closed."""
+        key, flags, revision = kv_history.decode(query)
+        deadline = Deadline(timeout)
+        while not self.closed:
+            start, task = self._joined = self._joined or self._join(query, key, flags, revision)
+            await asyncio.wait([task], timeout=deadline.left_s)
+            if not task.done():
+                break
+            self._joined = None
+            result = task.result()
+            if result is not None and (start == revision or _continues_at(result, revision)):
+                return result
+        return None
+
+    def _join(self, query: bytes, key: bytes, flags: int, revision: int) -> tuple[int, asyncio.Task[Result | None]]:
+        pending = _queries.setdefault((self._client, key, flags), _Queries())
+        start = max((each for each in pending if each <= revision), default=revision)
+        if start not in pending:
+            pending[start] = asyncio.create_task(self._ask(query, bool(flags & kv_history.PREVIOUS)))
+            # Retrieve the exception, which asyncio would log if every stream has ended meanwhile.
+            pending[start].add_done_callback(lambda task: pending.pop(start).cancelled() or task.exception())
+        return start, pending[start]
+
+    async def _ask(self, query: bytes, previous: bool) -> Result | None:
+        result: Result | None = await self._waiter.answer(query, None)
+        if result is None or result.outcome in (COMPACTED, INVALID) or not result.value[1]:
+            return result
+        following, changes = result.value
+        content = (previous, *map(tuple, changes))
+        if (events := _encoded.get(content)) is None:
+            events = _encoded[content] = _Encoded()
+            for change in changes:
+                events.extend(encode("change", as_change(Event(*change), previous=previous)))
+        return Result(result.outcome, (following, [(changes[0][0], b"", events)]))
+
+
+def _continues_at(result: Result, revision: int) -> bool:
+    """Whether the answer to a query from an earlier revision also answers one from this revision."""
+    if result.outcome in (COMPACTED, INVALID):
+        return False
+    following, changes = result.value
+    return bool((changes[0][0] if changes else following) >= revision)
+
+
+def encode(name: str, data: dict[str, Any]) -> bytes:
+    """Return a server-sent event whose id is the revision in its data."""
+    # `json.dumps` emits only ASCII. Some readers also split lines at U+2028 or U+0085, which a value could contain.
+    return f"event: {name}\ndata: {json.dumps(data)}\nid: {data['revision']}\n\n".encode()

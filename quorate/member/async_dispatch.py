@@ -1,0 +1,120 @@
+"""How the host's asyncio tasks reach an embedded member's core."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+
+from gevent import get_hub
+
+from actors.runtime.background import Function, Work
+from actors.runtime.forks import this_process
+from quorate.client.dispatch.asyncio_loop import AsyncioLoop
+
+from .dispatch import MemberDispatcher
+from .lifecycle import Lifecycle
+
+SWEEP_S = 0.25  # the shortest interval at which an asyncio loop looks for overdue calls
+
+
+class AsyncMemberDispatcher(MemberDispatcher):
+    """For the tasks of the asyncio loop that starts the member."""
+
+    caller_loop: HostLoop
+
+    def __init__(self, lifecycle: Lifecycle, caller_loop: HostLoop) -> None:
+        super().__init__(lifecycle)
+        self.caller_loop = caller_loop
+
+    async def _cross(self, work: Work, timeout: float | None) -> bool:
+        self.caller_loop.check_runs_here()
+        return await self.caller_loop.waits.run(work, timeout)
+
+
+class HostLoop(AsyncioLoop):
+    """The event loop that starts the member. Recipes may take hold of this object before that loop exists.
+
+    Args:
+        on_inherited: called when a forked child first uses the member on a loop, which this object then adopts.
+    """
+
+    _process: object = None
+
+    def __init__(self, on_inherited: Callable[[], object]) -> None:
+        self._on_inherited = on_inherited
+
+    @property
+    def _loop(self) -> asyncio.AbstractEventLoop:  # type: ignore[override]
+        if self._process not in (None, this_process()):
+            self.bind()
+            self._on_inherited()
+        return self._bound
+
+    def bind(self) -> None:
+        """Adopt the running loop."""
+        self._bound, self._process, self.waits = AsyncioLoop()._loop, this_process(), _Waits()
+
+
+class _Waits:
+    """Lets tasks wait for the background thread. They share one timer, and one wake-up for all that finish together."""
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._finished: list[asyncio.Future[None]] = []  # belongs to the background thread
+        self._due_s: dict[asyncio.Future[None], float] = {}
+        self._timer: asyncio.TimerHandle | None = None
+
+    async def run(self, work: Work, timeout: float | None) -> bool:
+        """Do as `Work.run` does, without blocking the loop."""
+        woken = self._loop.create_future()
+        work.when_done(lambda _: self._finish(woken))
+        work.submit()
+        if timeout is not None:
+            due_s = self._due_s[woken] = self._loop.time() + timeout
+            self._sweep_by(due_s)
+        try:
+            await (asyncio.shield(woken) if work.must_finish else woken)
+        except asyncio.CancelledError:
+            if work.must_finish:
+                await woken
+            work.abandon()
+            raise
+        finally:
+            self._due_s.pop(woken, None)
+        return work.is_done
+
+    def _finish(self, woken: asyncio.Future[None]) -> None:
+        if not self._finished:
+            get_hub().loop.run_callback(self._hand_back)
+        self._finished.append(woken)
+
+    def _hand_back(self) -> None:
+        finished, self._finished = self._finished, []
+        with suppress(RuntimeError):  # the loop is closed
+            self._loop.call_soon_threadsafe(_wake, finished)
+
+    def _sweep_by(self, due_s: float) -> None:
+        if self._timer is None or due_s < self._timer.when():
+            if self._timer is not None:
+                self._timer.cancel()
+            self._timer = self._loop.call_at(due_s, self._sweep)
+
+    def _sweep(self) -> None:
+        self._timer, now_s = None, self._loop.time()
+        _wake([woken for woken, due_s in self._due_s.items() if due_s <= now_s])
+        if self._due_s:
+            self._sweep_by(max(min(self._due_s.values()), now_s + SWEEP_S))
+
+
+def _wake(futures: list[asyncio.Future[None]]) -> None:
+    for future in futures:
+        if not future.done():
+            future.set_result(None)
+
+
+async def in_background(function: Callable[[], object], *, must_finish: bool = False) -> None:
+    """Like `background.call`, for asyncio. Cancelling kills the function or, with `must_finish`, waits for it."""
+    work = Function(function, must_finish=must_finish)
+    await _Waits().run(work, None)
+    work.take_result()

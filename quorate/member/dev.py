@@ -1,0 +1,68 @@
+"""Dev mode: a cluster of one that needs no settings and opens no port (contract H2)."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from actors.storage.ownership import identity_of
+from quorate.daemon.errors import InvalidSetting, variable
+from quorate.daemon.options import Unreadable, flag
+from quorate.daemon.settings import DEFAULT, NOWHERE, Given, Settings
+
+NAME = "quorate-dev"  # a directory records its member's name, so neither mode can open the other's
+MAX_ENTRY_BYTES = 1088 * 1024  # fits the store's largest value; the log reserves eight times as much on disk
+SNAPSHOT_BYTES = 4 * 1024 * 1024
+
+_OF_REAL_CLUSTERS = ("peers", "name", "listen", "advertise", "witness", "witnesses", "listen-udp")
+
+
+def selected_by(keyword: str | None) -> str:
+    """Return the setting that has turned dev mode on, or "" if it is off."""
+    name = "dev" if keyword is not None else variable("dev")
+    text = keyword if keyword is not None else os.environ.get(name, "")
+    try:
+        return f"{name}={text}" if text and flag(text) else ""
+    except Unreadable as error:
+        raise InvalidSetting("dev", text, error.bound, name) from None
+
+
+def options(given: Mapping[str, Given], machine: object, selector: str) -> dict[str, Given]:
+    """Return the options that dev mode sets. Refuse a real cluster's: ignoring them would split that cluster."""
+    unset = {name for name, each in given.items() if each.source in (DEFAULT, NOWHERE)}
+    for name in _OF_REAL_CLUSTERS:
+        if name not in unset:
+            bound = f"unset with {selector}, which runs a separate cluster of one and is not for production"
+            raise InvalidSetting(name, given[name].text, bound, given[name].source)
+    texts = {
+        "name": NAME,
+        "peers": f"{NAME}=127.0.0.1:1",  # never bound or dialled
+        "data-dir": str(_default_directory(machine)),
+        "snapshot-bytes": str(SNAPSHOT_BYTES),
+    }
+    return {name: Given(texts[name], DEFAULT) for name in unset & texts.keys()} | {"join": Given("false", DEFAULT)}
+
+
+def finish(settings: Settings) -> Settings:
+    """Return dev mode's final settings; refuse the directory of a real member."""
+    owner = identity_of(settings.data_dir)
+    if owner is not None and owner.node != NAME:
+        bound = f"unset, or another directory: this one belongs to the real member {owner.node}"
+        raise InvalidSetting("data-dir", str(settings.data_dir), bound, "in dev mode")
+    return replace(settings, is_dev=True, config=settings.config.replaced(max_entry_bytes=MAX_ENTRY_BYTES))
+
+
+def _default_directory(machine: object) -> Path:
+    """Return a directory beside the machine's source, so that commands find it from any working directory."""
+    file = getattr(sys.modules.get(machine.__module__), "__file__", None) if isinstance(machine, type) else None
+    name = "store" if machine is None else getattr(machine, "__name__", "machine")
+    if file is None:
+        return Path(f".{NAME}", name)
+    source = Path(file).resolve()
+    is_installed = not {"site-packages", "dist-packages"}.isdisjoint(source.parts)
+    if is_installed:
+        return Path(f".{NAME}", f"{machine.__module__}.{name}")
+    return source.parent / f".{NAME}" / f"{source.stem}.{name}"  # the module may also run as `__main__`

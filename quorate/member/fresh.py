@@ -1,0 +1,62 @@
+"""Gives a program's own member an empty state for one test; the pytest fixture `quorate_member` uses it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from tempfile import TemporaryDirectory
+from typing import Any
+from weakref import WeakSet
+
+from raft.errors import UsageError
+
+from .async_member import AsyncMember
+from .member import Member
+from .settings import settings_from
+
+# Those that their program has started. They stay closed between tests, since a start would open the real directory.
+_started: WeakSet[Member | AsyncMember] = WeakSet()
+
+
+@contextmanager
+def fresh_state(member: Member | AsyncMember) -> Iterator[None]:
+    """Make a member a new cluster of one in a temporary directory, and start it again if it was running."""
+    lifecycle = member._lifecycle
+    real = lifecycle.settings
+    with TemporaryDirectory(prefix="quorate-") as directory:
+        if lifecycle.is_open:
+            _complete(member, member.close)
+            _started.add(member)
+        keywords = {"dev": True, "data_dir": directory, "stop_timeout_ms": 100}  # no need to wait for a last snapshot
+        lifecycle.settings = settings_from(real.machine_class, keywords, environment={})
+        try:
+            if member in _started:
+                _complete(member, member.start)
+            yield
+        finally:
+            if lifecycle.is_open:
+                _complete(member, member.close)
+            lifecycle.settings = real
+
+
+def _complete(member: Member | AsyncMember, step: Callable[[], Any]) -> None:
+    """Call `start` or `close`: for an `AsyncMember`, on the loop that has started it."""
+    if isinstance(member, Member):
+        step()
+        return
+
+    async def on_new_loop() -> None:
+        member._loop.bind()
+        await step()
+
+    loop = member._loop._loop
+    if asyncio._get_running_loop() is not None:
+        raise UsageError("this AsyncMember is already started, so call quorate_member from a fixture that is not async")
+    if loop.is_running():
+        asyncio.run_coroutine_threadsafe(step(), loop).result()
+    elif loop.is_closed():
+        with suppress(RuntimeError):  # `close` cannot wait for the closed loop's tasks, but does everything else
+            asyncio.run(on_new_loop())
+    else:
+        loop.run_until_complete(step())

@@ -1,0 +1,133 @@
+"""Launches a `MemberRuntime` in a host program, and explains its errors in the host's terms."""
+
+from __future__ import annotations
+
+import errno
+import hashlib
+import os
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import replace
+from typing import Any
+
+from actors.log import logger
+from actors.machine import with_sessions
+from actors.ports import Clock
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.timers import MonotonicClock
+from actors.storage import first_limits
+from actors.storage.real_disk import DirectoryInUse
+from quorate.daemon.machines import MachineFactory
+from quorate.daemon.member import LIMITS, MemberRuntime
+from quorate.daemon.options import OPTIONS
+from quorate.daemon.settings import Settings
+from quorate.daemon.state import VERSION
+from raft.machines.sessions import SessionMachine
+from transport_zmq.errors import CannotListen
+from transport_zmq.sockets.address import Address, is_board, resolve
+
+from .errors import in_use
+from .settings import in_python_terms
+from .sharing.protocol import Edition
+
+_UNSHARED = "a daemon, a command or an earlier release, which cannot share it; stop that, or choose another directory"
+
+
+class RealLauncher:
+    """The `Launcher` of a real process. It lives on the background thread.
+
+    Attributes:
+        runtime: the last one that was launched.
+        exit_s: replaces `stop_timeout_ms` once the interpreter exits.
+        is_takeover: whether calls may be waiting for the launch, so that a sole voter should campaign at once.
+    """
+
+    def __init__(self, settings: Settings, registry: Any) -> None:
+        self.loop = GEVENT
+        self.clock: Clock = MonotonicClock()
+        self.runtime: MemberRuntime | None = None
+        self.exit_s: float | None = None
+        self.is_takeover = False
+        self._settings, self._registry = settings, registry
+        self._release = ExitStack()
+        with in_python_terms():
+            self.new_machine = MachineFactory(settings.machine, settings.machine_source, settings.machine_class).make
+
+    def edition(self, machine: Any) -> Edition:
+        settings, code = self._settings, VERSION.encode()
+        if hasattr(machine, "__quorate__"):
+            code += machine.__quorate__.fingerprint
+        elif settings.machine_class is not None:
+            from quorate.typed.bytecode import fingerprint  # a program without a machine need not load that package
+
+            code += fingerprint(type(machine))  # type: ignore[arg-type]
+        given = [getattr(settings, each.attribute) for each in OPTIONS if each.name not in ("data-dir", "log-level")]
+        values = [str(sorted(value.items()) if isinstance(value, dict) else value) for value in given]
+        values += [] if settings.secret is None else settings.secret.fingerprints
+        return Edition(self.clock.now_ms(), code, hashlib.sha256(ascii(values).encode()).digest())
+
+    def new_state(self) -> tuple[Any, SessionMachine]:
+        machine = self.new_machine()
+        return machine, with_sessions(machine, first_limits.read(self._settings.data_dir) or LIMITS)
+
+    def launch(self, on_down: Callable[[], object], may_accept_changes: bool) -> MemberRuntime:
+        settings = self._settings if may_accept_changes else replace(self._settings, accept_changes=())
+        warn_if_only_loopback(settings)
+        try:
+            with in_python_terms():
+                runtime = MemberRuntime.launch(settings, lambda _: on_down(), has_metrics=self._registry is not None)
+        except DirectoryInUse as error:
+            raise in_use(error.directory, _UNSHARED) from None
+        except CannotListen as error:
+            raise explain_listen_error(error, settings) from None
+        self.runtime = runtime
+        if self.is_takeover and runtime.actor and runtime.actor.configuration.voter_sets == ((settings.name,),):
+            runtime.actor.skip_election_timeout()
+        with ExitStack() as stack:
+            stack.callback(runtime.close)
+            stack.callback(lambda: runtime.actor and runtime.end(0))  # if the rest of this method fails
+            runtime.watch_loop()
+            if self._registry is not None:
+                from .metrics import published  # imports prometheus_client
+
+                stack.enter_context(published(self._registry, runtime))
+            self._release = stack.pop_all()
+        return runtime
+
+    async def shut_down(self, runtime: MemberRuntime) -> None:
+        if self.exit_s is None:
+            runtime.shut_down()
+        elif runtime.failure is None:
+            runtime.end(self.exit_s)
+
+    def release(self, runtime: MemberRuntime) -> None:
+        self._release.close()
+
+
+def explain_listen_error(error: CannotListen, settings: Settings) -> CannotListen:
+    """Suggest `listen` if the member's address belongs to a NAT gateway or a load balancer."""
+    why = os.strerror(errno.EADDRNOTAVAIL)
+    if error.address != str(settings.listen) or why not in str(error):
+        return error
+    advice = f"if that address is forwarded to this machine, as behind NAT, {_listen_everywhere(settings)}"
+    return CannotListen(error.address, why, advice)
+
+
+def warn_if_only_loopback(settings: Settings) -> None:
+    """Warn if the member's host name resolves to a loopback address, as a machine's own name does on Debian."""
+    own = settings.listen
+    hosts = {Address.parse(address).host for address in settings.peers.values() if not is_board(address)}
+    if own.is_literal or own.is_loopback or not hosts - {own.host}:
+        return
+    found = resolve(own.host)
+    if found and all(Address(host, own.port).is_loopback for host in found):
+        logger.warning(
+            "{} resolves to {} here, which members on other machines cannot reach; {}",
+            own.host,
+            found[0],
+            _listen_everywhere(settings),
+        )
+
+
+def _listen_everywhere(settings: Settings) -> str:
+    return f'pass listen="0.0.0.0:{settings.listen.port}"'

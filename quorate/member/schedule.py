@@ -1,0 +1,178 @@
+"""A leader-only job that calls a function at the ticks of a timetable, and keeps its progress in the store (H13).
+
+It claims each tick before the call, and records the end afterwards, both by compare-and-set. The claim stops a deposed
+leader from running a tick that its successor has had, and tells that successor to wait for a record that is on its way.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+from actors.log import logger
+from quorate.client.store.calls import AsyncKeyValueCalls
+from quorate.daemon.schedules import MAX_SCHEDULES, PREFIX, Progress, as_datetime
+from raft.errors import InvalidConfig, QuorateError
+
+from .leadership import BaseJobs, Job, Lost, Routine
+
+if TYPE_CHECKING:
+    from .async_leadership import AsyncLost
+    from .timetables import Cron, Every
+
+POLICIES = ("one", "all", "none")
+REQUEST_S = 5.0
+GRACE_S = 5.0  # how long a tenure waits for the end of a tick that an earlier one has claimed
+POLL_S = 0.1
+RETRY_S = 0.5
+LOOK_S = 1.0  # how often it looks at the wall clock, which may jump
+JUMP_MS = 5000
+CORRECTION_MS = 3 * 3_600_000  # a clock that goes back further than this was wrong before
+MAX_NAME = 200
+
+
+class Tick:
+    """The argument of a function that `Member.cron` or `Member.every` calls.
+
+    Attributes:
+        at: when the tick was due, in the schedule's time zone. It is the same if the tick runs again.
+        token, lost: as in `Lead`. A tick runs again if `lost` is set before the function returns.
+    """
+
+    def __init__(self, at: datetime, token: int, lost: Lost) -> None:
+        self.at, self.token, self.lost = at, token, lost
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self.at.isoformat()}, token={self.token})"
+
+
+class AsyncTick(Tick):
+    """A `Tick` for `AsyncMember`, whose `lost` is that of an `AsyncLead`."""
+
+    lost: AsyncLost  # type: ignore[assignment]
+
+
+class Schedule(Routine):
+    """One decorated function. `missed` is one of `POLICIES`."""
+
+    def __init__(
+        self,
+        function: Job,
+        timetable: Cron | Every,
+        name: str | None,
+        missed: str,
+        jobs: BaseJobs,
+        calls: AsyncKeyValueCalls,
+        wall_ms: Callable[[], int],
+    ) -> None:
+        jobs.check(function, "schedule", "tick")
+        name = getattr(function, "__name__", None) if name is None else name
+        taken = [each.name for each in jobs.routines]
+        if not (isinstance(name, str) and name.isprintable() and 0 < len(name) <= MAX_NAME) or name in taken:
+            raise InvalidConfig("name", name, f"at most {MAX_NAME} characters that no other schedule has; pass name=")
+        if len(taken) >= MAX_SCHEDULES:
+            raise InvalidConfig("schedule", name, f"one of at most {MAX_SCHEDULES}; put delayed jobs into a Queue")
+        if missed not in POLICIES:
+            raise InvalidConfig("missed", missed, '"one", "all" or "none"')
+        self.name, self._key = name, PREFIX + name.encode()
+        self._function, self._timetable, self._missed = function, timetable, missed
+        self._jobs, self._calls, self._wall_ms = jobs, calls, wall_ms
+        self._problem = ""
+
+    async def run(self, lead: Any) -> None:
+        idle_since_ms, grace_s = self._wall_ms(), GRACE_S
+        while not lead.lost:
+            try:
+                stored = await self._calls.get(self._key, REQUEST_S)
+                found = Progress.decode(stored)
+                if (
+                    found
+                    and grace_s > 0
+                    and found.token != lead.token
+                    and (found.is_running or found.token > lead.token)
+                ):
+                    grace_s -= POLL_S  # an earlier tenure may record its tick, or this one be about to end
+                    await self._jobs.pause(lead, POLL_S)
+                elif (planned := self._plan(found, idle_since_ms)) != found:
+                    await self._calls.cas(self._key, stored, planned._replace(token=lead.token).encode(), REQUEST_S)
+                elif not await self._wait_for(planned, lead) or await self._run_tick(stored, planned, lead):
+                    idle_since_ms, self._problem = self._wall_ms(), ""
+            except QuorateError as error:
+                await self._back_off(lead, error)
+                idle_since_ms = self._wall_ms()
+
+    def _plan(self, found: Progress | None, idle_since_ms: int) -> Progress:
+        """Return the progress with the tick to wait for, given this deploy's timetable and this host's clock."""
+        timetable, now_ms = self._timetable, self._wall_ms()
+        if found is None:
+            return Progress(timetable.text, timetable.after(now_ms))
+        if found.has_begun:
+            return found
+        next_ms = found.next_ms
+        if found.when != timetable.text and next_ms > now_ms:
+            next_ms = timetable.after(max(now_ms, found.last_ms))
+        if next_ms > timetable.after(now_ms + CORRECTION_MS):
+            logger.warning("the clock has gone back by hours, so the schedule {} begins again from now", self.name)
+            next_ms = timetable.after(now_ms)
+        if self._missed == "none" and next_ms < min(idle_since_ms, now_ms):
+            next_ms = timetable.after(min(idle_since_ms, now_ms) - 1)
+        return found if next_ms == found.next_ms <= now_ms else found._replace(when=timetable.text, next_ms=next_ms)
+
+    async def _wait_for(self, planned: Progress, lead: Any) -> bool:
+        """Wait until the tick is due; return False if the tenure ends, or if the clock jumps."""
+        before_ms = self._wall_ms()
+        while not lead.lost and abs((now_ms := self._wall_ms()) - before_ms) < JUMP_MS:
+            before_ms = now_ms
+            if planned.has_begun or now_ms >= planned.next_ms:
+                return True
+            await self._jobs.pause(lead, min(LOOK_S, (planned.next_ms - now_ms) / 1000))
+        return False
+
+    async def _run_tick(self, stored: bytes | None, planned: Progress, lead: Any) -> bool:
+        """Claim a tick, run it, and record the outcome; return False if the progress has changed meanwhile."""
+        timetable, at_ms = self._timetable, planned.next_ms
+        if self._missed != "all" and not planned.has_begun:
+            at_ms = max(at_ms, timetable.latest(self._wall_ms()))
+        claim = planned._replace(next_ms=at_ms, token=lead.token, has_begun=True, is_running=True)
+        if not await self._calls.cas(self._key, stored, claim.encode(), REQUEST_S):
+            return False
+        outcome = claim._replace(is_running=False)
+        try:
+            if not lead.lost:
+                kind = Tick if isinstance(lead.lost, Lost) else AsyncTick
+                tick = kind(as_datetime(at_ms, timetable.zone), lead.token, lead.lost)
+                error = await self._jobs.attempt(self._function, tick)
+                if not lead.lost:  # otherwise it may have stopped early
+                    since_ms = at_ms if planned.when == timetable.text else max(at_ms, self._wall_ms())
+                    outcome = Progress(
+                        timetable.text,
+                        timetable.after(since_ms),
+                        lead.token,
+                        last_ms=at_ms,
+                        has_failed=error is not None,
+                    )
+                if error is not None:
+                    self._jobs.report(self, error, f"its tick was due at {tick.at.isoformat()}")
+            await self._record(claim, outcome, lead)
+        except self._jobs.cancellation:
+            await self._record(claim, outcome, lead, is_last=True)
+            raise
+        return True
+
+    async def _record(self, claim: Progress, outcome: Progress, lead: Any, is_last: bool = False) -> None:
+        """Replace the claim. This keeps trying during the tenure, which would otherwise run the tick again."""
+        while True:
+            try:
+                await self._calls.cas(self._key, claim.encode(), outcome.encode(), REQUEST_S)
+                return
+            except QuorateError as error:
+                if is_last or lead.lost:
+                    return
+                await self._back_off(lead, error)
+
+    async def _back_off(self, lead: Any, error: QuorateError) -> None:
+        if not lead.lost and self._problem != type(error).__name__:
+            self._problem = type(error).__name__
+            logger.warning("the schedule {} waits, because it cannot store its progress: {}", self.name, error)
+        await self._jobs.pause(lead, RETRY_S)

@@ -1,0 +1,114 @@
+"""An attached process's copy of the state: a snapshot of the owner's, followed by the entries that it applies.
+
+The owner reads those entries from its log as the process takes them, so it keeps nothing for one that is slow. If the
+log has been compacted meanwhile, it sends another snapshot.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from actors.supervision.node_view import NodeView
+from actors.supervision.state_lock import StateLock
+from raft.entries import COMMAND, Entry
+from raft.errors import StateDiffers
+from raft.features import FEATURE_LEVEL
+from raft.machines.kv import KeyValue
+from raft.machines.sessions import SessionMachine, SnapshotSessionMachine
+
+from .protocol import Message
+
+NO_COPY = -1  # in place of a copy's index
+MESSAGE_ENTRIES = 512
+MESSAGE_BYTES = 1 << 17
+
+
+def feed(node: NodeView, index: int) -> Iterator[Message | None]:
+    """Yield the messages for a copy at this index, or None while there is no news. A snapshot ends the feed."""
+    log, sessions = node.log, node.session_machine
+    assert sessions is not None
+    while True:
+        if not node.has_replayed or log.readable_index <= max(index, 0) or _is_lacking(sessions):
+            yield None
+        elif index < log.base_index:
+            break
+        else:
+            entries = log.slice(index + 1, min(log.readable_index - index, MESSAGE_ENTRIES), MESSAGE_BYTES)
+            index, at = entries[-1].index, log.configurations.at
+            yield "entries", [(at(e.index).feature_level, e.index, e.term, e.kind, e.data, e.stamp_ms) for e in entries]
+    index, part = 0, bytearray()  # a machine without snapshots keeps its whole log
+    if isinstance(sessions, SnapshotSessionMachine):
+        index = log.readable_index
+        for chunk in sessions.snapshot():
+            part += chunk
+            while len(part) > MESSAGE_BYTES:
+                yield "chunk", bytes(part[:MESSAGE_BYTES])
+                del part[:MESSAGE_BYTES]
+    yield "snapshot", bytes(part), index, sessions.skipped
+
+
+def checksums(sessions: SessionMachine | None, index: int) -> Sequence[Any]:
+    """Return the checksums of a typed machine's results as of this index, and the latest digest of the state."""
+    if sessions is None:
+        return ()
+    results = dict(sessions.hooks.checksums.results) if sessions.compares_checksums else {}
+    return index, results, sessions.state.index, sessions.state.value
+
+
+def _is_lacking(sessions: SessionMachine) -> bool:
+    return sessions.hooks is not None and sessions.hooks.schema.is_lacking
+
+
+class Copy:
+    """A state machine that follows the owner's. Local reads use it as they use a `NodeActor`.
+
+    Attributes:
+        index: the last entry that it has applied.
+        unapplied: the rows of the entries that follow.
+    """
+
+    def __init__(
+        self, machine: Any, sessions: SessionMachine, chunks: Sequence[bytes], index: int, skipped: dict[int, int]
+    ) -> None:
+        self.machine, self.index = machine, index
+        self.store = machine if isinstance(machine, KeyValue) else None
+        self.state_lock = StateLock()
+        self.unapplied: deque[Sequence[Any]] = deque()
+        self._sessions, self._level = sessions, FEATURE_LEVEL
+        sessions.skipped = skipped
+        sessions.follow_levels(lambda index: self._level)
+        if sessions.hooks is not None:
+            sessions.hooks.silence()  # the owner logs the commands that fail
+        if isinstance(sessions, SnapshotSessionMachine):
+            sessions.restore(chunks)
+        if sessions.side is not None:
+            self.store = sessions.side.store
+
+    def advance(self) -> bool:
+        """Apply the entries unless a reader has the state, and continue a digest; return whether work is left."""
+        sessions = self._sessions
+        if self.unapplied and self.state_lock.begin_change():
+            try:
+                while self.unapplied:
+                    self._level, *fields = self.unapplied[0]
+                    entry = Entry(*fields)
+                    assert entry.index == self.index + 1
+                    if entry.kind == COMMAND:
+                        sessions.apply(entry)
+                    self.index = entry.index
+                    self.unapplied.popleft()
+            finally:
+                self.state_lock.end_change(not self.unapplied)
+        if sessions.state.is_running:
+            sessions.state.advance()
+        return bool(self.unapplied) or sessions.state.is_running
+
+    def verify(self, index: int, results: dict[str, int], digest_index: int, digest: int | None) -> None:
+        """Raise `StateDiffers` if the owner's `checksums` show that this copy has diverged."""
+        own = checksums(self._sessions, self.index)[1]
+        if index == self.index and (names := sorted(name for name in results if results[name] != own.get(name))):
+            raise StateDiffers(index, f"the results of {', '.join(names)}")
+        if digest is not None:
+            self._sessions.state.expect(digest_index, digest)

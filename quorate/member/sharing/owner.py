@@ -1,0 +1,336 @@
+"""The owner's side: it relays the calls of attached processes, reports to them, and picks the one that runs the jobs.
+
+It never waits for any of them. One that does not read gets no more reports or entries until it does.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any
+
+from actors.client.deadline import Deadline
+from actors.runtime.gevent_actor import describe
+from quorate.member.leadership import BaseJobs
+from raft.errors import RaftError
+from raft.members.tenure import Tenure
+from transport_zmq.sockets.alarm import Alarm
+from transport_zmq.sockets.client_listener import FULL, GONE, SENT
+from transport_zmq.wire.calls import CALLS, Part
+from transport_zmq.wire.client_answers import of_error
+
+from .copies import checksums, feed
+from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Message, Pipe, Receiver, View
+
+if TYPE_CHECKING:
+    from quorate.daemon.member import MemberRuntime
+
+IDLE_POLL_S = 1.0  # how often a ready member checks that it still is; each check costs as much as a heartbeat
+UNREADY_POLL_S = 0.05
+REATTACH_MS = 500  # after a takeover, jobs wait this long for the other processes
+FEED_PAUSE_S = 0.0005  # between two messages of a long feed, which leaves the loop to the node
+MAX_ATTACHED = 1024
+
+
+@dataclass(eq=False)
+class Candidate:
+    """What the owner knows about the leader-only jobs of one process.
+
+    Attributes:
+        joined_ms: when the process first ran the member, or attached to it.
+        is_willing: whether it has jobs, and the class that the member runs.
+        is_busy: whether one of its jobs is running.
+        granted, done: the last token that it was given, and the last with which it will start no more jobs.
+        silent_s: for how long it has left reports unanswered. The owner's own pauses do not count.
+    """
+
+    joined_ms: int = 0
+    is_willing: bool = False
+    is_busy: bool = False
+    granted: int = 0
+    done: int = 0
+    silent_s: float = 0.0
+
+
+class Owner:
+    """Serves the processes of a member that this process runs, from its launch to its release.
+
+    Args:
+        wake: called when `check` is due early, or the member should stop because it has a `successor` or `has_left`.
+
+    Attributes:
+        readiness: when it was last checked, and why the member was not ready.
+        runner: the process that may run jobs in `tenure`, if any.
+    """
+
+    def __init__(
+        self,
+        runtime: MemberRuntime,
+        edition: Edition,
+        jobs: BaseJobs,
+        joined_ms: int,
+        is_takeover: bool,
+        wake: Callable[[], object],
+    ) -> None:
+        assert runtime.supervisor.node is not None
+        self.runtime, self.node, self.edition = runtime, runtime.supervisor.node, edition
+        self.successor: Edition | None = None
+        self.has_left = False
+        self.guests: list[Guest] = []
+        self.readiness = runtime.clock.now_ms(), "it is starting"
+        self.tenure: Tenure | None = None
+        self.runner: Candidate | None = None
+        self._jobs, self._wake = jobs, wake
+        self._own = Candidate(joined_ms)
+        self._granted = 0
+        self._grants_from_ms = runtime.clock.now_ms() + REATTACH_MS * is_takeover
+        signals = self.node.signals
+        signals.contact.add(self.node.staleness_ms)
+        for signal in (signals.role, signals.contact, signals.down):
+            signal.add(self.assign_jobs)
+        signals.role.add(self.report)
+        self.assign_jobs()
+
+    def accept(self, pipe: Pipe) -> None:
+        if len(self.guests) < MAX_ATTACHED:
+            self.guests.append(Guest(self, pipe))
+            self._wake()
+        else:
+            pipe.send(("refused", f"{MAX_ATTACHED} other processes, which is the limit"))
+            pipe.close()
+
+    def check(self, waited_s: float = 0.0) -> float:
+        """Bring the readiness, the jobs and the attached processes up to date; return when to do so again."""
+        self.readiness = self.runtime.clock.now_ms(), self.runtime.state.why_not_ready()
+        for guest in self.guests:
+            guest.candidate.silent_s += waited_s
+        self.assign_jobs()
+        self.report()
+        if self.readiness[1]:
+            return UNREADY_POLL_S
+        return min(self.runtime.settings.heartbeat_interval_ms / 1000, IDLE_POLL_S) if self.guests else IDLE_POLL_S
+
+    def report(self) -> None:
+        for guest in self.guests:
+            guest.report()
+
+    def hand_over(self, successor: Edition) -> None:
+        if successor.supersedes(self.edition):
+            self.successor = max(successor, self.successor or successor)
+            self.check()
+            self._wake()
+
+    async def leave(self, deadline: Deadline) -> None:
+        """Remove the member from its cluster. No process may run it afterwards, since it would join again."""
+        await self.runtime.membership.joining.leave(deadline)
+        self.has_left = True
+        self._wake()
+
+    def close(self) -> None:
+        """Tell the attached processes how the member has ended, and disconnect them."""
+        self._jobs.publish(None, False)
+        for guest in list(self.guests):
+            guest.report()
+            guest.flush()
+            guest.closed()
+
+    def assign_jobs(self) -> None:
+        """Follow the node's tenures, and give each to the longest-running process that can run jobs."""
+        jobs, own, settings = self._jobs, self._own, self.runtime.settings
+        own.is_willing, own.is_busy = jobs.is_willing, jobs.is_busy
+        present = [own]
+        for guest in self.guests:
+            if guest.candidate.silent_s * 1000 <= settings.election_timeout_ms:
+                present.append(guest.candidate)
+        chosen = min(filter(attrgetter("is_willing"), present), key=attrgetter("joined_ms"), default=None)
+        before = self.tenure, self.runner
+        node = None if jobs.is_closed or self.successor else self.runtime.actor
+        tenure = None if node is None else node.update_tenure(chosen is not None)
+        is_spent = self.runner is not chosen or (chosen is not None and chosen.done >= self._granted)
+        if tenure is not None and tenure.token == self._granted and is_spent:
+            tenure.end()  # the next process needs a greater token
+            tenure = None
+        if tenure is not self.tenure:
+            self.runner = None
+        if tenure is not None and chosen is not None and self.runner is None and self._may_grant(chosen, present):
+            self.runner, self._granted = chosen, tenure.token
+            chosen.granted = 0 if chosen is own else tenure.token  # this process's `is_busy` is always current
+        self.tenure = tenure
+        if (tenure, self.runner) != before:
+            jobs.publish(tenure, self.runner is own)
+            self.report()
+        if tenure is None and node is not None and node.leader == settings.name:
+            self.node.signals.batch.add(self.assign_jobs)  # it waits for the entry of its next tenure
+        else:
+            self.node.signals.batch.discard(self.assign_jobs)
+
+    def _may_grant(self, chosen: Candidate, present: list[Candidate]) -> bool:
+        is_busy = any(each.is_busy or each.done < each.granted for each in present if each is not chosen)
+        return not is_busy and self.runtime.clock.now_ms() >= self._grants_from_ms
+
+    def view(self, candidate: Candidate) -> View:
+        node, runtime, forwarding, tenure = self.node, self.runtime, self.runtime.forwarding, self.tenure
+        members = dict.fromkeys([forwarding.member, *node.configuration.members, node.leader or forwarding.member])
+        return View(
+            edition=self.edition,
+            successor=self.successor or (),
+            at_ms=self.readiness[0],
+            why_not_ready=self.readiness[1],
+            failure="" if runtime.failure is None else runtime.why_failed(),
+            has_left=self.has_left,
+            cluster=node.cluster,
+            leader=node.leader,
+            encoded_configuration=node.configuration.encode() if node.configuration.members else b"",
+            feature_level=node.feature_level,
+            routes={id: (forwarding.route(id), forwarding.is_connected(id), forwarding.address(id)) for id in members},
+            hello=forwarding.hello(),
+            has_state=node.has_state,
+            has_replayed=node.has_replayed,
+            is_removed=node.is_removed,
+            yield_reason=node.yield_reason,
+            current_ms=node.current_ms if node.applied_index else None,
+            checksums=checksums(node.session_machine, node.applied_index) if runtime.actor else (),
+            tenure=() if tenure is None else (tenure.token, tenure.expires_ms, self.runner is candidate),
+            granted=candidate.granted,
+        )
+
+
+class Guest(Receiver):
+    """An attached process, as its owner sees it. All that it is sent leaves together, between the node's batches."""
+
+    def __init__(self, owner: Owner, pipe: Pipe) -> None:
+        self.candidate = Candidate()
+        self._owner, self._pipe = owner, pipe
+        self._node, self._forwarding, self._loop = owner.node, owner.runtime.forwarding, owner.runtime.loop
+        self._code = b""
+        self._streams: dict[str, int] = {}  # by member
+        self._feed: Iterator[Message | None] | None = None
+        self._outbox: list[Message] = []
+        self._told: dict[str, Any] = {}
+        self._told_index = 0
+        self._awaited_index = 0  # covers every command that it has had answered
+        self._is_report_due = self._is_flush_due = self._is_closed = False
+        self._more = Alarm(FEED_PAUSE_S, self.flush, self._loop)
+        sessions = self._node.session_machine
+        is_typed = sessions is not None and sessions.hooks is not None and self._node.has_replayed
+        pipe.open(self)
+        pipe.send(
+            ("welcome", VERSION, self._forwarding.member, is_typed and sessions and sessions.hooks.saved_schema())
+        )
+
+    def on_hello(self, edition: Sequence[Any], joined_ms: int) -> None:
+        self._code, self.candidate.joined_ms = Edition(*edition).code, joined_ms
+        self._owner.edition = self._owner.edition.renewed_by(Edition(*edition))
+        self._owner.check()
+
+    def on_claim(self, edition: Sequence[Any]) -> None:
+        self._owner.hand_over(Edition(*edition))
+
+    def on_jobs(self, is_willing: bool, is_busy: bool, done: int) -> None:
+        candidate = self.candidate
+        candidate.is_willing = is_willing and self._code == self._owner.edition.code
+        candidate.is_busy, candidate.done, candidate.silent_s = is_busy, done, 0.0
+        self._owner.assign_jobs()
+
+    def on_follow(self, index: int | None) -> None:
+        self._feed = None if index is None else feed(self._node, index)
+        self._flush_soon()
+
+    def on_calls(self, member: str, stream: int, frame: bytes) -> None:
+        """Relay a frame of requests, unread: the session in it is the attached process's own."""
+        forwarding = self._forwarding
+        if forwarding.is_closed:
+            return
+        if member == forwarding.member:
+            forwarding.port.serve(f"{member} {stream}", member, frame, partial(self._answer, stream))
+            return
+        if self._streams.get(member) != stream:
+            forwarding.relayed.pop(self._streams.get(member, 0), None)
+            self._streams[member], forwarding.relayed[stream] = stream, self._relay
+        if not forwarding.transport.send_call(CALLS, member, stream, 0, frame):
+            self.report()
+
+    def on_leave(self, timeout_s: float) -> None:
+        async def leave() -> None:
+            try:
+                await self._owner.leave(Deadline(timeout_s))
+                self._pipe.send(("left", None))
+            except RaftError as error:
+                self._pipe.send(("left", of_error(0, error)))
+
+        self._loop.spawn(leave)
+
+    def drained(self) -> None:
+        self.flush()
+
+    def closed(self) -> None:
+        self._is_closed = True
+        self._pipe.close()
+        self._more.cancel()
+        self._node.signals.batch.discard(self._after_batch)
+        for stream in self._streams.values():
+            self._forwarding.relayed.pop(stream, None)
+        self._owner.guests.remove(self)
+        self._owner.assign_jobs()
+
+    def report(self) -> None:
+        self._is_report_due = bool(self._code)  # once it has said hello
+        self._flush_soon()
+
+    def flush(self) -> None:
+        """Send the entries first, then how far the node has got, and only then what may depend on that."""
+        self._is_flush_due = False
+        if self._is_closed:
+            return
+        is_reading, index = not self._pipe.backlog_bytes, self._node.applied_index
+        messages = self._from_feed() if is_reading else []
+        if index > self._told_index and (is_reading or self._outbox):
+            self._told_index = index
+            messages.append(("applied", index))
+        if self._is_report_due and is_reading:
+            told, self._told = self._told, vars(self._owner.view(self.candidate))
+            messages.append(("view", {name: new for name, new in self._told.items() if told.get(name, ...) != new}))
+            self._is_report_due = False
+        messages, self._outbox = messages + self._outbox, []
+        if messages:
+            self._pipe.send(*messages)
+        if is_reading and (self._feed is not None or self._awaited_index > index):
+            self._node.signals.batch.add(self._after_batch)
+        else:
+            self._node.signals.batch.discard(self._after_batch)
+
+    def _from_feed(self) -> list[Message]:
+        if self._feed is None or self._owner.runtime.failure is not None:
+            return []
+        try:
+            message = next(self._feed, None)
+        except Exception as error:  # from the user's `snapshot`
+            message = "no_snapshot", describe(error)
+        if message is None:
+            return []
+        if message[0] != "entries" or message[1][-1][1] < self._node.applied_index:
+            self._more.set()
+        return [message]
+
+    def _after_batch(self) -> None:
+        if self._node.applied_index > self._told_index:
+            self._flush_soon()
+
+    def _flush_soon(self) -> None:
+        if not self._is_flush_due:
+            self._is_flush_due = True
+            self._loop.call_soon(self.flush)
+
+    def _answer(self, stream: int, _: object, frame: bytes) -> str:
+        if self._is_closed or self._pipe.backlog_bytes > self._forwarding.frame_bytes:
+            return GONE if self._is_closed else FULL
+        self._relay(self._forwarding.member, Part(stream, self._node.commit_index, 0, len(frame), frame))
+        return SENT
+
+    def _relay(self, member: str, part: Part) -> None:
+        if self._pipe.backlog_bytes < MAX_BACKLOG_BYTES:
+            self._awaited_index = max(self._awaited_index, part.commit_index)
+            self._outbox.append(("results", member, part))
+            self._flush_soon()

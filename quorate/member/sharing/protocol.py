@@ -1,0 +1,145 @@
+"""What an owner and an attached process say to each other, and the ports through which they do.
+
+A message is a list of msgpack values: its kind, then the arguments of the receiver's method `on_<kind>`. Two releases
+meet here during a reload, so unknown kinds and fields of `View` are ignored. Any other change needs a new `VERSION`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+
+if TYPE_CHECKING:
+    from actors.ports import Clock
+    from actors.runtime.loop import Loop
+    from quorate.daemon.member import MemberRuntime
+    from raft.machines.sessions import SessionMachine
+
+VERSION = 1
+MAX_BACKLOG_BYTES = 1 << 27  # calls and answers beyond this are dropped, as a network would
+
+Message = Sequence[Any]
+
+
+class Edition(NamedTuple):
+    """What a process would run the member with. Of two that differ, the later one takes the member over.
+
+    Attributes:
+        since_ms: when a process last started with this edition, by the host's monotonic clock.
+        code, settings: fingerprints of the machine, and of the member's settings.
+    """
+
+    since_ms: int
+    code: bytes
+    settings: bytes
+
+    def matches(self, other: Edition) -> bool:
+        return self[1:] == other[1:]
+
+    def supersedes(self, other: Edition) -> bool:
+        return self > other and not self.matches(other)
+
+    def renewed_by(self, other: Edition) -> Edition:
+        return max(self, other) if self.matches(other) else self
+
+
+@dataclass
+class View:
+    """What an owner reports about the member. After the first report, it sends only the fields that have changed.
+
+    Times are by the host's monotonic clock, so they stay true however late a report is read.
+
+    Attributes:
+        edition, successor: the owner's `Edition`, and that of the process to which it is handing over, if any.
+        routes: for each member, its `call_route`, whether it is connected, and its address.
+        current_ms: when the state was last known to be up to date.
+        checksums: see `Copy.verify`.
+        tenure: the token and the expiry time of the member's tenure, and whether the receiver may run jobs in it.
+        granted: the last token with which the receiver was allowed to run jobs.
+    """
+
+    edition: Sequence[Any] = ()
+    successor: Sequence[Any] = ()
+    at_ms: int = 0
+    why_not_ready: str = "no process runs it at the moment"
+    failure: str = ""
+    has_left: bool = False
+    cluster: int = 0
+    leader: str | None = None
+    encoded_configuration: bytes = b""
+    feature_level: int = 0
+    routes: dict[str, Sequence[Any]] = field(default_factory=dict)
+    hello: dict[str, Any] = field(default_factory=dict)
+    has_state: bool = True
+    has_replayed: bool = False
+    is_removed: bool = False
+    yield_reason: str = ""
+    current_ms: int | None = None
+    checksums: Sequence[Any] = ()
+    tenure: Sequence[Any] = ()
+    granted: int = 0
+
+
+class Receiver:
+    """One end of a pipe."""
+
+    def receive_all(self, messages: Sequence[Message]) -> None:
+        for kind, *arguments in messages:
+            if handle := getattr(self, f"on_{kind}", None):
+                handle(*arguments)
+
+    def drained(self) -> None:
+        """Handle the end of a backlog."""
+
+    def closed(self) -> None:
+        """Handle that the other end has closed the pipe, or has exited."""
+
+
+class Pipe(Protocol):
+    """An ordered connection between two processes. No method blocks, or calls the receiver."""
+
+    @property
+    def backlog_bytes(self) -> int:
+        """How much has been sent that the operating system has not taken yet."""
+
+    def open(self, receiver: Receiver) -> None: ...
+
+    def send(self, *messages: Message) -> None:
+        """Send messages, which arrive together or not at all."""
+
+    def close(self) -> None:
+        """Close the pipe, and drop its backlog."""
+
+
+class Rendezvous(Protocol):
+    """Where the processes of one member meet."""
+
+    def lock(self) -> bool:
+        """Become the owner, unless another process is. The lock ends with the process."""
+
+    def listen(self, accept: Callable[[Pipe], object]) -> None:
+        """Accept connections until `unlock`."""
+
+    def unlock(self) -> None: ...
+
+    def connect(self) -> Pipe | None:
+        """Connect to the owner, if it listens."""
+
+
+class Launcher(Protocol):
+    """Runs the member in this process."""
+
+    loop: Loop
+    clock: Clock
+
+    def launch(self, on_down: Callable[[], object], may_accept_changes: bool) -> MemberRuntime: ...
+
+    async def shut_down(self, runtime: MemberRuntime) -> None:
+        """Hand over leadership, take the last snapshot, and stop the node."""
+
+    def release(self, runtime: MemberRuntime) -> None:
+        """Release the ports and the files."""
+
+    def new_state(self) -> tuple[Any, SessionMachine]:
+        """Return a fresh state machine, and the same with sessions, as the node has them before its first entry."""

@@ -1,0 +1,215 @@
+"""The `Rendezvous` of real processes: a lock on the data directory itself, and a Unix socket in it.
+
+A daemon takes only the directory's lock file. So whoever holds this lock is an owner, and will soon listen.
+"""
+
+from __future__ import annotations
+
+import _socket
+import fcntl
+import os
+from _socket import AF_UNIX, SHUT_RDWR, SOCK_STREAM, SOMAXCONN, socket  # which no library monkey-patches
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Any
+
+import msgpack
+from gevent import get_hub
+
+from actors.log import logger
+from actors.runtime import forks
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.native_threads import start_thread
+from actors.storage.ownership import SOCKET
+from actors.storage.real_disk import make_directory
+from quorate.member.errors import in_use
+
+from .protocol import Message, Pipe, Receiver
+
+READ_BYTES = 1 << 16
+ACCEPT_PAUSE_S = 0.1  # after running out of descriptors
+_READABLE, _WRITABLE = 1, 2  # libev's events
+_NO_SIGPIPE = getattr(_socket, "MSG_NOSIGNAL", 0)
+
+_directories: set[tuple[int, int]] = set()  # the inodes of those that members of this process use
+forks.on_fork(_directories.clear)
+
+
+class UnixRendezvous:
+    """Where the processes that use one data directory meet. Raises `DirectoryInUse` if this process already does."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._descriptor = -1
+        self._path = directory / SOCKET
+        self._listening = ExitStack()
+        try:
+            if not directory.is_dir():
+                make_directory(directory)
+            found = directory.stat()
+            self._inode = found.st_dev, found.st_ino
+            if self._inode in _directories:
+                raise in_use(directory, "another member of this process; use one Member object throughout a program")
+            self._descriptor = forks.withhold(os.open(directory, os.O_RDONLY))
+            _directories.add(self._inode)
+        except OSError:
+            return  # the storage reports this, with the remedy
+        if (alias := Path(f"/proc/self/fd/{self._descriptor}")).is_dir():
+            self._path = alias / SOCKET  # a socket's path has at most 107 bytes
+
+    def lock(self) -> bool:
+        if _is_too_late_for_threads():
+            return False  # a member needs them; another process can still serve this one's exit handlers
+        try:
+            fcntl.flock(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return False
+        except (OSError, ValueError):
+            pass  # nothing can be shared here, and the storage's own lock turns other processes away
+        return True
+
+    def listen(self, accept: Callable[[Pipe], object]) -> None:
+        listener = _new_socket()
+        self._listening.callback(_close, listener)
+        try:
+            if self._path.is_socket():
+                self._path.unlink()
+            listener.bind(str(self._path))
+            self._listening.callback(self._path.unlink)
+            self._path.chmod(0o600)  # before anyone can connect
+            listener.listen(SOMAXCONN)
+        except OSError as error:
+            logger.warning("other processes cannot share this member: no Unix socket in {}: {}", self._directory, error)
+            self.unlock()
+            return
+
+        async def serve() -> None:
+            while True:
+                get_hub().wait(readable)
+                try:
+                    accept(UnixPipe(_new_socket(listener._accept()[0])))  # type: ignore[attr-defined]
+                except OSError:
+                    await GEVENT.sleep(ACCEPT_PAUSE_S)
+
+        readable: Any = get_hub().loop.io(listener.fileno(), _READABLE)
+        self._listening.callback(readable.close)
+        self._listening.callback(GEVENT.spawn(serve))
+
+    def unlock(self) -> None:
+        with suppress(OSError):  # the directory is gone
+            self._listening.close()
+        with suppress(OSError, ValueError):
+            fcntl.flock(self._descriptor, fcntl.LOCK_UN)
+
+    def connect(self) -> Pipe | None:
+        connection = None
+        try:
+            if self._path.lstat().st_uid != os.geteuid():
+                raise PermissionError  # even root: after a takeover, the files would be its own
+            connection = _new_socket()
+            connection.connect(str(self._path))
+        except OSError as error:
+            if connection is not None:
+                _close(connection)
+            if isinstance(error, PermissionError):
+                raise in_use(self._directory, "a process of another user; run all its processes as one user") from None
+            return None
+        return UnixPipe(connection)
+
+    def close(self) -> None:
+        self.unlock()
+        if self._descriptor >= 0:
+            forks.close(self._descriptor)
+            _directories.remove(self._inode)
+
+
+class UnixPipe:
+    """A `Pipe` on this thread's gevent loop."""
+
+    def __init__(self, connection: socket) -> None:
+        self._socket = connection
+        self._backlog = bytearray()
+        self._pack = msgpack.Packer(unicode_errors="backslashreplace").pack
+        self._unpacker = msgpack.Unpacker(max_buffer_size=0, strict_map_key=False)
+        self._readable: Any = get_hub().loop.io(connection.fileno(), _READABLE)
+        self._writable: Any = get_hub().loop.io(connection.fileno(), _WRITABLE)
+        self._receiver = Receiver()
+
+    @property
+    def backlog_bytes(self) -> int:
+        return len(self._backlog)
+
+    def open(self, receiver: Receiver) -> None:
+        self._receiver = receiver
+        self._readable.start(self._read)
+
+    def send(self, *messages: Message) -> None:
+        self._backlog += self._pack(messages)
+        self._write()
+        if self._backlog and not self._writable.active:
+            self._writable.start(self._resume)
+
+    def close(self) -> None:
+        self._receiver = Receiver()
+        if self._socket.fileno() >= 0:
+            self._readable.close()
+            self._writable.close()
+            _close(self._socket)
+
+    def _write(self) -> None:
+        try:
+            del self._backlog[: self._socket.send(self._backlog, _NO_SIGPIPE)]
+        except BlockingIOError:
+            pass
+        except OSError:
+            self._backlog.clear()
+            _shut_down(self._socket)  # `_read` then reports the end, after all that has arrived
+
+    def _resume(self) -> None:
+        self._write()
+        if not self._backlog:
+            self._writable.stop()
+            self._receiver.drained()
+
+    def _read(self) -> None:
+        try:
+            data = self._socket.recv(READ_BYTES)
+            self._unpacker.feed(data)
+            batches = list(self._unpacker)
+        except BlockingIOError:
+            return
+        except (OSError, ValueError):
+            data, batches = b"", []
+        for messages in batches:
+            self._receiver.receive_all(messages)
+        if not data:
+            receiver = self._receiver
+            self.close()
+            receiver.closed()
+
+
+def _is_too_late_for_threads() -> bool:
+    """Whether the interpreter refuses new threads because it exits, as Python 3.12 does."""
+    try:
+        start_thread(lambda: None)
+    except RuntimeError as error:
+        return "shutdown" in str(error)
+    return False
+
+
+def _new_socket(descriptor: int | None = None) -> socket:
+    new = socket(AF_UNIX, SOCK_STREAM, 0, descriptor)
+    forks.withhold(new.fileno())  # a child's copy would hide this process's exit from the others
+    new.setblocking(False)
+    return new
+
+
+def _shut_down(old: socket) -> None:
+    with suppress(OSError):
+        old.shutdown(SHUT_RDWR)
+
+
+def _close(old: socket) -> None:
+    _shut_down(old)  # a child that was forked from C may have a copy
+    forks.close(old.detach())

@@ -1,0 +1,186 @@
+"""The life of examples/kubernetes/flags.yaml, with the commands that docs/kubernetes-apps.md shows."""
+
+import json
+import secrets
+import shutil
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+
+from tests.docs.pages import blocks
+from tests.kubernetes.cluster import CURL, REPOSITORY
+from tests.kubernetes.namespace import TIMEOUT
+from tests.kubernetes.programs import program
+from tests.kubernetes.waiting import eventually
+from tests.support.daemons import CHECKOUT
+
+MANIFEST = "examples/kubernetes/flags.yaml"
+PAUSE_S = 0.1  # between requests
+# /dev/stdin needs a /proc that shows the shell, which that of the cluster does not.
+BASH = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-eo", "pipefail", "-c")
+
+
+class Flags:
+    """The service in a namespace.
+
+    Attributes:
+        written: the flags that every replica must have.
+    """
+
+    def __init__(self, namespace, tag):
+        self.namespace, self.cluster = namespace, namespace.cluster
+        self.url, self.written = f"http://flags.{namespace.name}.svc/flags", []
+        manifest = (CHECKOUT / MANIFEST).read_text(encoding="utf-8")
+        manifest = manifest.replace("registry.example/flags:1", f"{REPOSITORY}:{tag}").replace("cpu: 100m", "cpu: 10m")
+        (namespace.folder / MANIFEST).parent.mkdir(parents=True)
+        (namespace.folder / MANIFEST).write_text(manifest, encoding="utf-8")
+
+    def follow(self, heading):
+        """Run the commands under a heading of the manual."""
+        section = (CHECKOUT / "docs" / "kubernetes-apps.md").read_text(encoding="utf-8").split(f"## {heading}\n")[1]
+        commands = "".join(block.text for block in blocks(section.split("\n##")[0]) if block.language == "console")
+        assert commands
+        prelude = f"""
+            cd {self.namespace.folder}
+            kubectl() {{ {program("kubectl")} --namespace={self.namespace.name} "$@"; }}
+            quorate() {{ {sys.executable} -m quorate "$@"; }}
+        """
+        print(self.cluster.run(*BASH, f"exec 2>&1\n{prelude}\n{commands}"))
+
+    def apply(self):
+        self.namespace.kubectl("apply", f"--filename={self.namespace.folder / MANIFEST}")
+
+    def write(self):
+        name = secrets.token_hex(4)
+        self.cluster.run(*CURL, "--fail-with-body", "--request", "PUT", f"{self.url}/{name}")
+        self.written.append(name)
+
+    @contextmanager
+    def under_load(self):
+        """Keep writing through the Service during a `with` block. No request may fail, and none is retried."""
+        done = threading.Event()
+
+        def work():
+            while not done.wait(PAUSE_S):
+                self.write()
+
+        with ThreadPoolExecutor() as threads:
+            worker = threads.submit(work)
+            try:
+                yield
+            finally:
+                done.set()
+            worker.result()
+
+    def check(self, replicas):
+        """Wait until the Service works. These replicas must be the voters, and have exactly the acknowledged writes."""
+        self.namespace.kubectl("rollout", "status", "statefulset/flags", TIMEOUT)
+        eventually(lambda: self.cluster.attempt(*CURL, self.url).returncode == 0, "is the Service up")
+        names = [f"flags-{number}" for number in range(replicas)]
+        listed = self.namespace.kubectl("exec", "flags-0", "--", "quorate", "member", "list", "--json", "--timeout=60")
+        assert {each["id"]: each["part"] for each in json.loads(listed)["members"]} == dict.fromkeys(names, "voter")
+        self.write()
+        for name in names:
+            eventually(lambda name=name: self.read(name) == sorted(self.written), f"has {name} every write")
+
+    def read(self, pod):
+        """Return a replica's flags, or None if it does not answer."""
+        done = self.cluster.attempt(*CURL, "--fail", f"http://{pod}.flags-members.{self.namespace.name}.svc:8000/flags")
+        return json.loads(done.stdout or "null")
+
+    def uids(self, kind):
+        return {each["metadata"]["uid"] for each in self.namespace.get(kind)["items"]}
+
+    @contextmanager
+    def replacing(self, count):
+        """After a `with` block, wait until that many pods and claims have been replaced."""
+        old = {kind: self.uids(kind) for kind in ("pods", "pvc")}
+        yield
+        eventually(lambda: all(len(self.uids(kind) - old[kind]) == count for kind in old), "are they replaced")
+
+
+@pytest.fixture
+def flags(namespace, app_tag):
+    flags = Flags(namespace, app_tag)
+    flags.follow("Embed a member")
+    flags.check(3)
+    return flags
+
+
+@pytest.mark.contract("M18")
+def test_first_replica_replaces_its_volume_without_failed_requests(flags):
+    with flags.under_load():
+        with flags.replacing(1):
+            flags.follow("Replace a volume")
+        eventually(lambda: flags.read("flags-0"), "has it joined")
+    flags.check(3)
+
+
+@pytest.mark.extended
+@pytest.mark.contract("M18")
+def test_scales_up_down_and_up_again_and_restarts_without_failed_requests(flags):
+    with flags.under_load():
+        flags.follow("Scale up")
+    flags.check(5)
+    claims = flags.uids("pvc")
+
+    flags.namespace.kubectl("exec", "flags-0", "--", "quorate", "transfer", "flags-4", "--timeout=60")
+    with flags.under_load():
+        flags.follow("Scale down")
+    flags.check(3)
+
+    with flags.under_load():
+        flags.follow("Scale up")
+    flags.check(5)
+    assert flags.uids("pvc") == claims
+
+    with flags.under_load():
+        flags.apply()
+        flags.namespace.kubectl("rollout", "restart", "statefulset/flags")
+        flags.namespace.kubectl("rollout", "status", "statefulset/flags", TIMEOUT)
+    flags.check(5)
+
+
+@pytest.mark.extended
+def test_restores_a_backup_in_place_and_in_a_new_namespace(flags, request, new_namespace, app_tag):
+    flags.follow("Scale up")
+    flags.follow("Back up")
+    saved = flags.written.copy()
+    flags.write()
+    flags.written = saved.copy()
+
+    flags.follow("Restore a backup")
+    flags.check(3)
+    flags.follow("Scale up")
+    flags.check(5)
+    flags.namespace.kubectl("delete", "statefulset/flags")
+
+    moved = Flags(new_namespace(request), app_tag)
+    moved.written = saved
+    shutil.copy(flags.namespace.folder / "flags.backup", moved.namespace.folder)
+    secret = moved.cluster.quorate("secret", "generate").stdout.strip()
+    moved.namespace.kubectl("create", "secret", "generic", "flags", f"--from-literal=secret={secret}")
+    moved.apply()
+    eventually(lambda: "Running" in moved.namespace.kubectl("get", "pods"), "does flags-0 run")
+    moved.follow("Restore a backup")
+    moved.check(3)
+
+
+@pytest.mark.extended
+@pytest.mark.contract("M18")
+def test_recovers_from_a_lost_majority(flags):
+    with flags.replacing(2):
+        lost = ("pvc/data-flags-0", "pvc/data-flags-2", "pod/flags-0", "pod/flags-2")
+        flags.namespace.kubectl("delete", *lost, "--wait=false")
+    for pod in ("flags-0", "flags-2"):
+        logs = ("kubectl", f"--namespace={flags.namespace.name}", "logs", pod)
+        eventually(lambda logs=logs: "MemberNotReady" in flags.cluster.attempt(*logs).stdout, "has it given up")
+    assert not flags.namespace.get("statefulset", "flags")["status"].get("readyReplicas")
+
+    flags.follow("Recover from a lost majority")
+    shutil.copy(flags.namespace.folder / "flags-1.backup", flags.namespace.folder / "flags.backup")
+    flags.follow("Restore a backup")
+    flags.check(3)

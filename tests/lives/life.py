@@ -1,0 +1,316 @@
+"""A simulated service whose members run the shipped membership logic, and which may fall into several clusters.
+
+The simulator's usual checks follow one log, so a life has its own, which tell clusters apart by their ids.
+"""
+
+import json
+from collections import Counter
+from functools import partial
+from types import SimpleNamespace
+
+from actors.client.deadline import Deadline
+from actors.storage.ownership import JOINING, ORIGIN
+from quorate.daemon.options import AUTO
+from raft.changes import REMOVED
+from raft.config import Config
+from raft.driver.actor import Tick
+from raft.entries import CONFIGURATION
+from raft.errors import ProposalRefused, QuorateError
+from raft.machines.session_commands import plain
+from raft.machines.session_table import SessionLimits
+from raft.members.tenure import Tenures
+from raft.membership import Configuration
+from raft.messages import HeartbeatEcho
+from transport_sim.cluster import Cluster, Setting
+from transport_sim.workloads.member_ports import SimMember
+from transport_sim.world.checker_state import InvariantError
+from transport_sim.world.delays import DiskSpeed
+from transport_sim.world.network import NetworkConditions
+from transport_sim.world.places import initial_address
+from transport_sim.world.rng import RandomSource
+from transport_zmq.wire.frame import PEER, Header
+
+NAMES = tuple(f"n{number}" for number in range(1, 10))
+E = 1000
+
+
+class Unchecked:
+    """Takes the place of the checks that assume one log."""
+
+    def handle(self, host, message, receive):
+        receive(message)
+
+    def change(self, host, request, reply):
+        return reply
+
+    read = transfer = change
+
+    def __getattr__(self, name):
+        return lambda *_: None
+
+
+class Life:
+    """Hosts that a script starts, stops and wipes. Each leader is offered a write twice per election timeout.
+
+    Attributes:
+        members: the latest run of each host.
+        born_us: when each cluster committed its id, oldest first.
+        acknowledged: the writes that each cluster has acknowledged.
+        files, first: each host's small files, and the initial configuration in its directory, or None.
+        seen: counts what has happened.
+    """
+
+    def __init__(self, seed=0, remove_absent_after_ms=0, storage="model", **config):
+        self.rng = RandomSource(seed)
+        setting = Setting(
+            ids=NAMES,
+            configuration=Configuration(NAMES),
+            witnesses=(),
+            config=Config(election_timeout_ms=E, heartbeat_interval_ms=E // 4, **config),
+            limits=SessionLimits(),
+            network_conditions=NetworkConditions(),
+            disk_speed=DiskSpeed(),
+            storage=storage,
+        )
+        self.cluster = cluster = Cluster(self.rng, setting)
+        self.scheduler, self.network, self.host = cluster.scheduler, cluster.network, cluster.host
+        world = cluster.world
+        world.checker = world.levels = world.audit = world.coverage = Unchecked()
+        world.turn_ended = self._after_batch
+        cluster.overheard = self._overhear
+        self.members, self.settings, self.born_us, self.acknowledged = {}, {}, {}, {}
+        self.story, self.seen = [], Counter()
+        self._remove_absent_after_ms = remove_absent_after_ms
+        self.files = {id: {} for id in NAMES}
+        self.first = {}
+        self._transports, self._tenures, self._leaders, self._logs = {}, {}, {}, {}
+        self._holders = {}  # by host: the peers that have had a cluster's data ever since it started
+        self._answered_ms = {}  # by (leader, follower): when the last heartbeat response arrived
+        self._have_asked_to_leave = set()
+        self._sizes = {}  # by cluster: the fewest voters that it has had, except by removals for absence
+        self._committed = {}  # by cluster: the highest commit index, and the configuration as of that entry
+        self._writes = 0
+        self._tick()
+
+    # What a script does
+
+    def start(self, id, peers, join=AUTO):
+        """Start or restart a member with these settings."""
+        self.stop(id)
+        self.log(f"{id} starts with peers {' '.join(peers)} and join={join}")
+        has_decided = repr(tuple(sorted(peers))) in self.files[id].get(JOINING, "")  # in an earlier run
+        host, self.settings[id] = self.host(id), (tuple(peers), join)
+        first = self.first.setdefault(id, None if join else Configuration(tuple(peers)))
+        host.joins, self.cluster.world.configuration = first is None or join == AUTO, first
+        self._holders[id] = {peer for peer in peers if peer != id and self.has_data(peer) and not has_decided}
+        self.members.pop(id, None)
+        host.start()
+
+    def _embed(self, host):
+        id, (peers, join) = host.id, self.settings[host.id]
+        self._tenures[id] = Tenures(host.node)
+        self.members[id] = SimMember(
+            self.cluster,
+            host,
+            SimpleNamespace(ask=self._change),
+            self.files[id],
+            self._transports,
+            join=join,
+            peers={peer: initial_address(peer) for peer in peers},
+            remove_absent_after_ms=self._remove_absent_after_ms,
+        )
+
+    def restart(self, *ids):
+        for id in ids:
+            self.start(id, *self.settings[id])
+
+    def stop(self, *ids):
+        for id in ids:
+            if self.host(id).actor is not None:
+                self.log(f"{id} crashes")
+                self.host(id).crash()
+                self.members[id].close()
+
+    def wipe(self, *ids):
+        self.stop(*ids)
+        for id in ids:
+            self.log(f"{id} loses its disk")
+            self.host(id).lose_disk()
+            self.files[id] = {}
+            self.first.pop(id, None)
+            for holders in self._holders.values():
+                holders.discard(id)
+
+    def leave(self, id):
+        """Call `leave`, and stop the member if that succeeds; return a list that gets the error or None."""
+        member, outcome = self.members[id], []
+
+        async def leave():
+            node = member.host.node
+            try:
+                await member.membership.joining.leave(Deadline(10))
+            except QuorateError as error:
+                outcome.append(error)
+                return
+            outcome.append(None)
+            self._check_has_left(id, node)
+            self.scheduler.after(0, self.stop, id)
+
+        self.log(f"{id} leaves")
+        self._have_asked_to_leave.add(id)
+        member.loop.spawn(leave)
+        return outcome
+
+    def run(self, milliseconds):
+        self.scheduler.run_until(self.scheduler.now_us + int(milliseconds * 1000))
+
+    def expect(self, promise, what, condition, timeouts=30):
+        """Run until a condition holds."""
+        for _ in range(4 * timeouts):
+            if condition():
+                return
+            self.run(E / 4)
+        reasons = {id: self.why_not_ready(id) for id in self.running}
+        raise InvariantError(promise, f"not within {timeouts} election timeouts: {what}; {reasons}")
+
+    def log(self, text):
+        self.story.append(f"{self.scheduler.now_us / 1e6:9.3f} {text}")
+
+    def close(self):
+        self.stop(*NAMES)
+
+    # State
+
+    @property
+    def running(self):
+        return [id for id in NAMES if self.host(id).actor is not None]
+
+    def node(self, id):
+        return self.host(id).node
+
+    def cluster_of(self, id):
+        return self.node(id).identity.cluster
+
+    def has_data(self, id):
+        disk = self.host(id).disk
+        return bool(disk.base[0]) or any(entry.kind == CONFIGURATION for entry in disk.entries)
+
+    def why_not_ready(self, id):
+        return self.members[id].state.why_not_ready()
+
+    def are_ready(self, *ids):
+        return not any(map(self.why_not_ready, ids))
+
+    def leader(self, cluster):
+        leaders = [self.node(id) for id in self.running if self.cluster_of(id) == cluster and self.node(id).leading]
+        return max(leaders, key=lambda node: node.term, default=None)
+
+    def committed(self, cluster):
+        """Return the newest configuration that any member has known to be committed."""
+        return self._committed.get(cluster, (0, Configuration.unknown()))[1]
+
+    def origin(self, id):
+        """Return what a member has stored about its cluster's bootstrap."""
+        return json.loads(self.files[id].get(ORIGIN, "{}"))
+
+    # The network and the writers
+
+    def _tick(self):
+        for id in self.running:
+            node = self.node(id)
+            for other in node.configuration.members:  # as the probes of a peer that never answers do
+                if other in self.running and (id, other) not in self.network.cut:
+                    self._meet(other, id, node.identity.cluster)
+            if node.leading is not None:
+                self._writes += 1
+                command = b"write %d" % self._writes
+                self.host(id).propose(plain(command), partial(self._written, node, command, node.yield_reason))
+        self.scheduler.after(E * 500, self._tick)
+
+    def _overhear(self, receiver, message):
+        self._meet(receiver, message.sender, message.cluster)
+        if type(message) is HeartbeatEcho and self.host(receiver).starts:
+            configuration = self.node(receiver).configuration
+            if configuration.has(message.sender, message.incarnation):
+                self._answered_ms[receiver, message.sender] = self.scheduler.now_us // 1000
+
+    def _meet(self, receiver, sender, cluster):
+        if cluster and self.host(receiver).actor is not None and cluster != self.cluster_of(receiver):
+            header = Header(PEER, cluster, 0, sender, receiver, initial_address(sender))
+            self._transports[receiver]._parts.membership.receive(header, None)
+
+    # Checks
+
+    def _written(self, node, command, yield_reason, error, _):
+        if error is None:
+            if yield_reason and node.yield_reason:
+                raise InvariantError("M19", f"{node.id} acknowledges a write that arrived while its cluster yields")
+            self.acknowledged.setdefault(node.identity.cluster, []).append(command)
+        self.seen["writes refused by a cluster that yields"] += type(error) is ProposalRefused
+
+    def _after_batch(self, host):
+        id, node = host.id, host.node
+        if id not in self.members:
+            self._embed(host)
+        self.members[id].after_batch()
+        cluster = node.identity.cluster
+        if self._tenures[id].update(node.now, True):
+            host.tell(Tick())
+        if self._is_bootstrapping(id) and self._holders[id]:
+            raise InvariantError("M18", f"{id} may bootstrap a cluster, although {sorted(self._holders[id])} has one")
+        if not cluster:
+            return
+        if cluster not in self.born_us:
+            self.born_us[cluster] = self.scheduler.now_us
+            self._sizes[cluster] = len(node.configuration.voters)
+            self.log(f"{id} has a new cluster, {cluster:x}")
+        index = node.log.commit_index
+        if index > self._committed.get(cluster, (0,))[0]:
+            self._committed[cluster] = index, node.log.configurations.at(index)
+        if node.leading is not None and self._leaders.setdefault((cluster, node.term), id) != id:
+            raise InvariantError("S1", f"{id} is the second leader of term {node.term}")
+        commands, longest = host.machine.commands, self._logs.setdefault(cluster, [])
+        if host.has_machine and commands[: len(longest)] != longest[: len(commands)]:
+            raise InvariantError("S5", f"{id} has applied other commands than the rest of its cluster")
+        longest += commands[len(longest) :] if host.has_machine else []
+        if node.yield_reason:
+            self._check_yields(id, cluster)
+
+    def _is_bootstrapping(self, id):
+        """Whether a member with `join="auto"` has decided that there is no cluster."""
+        configuration = self.node(id).configuration
+        return self.settings[id][1] == AUTO and configuration.members and not configuration.cluster
+
+    def _check_yields(self, id, cluster):
+        if cluster == next(iter(self.born_us)):
+            raise InvariantError("M19", f"{id} yields, although its cluster is the oldest")
+        if not self.why_not_ready(id) or self._tenures[id].current is not None:
+            raise InvariantError("M19", f"{id} is ready or has a tenure, although its cluster yields")
+
+    def _change(self, host, changes, reply):
+        if changes[0].part == REMOVED and host.node.leading is not None:
+            self._check_removal(host.node, changes[0].member)
+        host.change(changes, reply)
+
+    def _check_removal(self, leader, id):
+        cluster, voters = leader.identity.cluster, leader.configuration.voters
+        is_replaced = leader.configuration.incarnations.get(id) not in (None, self.host(id).disk.incarnation)
+        if not cluster or id not in voters:
+            return
+        self.log(f"{leader.id} is asked to remove {id} from {' '.join(voters)}")
+        if id in self._have_asked_to_leave or is_replaced:
+            self._sizes[cluster] = min(self._sizes[cluster], len(voters) - 1)
+            return
+        self.seen["removals for absence"] += 1
+        silent_ms = self.scheduler.now_us // 1000 - self._answered_ms.get((leader.id, id), 0)
+        # A leader ignores a response that is two election timeouts late.
+        if not self._remove_absent_after_ms or silent_ms < self._remove_absent_after_ms - 2 * E:
+            raise InvariantError("M20", f"{leader.id} removes {id}, which responded {silent_ms} ms ago")
+        if len(voters) <= max(3, self._sizes[cluster]):
+            raise InvariantError("M20", f"{leader.id} shrinks the cluster by removing {id} from {voters}")
+
+    def _check_has_left(self, id, node):
+        self.seen["leaves"] += 1
+        committed = self.committed(node.identity.cluster)
+        if committed.has(id, node.identity.incarnation):
+            raise InvariantError("M20", f"{id} has left, but the committed configuration is {committed}")

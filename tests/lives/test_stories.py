@@ -1,0 +1,486 @@
+"""Scripted lives of a service."""
+
+import copy
+import json
+
+import pytest
+
+from actors.log import MUTED
+from actors.storage.ownership import ORIGIN
+from quorate.daemon.membership.yielding import HOLD_TIMEOUTS
+from raft.changes import REMOVED, Change
+from raft.errors import InvalidChange, LastVoter, OutcomeUnknown
+from raft.features import FEATURE_LEVEL
+from tests.lives.cases import YIELD_TIMEOUTS
+from tests.lives.life import E, Life
+
+THREE = ("n1", "n2", "n3")
+FIVE = (*THREE, "n4", "n5")
+
+
+@pytest.fixture
+def life(request):
+    muted, life = MUTED.set(True), Life(**getattr(request, "param", {}))
+    yield life
+    life.close()
+    MUTED.reset(muted)
+
+
+removing = pytest.mark.parametrize("life", [{"remove_absent_after_ms": 3 * E}], indirect=True, ids=[""])
+
+
+def start(life, ids, peers=None, join="auto"):
+    for id in ids:
+        life.start(id, peers or ids, join)
+    life.expect("M18", "all are ready", lambda: life.are_ready(*ids))
+    life.run(2 * E)
+
+
+def voters(life, id):
+    return life.committed(life.cluster_of(id)).voters
+
+
+def yielding(life):
+    return [id for id in life.running if life.node(id).yield_reason]
+
+
+def remove(life, id, at):
+    life.host(life.leader(life.cluster_of(at)).id).change([Change(id, REMOVED)], lambda *_: None)
+
+
+# Bootstrapping and joining
+
+
+@pytest.mark.contract("M18")
+def test_members_never_bootstrap_on_silence(life):
+    life.start("n1", THREE)
+    life.start("n2", THREE)
+    life.run(30 * E)
+
+    assert not life.born_us
+    assert life.why_not_ready("n1").endswith("n3 has not answered")
+    start(life, ["n3"], THREE)
+    assert (len(life.born_us), voters(life, "n1")) == (1, THREE)
+
+
+@pytest.mark.contract("M18")
+def test_members_with_overlapping_lists_bootstrap_nothing(life):
+    for id, peers in {"n1": THREE, "n2": THREE, "n3": FIVE, "n4": FIVE[2:], "n5": FIVE[2:]}.items():
+        life.start(id, peers)
+    life.run(10 * E)
+
+    assert not life.born_us
+    assert life.why_not_ready("n1").endswith("n3 lists other peers or witnesses")
+
+
+@pytest.mark.contract("M18")
+def test_members_that_restart_before_the_first_commit_finish_the_bootstrap(life):
+    for id in THREE:
+        life.start(id, THREE)
+    life.network.filter = lambda sender, receiver, message: not message.from_leader
+    life.expect("M18", "the first leader has stored its configuration", lambda: any(map(life.has_data, THREE)))
+    life.stop(*THREE)
+    life.network.filter = None
+    assert not life.born_us
+
+    start(life, THREE)
+
+
+@pytest.mark.contract("M18")
+def test_new_replicas_wait_for_the_old_one_and_join_it(life):
+    start(life, ["n1"])
+    life.stop("n1")
+    life.start("n2", THREE)
+    life.start("n3", THREE)
+    life.run(10 * E)
+
+    start(life, ["n1"], THREE)
+
+    life.expect("M18", "three voters", lambda: voters(life, "n1") == THREE)
+    assert len(life.born_us) == 1
+
+
+@pytest.mark.contract("M18")
+def test_majority_that_loses_its_disks_does_not_start_again(life):
+    start(life, THREE)
+    life.wipe("n1", "n2")
+    life.restart("n1", "n2")
+    life.run(20 * E)
+
+    assert len(life.born_us) == 1
+    assert all(map(life.why_not_ready, THREE))
+
+
+@pytest.mark.contract("M18")
+def test_member_that_an_operator_removes_stays_out_until_it_restarts(life):
+    start(life, THREE)
+    remove(life, "n3", at="n1")
+    life.run(15 * E)
+    assert voters(life, "n1") == ("n1", "n2")
+    assert life.node("n3").identity.removal.is_removed
+
+    life.restart("n3")
+
+    life.expect("M18", "n3 votes again", lambda: voters(life, "n1") == THREE and life.are_ready("n3"))
+
+
+@pytest.mark.contract("M12", "M18")
+def test_member_that_lists_only_itself_does_not_bootstrap_once_it_is_refused(life):
+    start(life, ["n1"])
+    start(life, ["n2", "n3"], THREE)
+    life.wipe("n1")
+    life.stop("n3")
+    life.run(5 * E)
+
+    life.restart("n1")
+    life.run(15 * E)
+
+    assert len(life.born_us) == 1
+
+
+@pytest.mark.contract("M18")
+def test_members_bootstrap_again_once_the_last_one_with_data_is_wiped_too(life):
+    start(life, THREE)
+    life.wipe("n1", "n2")
+    life.restart("n1", "n2")
+    life.run(5 * E)
+
+    life.wipe("n3")
+
+    start(life, ["n3"], THREE)
+
+
+@pytest.mark.contract("M18")
+def test_answers_from_before_a_restart_do_not_count_unless_an_election_has_begun(life):
+    for id in THREE:
+        life.start(id, THREE)
+    life.run(0.4 * E)
+    assert all(life.node(id).configuration.members and not life.node(id).term for id in THREE)
+    life.stop(*THREE)
+    start(life, ["n1"])
+    life.stop("n1")
+
+    life.restart("n2", "n3")
+    life.run(10 * E)
+
+    assert len(life.born_us) == 1
+
+
+@pytest.mark.contract("M10")
+@pytest.mark.parametrize("join", [False, "auto"])
+def test_no_member_of_a_new_cluster_is_ready_below_the_highest_level(life, join):
+    for id in THREE:
+        life.start(id, THREE, join)
+    levels = {}
+
+    def note():
+        for id in THREE:
+            if life.are_ready(id):
+                levels.setdefault(id, life.node(id).features.level)
+        return len(levels) == 3
+
+    life.scheduler.run_until(10_000 * E, note)
+
+    assert levels == dict.fromkeys(THREE, FEATURE_LEVEL)
+
+
+# Yielding
+
+
+def grow_beside_the_first(life, wait_ms=0):
+    """Edit `peers` from one replica to three, and start the old one last."""
+    start(life, ["n1"], join=False)
+    life.stop("n1")
+    start(life, ["n2", "n3"], THREE, join=False)
+    life.run(wait_ms)
+    life.start("n1", THREE, False)
+    life.run(YIELD_TIMEOUTS * E)
+
+
+@pytest.mark.contract("M19")
+def test_young_cluster_yields_for_as_long_as_its_initial_member_has_other_data(life):
+    grow_beside_the_first(life)
+    assert (yielding(life), life.are_ready("n1")) == (["n2", "n3"], True)
+
+    life.stop("n1")
+    life.restart("n2", "n3")
+    assert yielding(life) == ["n2", "n3"]
+    life.run(3 * HOLD_TIMEOUTS * E)
+    assert yielding(life) == ["n2", "n3"]
+
+    remove(life, "n1", at="n2")
+    life.expect("M19", "it serves again", lambda: life.are_ready("n2", "n3"), HOLD_TIMEOUTS + 3)
+
+
+@pytest.mark.contract("M19")
+def test_cluster_that_is_no_longer_young_does_not_yield(life, monkeypatch):
+    monkeypatch.setattr("quorate.daemon.membership.yielding.YOUNG_S", 20)
+
+    grow_beside_the_first(life, wait_ms=20_000)
+
+    assert life.are_ready(*THREE)
+
+
+@pytest.mark.contract("M19")
+def test_member_that_joined_an_accidental_cluster_later_yields_too(life):
+    start(life, ["n1"], join=False)
+    life.stop("n1")
+    start(life, ["n2", "n3"], THREE, join=False)
+    start(life, ["n4"], ["n2", "n3", "n4"])
+
+    life.start("n1", THREE, False)
+    life.run(YIELD_TIMEOUTS * E)
+
+    assert yielding(life) == ["n2", "n3", "n4"]
+
+
+@pytest.mark.contract("M19")
+def test_first_replica_that_lost_its_disk_yields_while_the_real_cluster_lives(life):
+    start(life, ["n1"], join=False)
+    start(life, ["n2", "n3"], THREE, join=True)
+    life.stop("n2", "n3")
+    life.wipe("n1")
+    start(life, ["n1"], join=False)
+
+    life.restart("n2", "n3")
+    life.expect("M19", "a leader", lambda: life.are_ready("n2", "n3"))
+    life.run(YIELD_TIMEOUTS * E)
+    assert yielding(life) == ["n1"]
+    life.run(2 * HOLD_TIMEOUTS * E)
+    assert yielding(life) == ["n1"]
+
+    life.stop("n2", "n3")
+    life.expect("M19", "it serves again", lambda: life.are_ready("n1"), HOLD_TIMEOUTS + 2)
+
+
+@pytest.mark.contract("M19")
+def test_new_member_joins_the_real_cluster_and_not_the_one_that_yields(life):
+    start(life, ["n1"])
+    start(life, ["n2", "n3"], THREE)
+    life.stop("n2", "n3")
+    life.wipe("n1")
+    start(life, ["n1"])
+    life.restart("n2", "n3")
+    life.expect("M19", "n1 yields", lambda: yielding(life))
+
+    start(life, ["n4"], FIVE[:4])
+
+    assert life.cluster_of("n4") == life.cluster_of("n2")
+
+
+@pytest.mark.contract("M19")
+@pytest.mark.parametrize("is_removed", [False, True], ids=["still a member", "removed"])
+def test_member_that_missed_the_remedy_does_not_stop_the_cluster_again(life, is_removed):
+    start(life, ["n1"], join=False)
+    life.stop("n1")
+    start(life, FIVE[1:], FIVE, join=False)
+    life.start("n1", FIVE, False)
+    life.run(YIELD_TIMEOUTS * E)
+    away = next(id for id in FIVE[1:] if life.origin(id)["reason"] and life.node(id).leading is None)
+    others = [id for id in FIVE[1:] if id != away]
+    life.stop(away, "n1")
+    for id in ("n1", away)[: 1 + is_removed]:
+        remove(life, id, at=others[0])
+        life.run(E)
+    life.expect("M19", "it serves again", lambda: life.are_ready(*others))
+
+    life.restart(away)
+    life.run(3 * E)
+
+    assert life.are_ready(*others)
+
+
+def saved(life, id):
+    """Return a function that puts back a stopped host's directory as it is now."""
+    disk = life.host(id).disk
+    names = "term", "vote", "cluster", "base", "entries", "snapshots", "incarnation"
+    content, files, first = {name: getattr(disk, name) for name in names}, life.files[id], life.first[id]
+    content, files = copy.deepcopy(content), dict(files)
+
+    def put_back():
+        life.stop(id)
+        for name in names:
+            setattr(disk, name, copy.deepcopy(content[name]))
+        life.files[id], life.first[id] = dict(files), first
+
+    return put_back
+
+
+@pytest.mark.contract("M19")
+@pytest.mark.parametrize("trouble", ["none", "a crash in the younger one", "a clock that was set back"])
+def test_cluster_with_the_history_does_not_yield_to_a_younger_one_that_took_its_name(life, trouble):
+    start(life, ["n1"], join=False)
+    life.stop("n1")
+    if "clock" in trouble:
+        life.files["n1"][ORIGIN] = json.dumps(life.origin("n1") | {"voted_s": 1e6})
+    mount_volume = saved(life, "n1")
+    life.wipe("n1")
+    for id in THREE:
+        life.start(id, THREE, False)
+    life.scheduler.run_until(life.scheduler.now_us + 10_000 * E, lambda: life.host("n2").disk.cluster)
+    if "crash" in trouble:
+        assert not life.origin("n2")["cluster"]
+        life.restart("n2")
+    life.run(10 * E)
+
+    mount_volume()
+    life.restart("n1")
+    life.run(10 * E)
+
+    assert life.are_ready(*THREE)
+    assert life.cluster_of("n1") != life.cluster_of("n2")
+
+
+# Leaving
+
+
+@pytest.mark.contract("M20")
+@pytest.mark.parametrize("is_leader", [True, False], ids=["leader", "follower"])
+def test_member_leaves_within_an_election_timeout(life, is_leader):
+    start(life, THREE)
+    id = next(id for id in THREE if (life.node(id).leading is not None) == is_leader)
+
+    outcome = life.leave(id)
+    life.run(E)
+
+    assert outcome == [None]
+    assert {*voters(life, id)} == {*THREE} - {id}
+
+
+@pytest.mark.contract("M20")
+@pytest.mark.parametrize(("ids", "error"), [(["n1"], LastVoter), (THREE, OutcomeUnknown)], ids=["last", "no majority"])
+def test_member_that_cannot_leave_says_so(life, ids, error):
+    start(life, ids)
+    life.stop(*ids[1:])
+    life.run(3 * E)
+
+    outcome = life.leave("n1")
+    life.run(12 * E)
+
+    assert [type(each) for each in outcome] == [error]
+
+
+@removing
+@pytest.mark.contract("M20")
+@pytest.mark.parametrize("is_stopped_first", [False, True], ids=["new one first", "old one first"])
+def test_replicas_that_are_replaced_under_new_names_leave_three_voters(life, is_stopped_first):
+    start(life, THREE)
+    running = list(THREE)
+
+    for new in ("n4", "n5", "n6"):
+        old = running.pop(0)
+        if is_stopped_first:
+            life.stop(old)
+            life.run(10 * E)
+            assert old in voters(life, old)
+        running.append(new)
+        start(life, [new], running)
+        life.stop(old)
+        life.expect("M20", f"the removal of {old}", lambda: list(voters(life, "n1")) == running, 10)
+
+
+@removing
+@pytest.mark.contract("M20")
+def test_absent_voter_stays_until_it_is_replaced_and_joins_again_when_it_returns(life):
+    start(life, FIVE)
+    life.network.partition(["n5"], [*FIVE[:4], "n6"])
+    life.run(15 * E)
+    assert voters(life, "n1") == FIVE
+
+    start(life, ["n6"], ["n1", "n2", "n6"])
+    life.expect("M20", "the removal", lambda: "n5" not in voters(life, "n1"), 5)
+    life.network.heal()
+
+    life.expect("M20", "the return", lambda: voters(life, "n1") == (*FIVE, "n6") and life.are_ready("n5"))
+
+
+@removing
+@pytest.mark.contract("M20")
+def test_growth_long_ago_is_no_replacement(life, monkeypatch):
+    monkeypatch.setattr("quorate.daemon.membership.absence.REPLACEMENT_S", 10)
+    start(life, THREE)
+    start(life, FIVE[3:], FIVE)
+    life.run(20 * E)
+
+    life.stop("n5")
+    life.run(15 * E)
+
+    assert voters(life, "n1") == FIVE
+
+
+@removing
+@pytest.mark.contract("M20")
+def test_brief_dip_in_the_number_of_voters_is_not_the_new_size(life, monkeypatch):
+    monkeypatch.setattr("quorate.daemon.membership.absence.REPLACEMENT_S", 10)
+    start(life, FIVE)
+    absent, leaving = [id for id in FIVE if life.node(id).leading is None][:2]
+    life.stop(absent)
+    life.leave(leaving)
+    life.run(3 * E)
+
+    start(life, ["n6"], [id for id in (*FIVE, "n6") if id != leaving])
+    life.run(25 * E)
+
+    assert absent in voters(life, "n6")
+
+
+@removing
+@pytest.mark.contract("M20")
+def test_initial_member_that_adds_itself_is_no_replacement(life):
+    life.start("n5", FIVE, True)
+    start(life, FIVE[:4], FIVE, join=False)
+    life.expect("M20", "n5 votes", lambda: life.are_ready("n5"))
+    life.host(life.leader(life.cluster_of("n1")).id).transfer("n5", lambda *_: None)
+    life.expect("M20", "n5 leads", lambda: life.node("n5").leading)
+
+    life.stop("n1")
+    life.run(10 * E)
+
+    assert voters(life, "n5") == FIVE
+
+
+@pytest.mark.contract("M20")
+def test_member_without_its_disk_cannot_leave_in_its_name(life):
+    start(life, THREE)
+    life.stop("n1", "n2")
+    life.wipe("n3")
+    life.restart("n3")
+
+    outcome = life.leave("n3")
+    life.run(E)
+
+    assert [type(each) for each in outcome] == [InvalidChange]
+
+
+# Copies
+
+
+@pytest.mark.contract("M21", "D6")
+@pytest.mark.parametrize("join", [False, "auto"])
+@pytest.mark.parametrize("has_moved", [False, True], ids=["same address", "the leader sends to the copy's address"])
+def test_original_counts_again_after_an_older_copy_has_run_in_its_place(life, join, has_moved):
+    start(life, THREE, join=join)
+    id = next(id for id in THREE if life.node(id).leading is None)
+    life.stop(id)
+    use_copy = saved(life, id)
+    start(life, [id], THREE, join)
+    life.stop(id)
+    use_original = saved(life, id)
+
+    def counts():
+        return life.committed(life.cluster_of(id)).has(id, life.host(id).disk.incarnation) and id in voters(life, id)
+
+    use_copy()
+    life.restart(id)
+    life.run(20 * E)
+    assert not counts()
+    assert "refused" in life.why_not_ready(id)
+
+    def arrives(sender, receiver, message):
+        bound = life.node(sender).configuration.incarnations.get(id)
+        return not (receiver == id and message.from_leader and bound != life.host(id).disk.incarnation)
+
+    life.network.filter = arrives if has_moved else None
+    use_original()
+    life.restart(id)
+    life.expect("M21", "the original counts", lambda: counts() and life.are_ready(id), 10)

@@ -1,0 +1,123 @@
+"""`join="auto"` on real members. The simulator draws whole lives of a cluster (tests/lives)."""
+
+import shutil
+
+import pytest
+
+from quorate import InvalidConfig
+from tests.member.members import T, bound, configuration_of, free_peers, line_with, ready, says
+from transport_zmq.security.secret import generate
+
+pytestmark = pytest.mark.contract("M18")
+
+AUTO = {"join": "auto"}
+
+
+def test_members_wait_for_all_peers_and_one_that_loses_its_disk_replaces_itself(launch, tmp_path, logged):
+    peers, settings = free_peers(3), {**AUTO, "secret": generate()}
+    first, second = launch("n1", peers, **settings), launch("n2", peers, **settings)
+
+    warning = line_with(logged, "n1 cannot join the cluster yet")  # long after a majority would have bootstrapped
+    assert warning.startswith("WARNING") and "all peers answer that they are empty" in warning
+    assert "n2" not in says(first, "empty: n3 ") and "n1" not in says(second, "empty: n3 ")
+    assert configuration_of(first).members == configuration_of(second).members == ()
+
+    third = launch("n3", peers, **settings)
+    ready(first, second, third).put("k", "v", timeout=T)
+    before = bound(first, *peers)
+
+    third.close()
+    shutil.rmtree(tmp_path / "n3")
+    third.start()
+
+    after = bound(ready(third), *peers)
+    assert [name for name in peers if after[name] != before[name]] == ["n3"]
+    first.close()
+    assert third.cas("k", "v", "its vote counts", timeout=T)
+
+
+def test_cluster_grows_from_one_although_the_first_member_starts_last(launch):
+    peers = free_peers(3)
+    alone = ready(launch("n1", {"n1": peers["n1"]}, **AUTO))
+    alone.put("k", "v", timeout=T)
+    alone.close()
+    new = [launch(name, peers, **AUTO) for name in ("n2", "n3")]
+    for member in new:
+        says(member, "empty: n1 ")
+
+    ready(launch("n1", peers, **AUTO), *new)
+
+    assert [member.get("k", timeout=T) for member in new] == [b"v", b"v"]
+    bound(new[0], *peers)
+
+
+def test_mistyped_name_is_reported_and_correcting_it_is_enough(launch):
+    peers = free_peers(3)
+    mistyped = {name.replace("n3", "n33"): address for name, address in peers.items()}
+    first, second, third = launch("n1", peers, **AUTO), launch("n2", mistyped, **AUTO), launch("n3", peers, **AUTO)
+    says(first, "n2 lists other peers or witnesses")
+    says(second, "n1 lists other peers or witnesses")
+    second.close()
+
+    bound(ready(first, launch("n2", peers, **AUTO), third), *peers)
+
+
+def test_cluster_records_the_address_that_each_member_gives_for_itself(launch):
+    peers = free_peers(4)
+    nowhere = peers.pop("n4")
+    typos = {"n1": "n2", "n2": "n3", "n3": "n1"}  # whoever leads has one
+
+    members = [launch(name, {**peers, wrong: nowhere}, **AUTO) for name, wrong in typos.items()]
+
+    bound(ready(*members), *peers)
+    assert configuration_of(members[0]).addresses == peers
+
+
+def test_mistyped_address_is_reported_and_correcting_it_is_enough(launch):
+    peers = free_peers(3)
+    nowhere = peers.pop("n3")
+    first = launch("n1", {**peers, "n2": nowhere}, **AUTO)
+    assert "empty: n2 " in says(first, nowhere)
+    first.close()
+
+    first = launch("n1", peers, **AUTO)
+
+    bound(ready(first, launch("n2", peers, **AUTO)), *peers)
+    assert configuration_of(first).addresses == peers
+
+
+def test_member_with_another_secret_is_no_answer(launch):
+    peers = free_peers(2)
+    first = launch("n1", peers, secret=generate(), **AUTO)
+    launch("n2", peers, secret=generate(), **AUTO)
+
+    assert "empty: n2 " in says(first, "secret")
+
+
+def test_member_outside_its_own_peers_only_joins(launch):
+    peers = free_peers(2)
+    own = peers.pop("n2")
+    with pytest.raises(InvalidConfig, match="a list that includes this member.*advertise"):
+        launch("n2", peers, **AUTO)
+    second = launch("n2", peers, advertise=own, **AUTO)
+    says(second, "it waits for a cluster to join at n1")
+
+    first = launch("n1", peers, **AUTO)
+
+    bound(ready(first, second), "n1", "n2")
+    assert configuration_of(first).addresses == {**peers, "n2": own}
+
+
+def test_witness_bootstraps_and_is_a_witness_again_after_losing_its_disk(launch, tmp_path):
+    peers = free_peers(3)
+    members = first, second, witness = [launch(name, peers, witnesses=["n3"], **AUTO) for name in peers]
+    before = bound(ready(*members), *peers)
+
+    witness.close()
+    shutil.rmtree(tmp_path / "n3")
+    witness.start()
+
+    assert bound(ready(witness), *peers)["n3"] != before["n3"]
+    assert configuration_of(witness).witnesses == ("n3",)
+    first.put("k", "v", timeout=T)
+    assert second.get("k", timeout=T) == b"v"

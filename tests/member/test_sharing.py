@@ -1,0 +1,213 @@
+"""Real processes that share one member. `tests/workers` has the same logic in the simulator."""
+
+import stat
+
+import pytest
+
+from tests.member.members import free_peers
+from tests.member.workers import TALLY, Worker
+from tests.support.waiting import until
+
+ADD = "member.calls.add(timeout=60)"
+WITH_NOTE = f"""{TALLY}
+    note: str = ""
+
+    @command
+    def write(self, note: str) -> None:
+        self.note = note
+"""
+# What Python 3.12 does while exit handlers run.
+WITHOUT_THREADS = f"""{TALLY}
+import _thread
+
+refused = []
+
+def refuse(*arguments):
+    refused.append(arguments)
+    raise RuntimeError("can't create new thread at interpreter shutdown")
+"""
+
+
+@pytest.fixture
+def worker(tmp_path):
+    """Starts a process. The directory's path is too long for a Unix socket."""
+    shared, started = {"name": "n1", "peers": free_peers(1), "data_dir": str(tmp_path / ("long" * 30))}, []
+
+    def start(source=TALLY, starts=True, **settings):
+        started.append(new := Worker(tmp_path / f"{len(started)}.log", source, shared | settings))
+        assert not starts or new("member.start()") is None
+        return new
+
+    yield start
+    for each in started:
+        each.close()
+    assert not [each.log.read_text() for each in started if "Traceback" in each.log.read_text()]
+
+
+@pytest.mark.contract("H9")
+def test_attached_process_has_the_whole_api_and_a_copy_only_once_it_reads(worker, tmp_path):
+    owner, attached = worker(), worker()
+
+    assert [owner(ADD), attached(ADD), attached("member.calls.total(timeout=60)")] == [1, 2, 2]
+    assert (attached.is_owner, attached.has_copy) == (False, False)
+    assert attached(f"all({ADD} == member.local.total() for _ in range(20))") is True
+    until(lambda: attached.has_copy)
+    assert attached("member.put('k', 'v', 60), member.local_store.get('k')")[1] == b"v"
+    assert attached("member.status(60)[0].node['role']") == "leader"
+    assert attached(f"member.cluster.backup({str(tmp_path / 'backup')!r}, timeout=60) and None") is None
+    attached("member.on_change(Tally.total)(changes.append) and None")
+    owner(ADD)
+    attached.until("changes[-1:] == [23] and member.is_leader and member.ready")
+    assert stat.S_IMODE(next(tmp_path.glob("*/socket")).stat().st_mode) == 0o600
+
+
+@pytest.mark.contract("H9")
+def test_member_with_another_name_cannot_attach(worker):
+    worker()
+    other = worker(starts=False, name="n2", peers=free_peers(2))
+
+    error = other("member.start()")
+
+    assert error.startswith("DirectoryInUse")
+    assert "the member n1" in error
+
+
+@pytest.mark.contract("H10")
+def test_exiting_process_that_can_start_no_thread_leaves_the_takeover_to_another(worker):
+    owner, exiting = worker(), worker(WITHOUT_THREADS)
+    exiting("setattr(_thread, 'start_new_thread', refuse)")
+
+    owner.close()
+    exiting.until("len(refused) > 0")
+    worker()
+
+    assert exiting(ADD) == 1
+
+
+@pytest.mark.contract("H10", "H2")
+@pytest.mark.parametrize("end", [Worker.close, Worker.exit], ids=["killed", "exits"])
+def test_takeover_keeps_the_locks_and_moves_the_job(worker, end, tmp_path):
+    first, second = worker(), worker()
+    for each in (first, second):
+        each("member.while_leader(job) and None")
+    first.until("len(leads) > 0")
+    assert second("bool((lock := Lock(member, 'lock', ttl=120)).acquire(timeout=60)), len(leads)") == (True, 0)
+    assert second(f"{ADD}, member.local.total()") == (1, 1)
+    token = first("leads[-1].token")
+
+    end(first)
+
+    assert second(f"{ADD}, member.local.total()") == (2, 2)
+    second.until(f"leads[0].token > {token}")
+    assert second("len(list(member.scan(timeout=60))), bool(lock.lost), lock.release()") == (1, False, None)
+
+
+@pytest.mark.contract("H10")
+def test_nobody_takes_over_from_a_frozen_owner(worker):
+    owner, attached = worker(), worker()
+    assert attached(f"{ADD}, member.local.total()") == (1, 1)
+    until(lambda: attached.has_copy)
+
+    owner.freeze()
+
+    assert attached("member.calls.add(timeout=1)").startswith("OutcomeUnknown")
+    assert attached("member.local.total(), member.staleness_s >= 0.9") == (1, True)
+    assert not attached.is_owner
+    owner.thaw()
+    assert attached(ADD) == 3
+
+
+@pytest.mark.contract("H9")
+def test_frozen_process_holds_nothing_up_and_then_catches_up(worker):
+    owner, attached = (worker(snapshot_entries=20, snapshot_tail_entries=0) for _ in range(2))
+    attached.until("member.local.total() == 0")
+
+    attached.freeze()
+    assert owner(f"[(member.put(str(key), bytes(50_000), 60), {ADD}) for key in range(60)][-1][1]") == 60
+    assert owner("member._lifecycle.process.owner.guests[0]._pipe.backlog_bytes") < 500_000
+    attached.thaw()
+
+    attached.until("member.local.total() == 60")
+    until(lambda: attached.has_copy)
+
+
+@pytest.mark.contract("H11")
+def test_new_class_takes_over_and_the_old_process_keeps_serving(worker):
+    old = worker()
+    assert old(f"{ADD}, member.local.total()") == (1, 1)
+
+    new = worker(WITH_NOTE)
+
+    assert new.is_owner
+    assert new("member.calls.write('used', timeout=60)") is None
+    assert old(f"{ADD}, member.local.total(), member.local_store.get('k')") == (2, 2, None)
+
+    new.exit()  # the old class cannot run what is left, as in the parent of a reloader
+    old.until("'note' in str(member.failure)")
+    worker(WITH_NOTE)
+    old.until("member.ready")
+    assert old(ADD) == 3
+
+
+@pytest.mark.contract("H11")
+def test_refused_class_does_not_disturb_the_owner(worker):
+    old = worker()
+    term = old(f"{ADD}, member.status(60)[0].node['term']")[1]
+
+    assert worker(TALLY.replace("count", "sum"), starts=False)("member.start()").startswith("SchemaDiffers")
+
+    assert old(f"{ADD}, member.status(60)[0].node['term']") == (2, term)
+
+
+def test_takeover_in_a_cluster_of_one_waits_for_no_election_timeout(worker):
+    first, second = worker(), worker(election_timeout_ms=3_600_000)
+
+    assert (first(ADD), second.is_owner) == (1, True)
+
+
+@pytest.mark.contract("H11")
+def test_other_settings_take_over_until_their_process_exits(worker):
+    timeout = "member.status(60)[0].node['election_timeout_ms']"
+    server, command = worker(), worker(election_timeout_ms=3000)
+    server.until(f"{timeout} == 3000")
+
+    command.exit()
+
+    server.until(f"{timeout} == 2000")
+
+
+@pytest.mark.contract("H9")
+def test_copy_that_diverges_is_reported_and_dropped(worker):
+    owner, attached = (worker(TALLY.replace("+= 1", "+= os.getpid()")) for _ in range(2))
+    attached.until("member.local.total() == 0")
+    until(lambda: attached.has_copy)
+
+    owner(ADD)
+
+    until(lambda: "the results of add" in attached.log.read_text())
+    attached.until(f"member.local.total() == {owner.process.pid}")
+
+
+@pytest.mark.contract("H1")
+def test_failure_reaches_every_process(worker):
+    source = TALLY.replace("(Machine)", "(Machine, stop_on_error=True)").replace("+= 1", "//= 0")
+    workers = worker(source), worker(source)
+
+    workers[1](ADD)
+
+    for each in workers:
+        each.until("'ZeroDivisionError' in str(member.failure)")
+        assert each(ADD).startswith("MemberFailed")
+
+
+def test_leaving_from_an_attached_process_closes_the_member_everywhere(worker, tmp_path):
+    shared = {"peers": free_peers(2), "wait_ready": False, "join": "auto"}
+    other = worker(name="n2", data_dir=str(tmp_path / "n2"), **shared)
+    owner, attached, third = (worker(**shared) for _ in range(3))
+    assert attached(ADD) == 1
+
+    assert attached("member.leave(60)") is None
+
+    for each in (owner, attached, third):
+        each.until("'is closed' in member.why_not_ready")
+    assert other(ADD) == 2

@@ -1,0 +1,189 @@
+"""Two real clusters meet: the one that arose by accident yields, and no other does."""
+
+import shutil
+
+import pytest
+
+from actors.runtime import background
+from quorate import QuorateError, Unavailable, recover, restore
+from quorate.daemon.membership import yielding
+from tests.member.members import T, bound, free_peers, leader_of, line_with, ready, runtime_of, says
+from tests.support.waiting import until
+from transport_zmq.security.secret import generate
+
+pytestmark = pytest.mark.contract("M19")
+
+YIELDS = "this cluster was bootstrapped by accident, and has stopped serving"
+BOTH_SERVE = "Both keep serving"
+
+
+def scaled_up(launch, **settings):
+    """Run n1 alone and stop it; then n2 and n3, which list it, bootstrap without it. Return the peers, n2 and n3."""
+    peers = free_peers(3)
+    alone = ready(launch("n1", {"n1": peers["n1"]}, **settings))
+    alone.put("k", "real", timeout=T)
+    alone.close()
+    new = [launch(name, peers, **settings) for name in ("n2", "n3")]
+    ready(*new).put("k", "accident", timeout=T)
+    return peers, *new
+
+
+def grown(launch, tmp_path):
+    """Grow a cluster from n1 to three, stop it, and delete the directory of n1. Return the stopped members."""
+    peers = free_peers(3)
+    members = [ready(launch("n1", {"n1": peers["n1"]}))]
+    members += [ready(launch(name, peers, join=True)) for name in ("n2", "n3")]
+    members[0].put("k", "real", timeout=T)
+    for member in members:
+        bound(member, *peers)
+    for member in reversed(members):
+        member.close()
+    shutil.rmtree(tmp_path / "n1")
+    return peers, *members
+
+
+def assert_refuses_everything(member):
+    calls = [
+        lambda: member.put("k", "refused", timeout=T),
+        lambda: member.get("k", timeout=T),
+        lambda: member.local_store.get("k"),
+    ]
+    for call in calls:
+        with pytest.raises(QuorateError, match=f"{YIELDS}.*move their data directories aside") as caught:
+            call()
+        assert not isinstance(caught.value, Unavailable), "it waited for its timeout"
+    assert not member.ready
+
+
+def test_young_cluster_yields_to_its_initial_member_until_that_is_removed(launch, tmp_path, logged):
+    peers, *new = scaled_up(launch, secret=(secret := generate()))
+    leads = []
+    for member in new:
+        member.while_leader(lambda lead: (leads.append(lead), lead.lost.wait()))
+    until(lambda: leads)
+
+    real = launch("n1", peers, secret=secret)
+
+    for member in new:
+        assert "To keep this one instead, remove n1 from it" in says(member, "n1 holds the data of an older cluster")
+    for member in new:
+        assert_refuses_everything(member)
+    until(lambda: all(lead.lost for lead in leads))
+    assert line_with(logged, YIELDS).startswith("ERROR")
+    assert line_with(logged, "That one has stopped serving").startswith("ERROR")
+    assert ready(real).cas("k", "real", "still real", timeout=T)
+    new[0].cluster.backup(tmp_path / "backup", timeout=T)
+
+    for member in (real, *new):
+        member.close()
+    for member in new:
+        member.start()
+        assert YIELDS in member.why_not_ready
+    leads.clear()
+
+    new[0].cluster.remove_member("n1", timeout=T)
+
+    assert ready(*new).get("k", timeout=T) == b"accident"
+    until(lambda: leads)
+
+
+def test_members_that_yield_join_the_real_cluster_by_the_printed_remedy(launch, tmp_path, monkeypatch):
+    peers, *new = scaled_up(launch)
+    real = launch("n1", peers)
+    remedy = "stop all members of this one, move their data directories aside, and start them with QUORATE_JOIN=auto"
+    says(new[0], remedy)
+
+    for member in new:
+        member.close()
+        (tmp_path / member.name).rename(tmp_path / f"{member.name}.aside")
+    monkeypatch.setenv("QUORATE_JOIN", "auto")
+    new = [launch(member.name, peers) for member in new]
+
+    assert ready(*new).get("k", timeout=T) == b"real"
+    bound(real, *peers)
+
+
+def test_displaced_minority_yields_while_the_real_cluster_runs(launch, tmp_path, monkeypatch):
+    _, accident, *real = grown(launch, tmp_path)
+    with monkeypatch.context() as patch:
+        patch.setattr(yielding, "HOLD_TIMEOUTS", 10_000)  # a stall of the test machine must not end the yielding
+        accident.start()
+        ready(accident).put("k", "accident", timeout=T)
+        for member in real:
+            member.start()
+
+        assert "instead, stop the other cluster" in says(accident, "has other data directories for n1")
+        assert_refuses_everything(accident)
+        assert ready(*real).cas("k", "real", "still real", timeout=T)
+
+        for member in (*real, accident):
+            member.close()
+        accident.start()
+        assert_refuses_everything(accident)
+        accident.close()
+    monkeypatch.setattr(yielding, "HOLD_TIMEOUTS", 1)
+    accident.start()
+
+    assert ready(accident).get("k", timeout=T) == b"accident"
+
+
+def test_displaced_member_replaces_its_lost_disk_by_the_printed_remedy(launch, tmp_path):
+    peers, accident, *real = grown(launch, tmp_path)
+    for member in (accident, *real):
+        member.start()
+    says(accident, "start them with QUORATE_JOIN=auto and peers that include its members")
+
+    accident.close()
+    (tmp_path / "n1").rename(tmp_path / "aside")
+    first = ready(launch("n1", peers, join="auto"))
+
+    assert first.get("k", timeout=T) == b"real"
+    bound(first, *peers)
+
+
+@pytest.mark.parametrize("made_by", ["restore", "recover"])
+def test_restored_or_recovered_cluster_never_yields(launch, tmp_path, logged, made_by):
+    peers = free_peers(3)
+    first, *others = [launch(name, peers) for name in peers]
+    ready(first, *others).put("k", "v", timeout=T)
+    for member in (first, *others):
+        bound(member, *peers)
+    first.cluster.backup(tmp_path / "backup", timeout=T)
+    assert first.get("k", timeout=T) == b"v"
+    first.close()
+    own = {"n1": peers["n1"]}
+    if made_by == "restore":
+        restore(tmp_path / "backup", tmp_path / "new", own)
+    else:
+        recover(tmp_path / "n1", tmp_path / "new", own)
+
+    new = launch("n1", own, data_dir=tmp_path / "new" / "n1")  # a displaced minority, had it bootstrapped
+
+    until(lambda: len({"ERROR n1 at" in line for line in logged if BOTH_SERVE in line}) == 2, "do both log an error")
+    assert ready(new).cas("k", "v", "new", timeout=T)
+    assert ready(*others).cas("k", "v", "old", timeout=T)
+    assert not any(YIELDS in line for line in logged)
+
+
+def test_cluster_that_is_no_longer_young_keeps_serving_and_logs_an_error(launch, logged, monkeypatch):
+    monkeypatch.setattr(yielding, "YOUNG_S", 0)
+    peers, *new = scaled_up(launch)
+
+    old = launch("n1", peers)
+
+    error = line_with(logged, f"n1 at {peers['n1']} belongs to another cluster")
+    assert error.startswith("ERROR") and BOTH_SERVE in error
+    assert ready(*new).get("k", timeout=T) == b"accident"
+    assert ready(old).get("k", timeout=T) == b"real"
+    assert not any(YIELDS in line for line in logged)
+
+
+def test_cluster_does_not_yield_to_a_member_without_its_secret(launch, logged):
+    peers, *new = scaled_up(launch, secret=generate())
+
+    launch("n1", peers, secret=generate())
+
+    leader = runtime_of(leader_of(new))
+    until(lambda: "probably has another secret" in background.call(lambda: leader.addresses.problem("n1")))
+    assert ready(*new).cas("k", "accident", "still served", timeout=T)
+    assert not any(YIELDS in line or "another cluster" in line for line in logged)

@@ -1,0 +1,88 @@
+"""Processes that share a member, each of which evaluates the expressions that a test sends it."""
+
+import ast
+import os
+import select
+import signal
+import subprocess
+import sys
+
+from tests.support.daemons import CHECKOUT, CLEAN_ENV
+from tests.support.waiting import until
+
+TALLY = """
+class Tally(Machine):
+    count: int
+
+    @command
+    def add(self) -> int:
+        self.count += 1
+        return self.count
+
+    @query
+    def total(self) -> int:
+        return self.count
+"""
+
+_PROGRAM = """
+import os, sys, threading
+from quorate import *
+{source}
+member = Member(Tally, **{settings!r})
+changes, leads = [], []
+
+def job(lead):
+    leads.append(lead)
+    lead.lost.wait()
+
+for line in sys.stdin:
+    try:
+        result = eval(line)
+    except Exception as error:
+        result = f"{{type(error).__name__}}: {{error}}"
+    print(repr(result), flush=True)
+"""
+
+
+class Worker:
+    def __init__(self, log, source, settings):
+        self.log = log
+        line = [sys.executable, "-c", _PROGRAM.format(source=source, settings=settings)]
+        env = {**CLEAN_ENV, "PYTHONPATH": str(CHECKOUT)}
+        with log.open("w") as errors:
+            self.process = subprocess.Popen(
+                line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, env=env, text=True
+            )
+
+    def __call__(self, expression):
+        """Return the value of an expression, or the class and the text of its error."""
+        print(expression, file=self.process.stdin, flush=True)
+        until(lambda: select.select([self.process.stdout], [], [], 0.01)[0], f"does {expression} return", 90)
+        return ast.literal_eval(self.process.stdout.readline())
+
+    def until(self, expression):
+        until(lambda: self(expression) is True, lambda: f"{expression}: {self(expression)} {self.log.read_text()}")
+
+    @property
+    def is_owner(self):
+        return self("member._lifecycle.process.owner is not None")
+
+    @property
+    def has_copy(self):
+        return self("member._lifecycle.process._attachment.readable is not None")
+
+    def freeze(self):
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitpid(self.process.pid, os.WUNTRACED)
+
+    def thaw(self):
+        self.process.send_signal(signal.SIGCONT)
+
+    def exit(self):
+        """Let the program end without closing its member."""
+        self.process.stdin.close()
+        until(lambda: self.process.poll() == 0)
+
+    def close(self):
+        with self.process:
+            self.process.kill()

@@ -1,0 +1,36 @@
+"""Planted bugs in bootstrapping, yielding and leaving (contract M18 to M21)."""
+
+from .mutation import in_core, in_package
+
+_RANDOM, _SCRIPTED = "tests/lives/test_cases.py", "tests/lives/test_stories.py"
+
+
+def _bug(name, file, before, after, test=_SCRIPTED):
+    return in_package("quorate/daemon/membership", name, file, before, after, test)
+
+
+LIVES = (
+    _bug("silence counts as an answer", "joining", "if obstacles and not has_decided:", "if False:", _RANDOM),
+    _bug("other lists of peers are accepted", "joining", " or _names(report.configuration) != _names(initial)", ""),
+    _bug("a restart forgets that all peers were empty", "joining", "await self._file.write(line)", "pass"),
+    in_package(
+        "quorate/daemon", "ready before the first level", "state", " or self._actor.awaits_first_level", "", _SCRIPTED
+    ),
+    _bug("a deliberate removal is undone", "joining", "(not self._was_member or", "(True or"),
+    _bug("leave returns before the removal", "joining", "if error is None:\n                    break", "break"),
+    _bug("an older copy counts as the original", "joining", " <= self._actor.status().last_index", " < 1000"),
+    _bug("a young cluster never yields", "yielding", "if age_s <= YOUNG_S and", "if False and", _RANDOM),
+    _bug("an old cluster yields to an initial member", "yielding", "if age_s <= YOUNG_S and", "if"),
+    _bug("a displaced minority never yields", "yielding", "elif report.is_live and", "elif False and"),
+    _bug("a cluster yields to a younger one", "yielding", " and report.age_ms >= 1000 * age_s", ""),
+    _bug("only the members that met the other cluster yield", "yielding", "self._census.send(member)", "pass"),
+    _bug("a voter is removed without a replacement", "absence", "self._lasting_size(voters))", "0)"),
+    _bug("a voter that responds is removed", "absence", "absent_ms.get(id, 0) >= after_ms", "id in absent_ms", _RANDOM),
+    in_core(
+        "a cluster that yields takes writes", "driver/server", "if self.node.yield_reason:", "if False:", _SCRIPTED
+    ),
+    in_core("a cluster that yields keeps its tenure", "members/tenure", " or node.yield_reason", "", _SCRIPTED),
+    in_core(
+        "a faulty disk is refilled", "leader", "acknowledged + 1 if replace else next_index", "next_index", _SCRIPTED
+    ),
+)

@@ -1,0 +1,43 @@
+"""Planted bugs in attachment and takeover (contract H9 to H12)."""
+
+from .mutation import in_package
+
+_RANDOM, _SCRIPTED = "tests/workers/test_cases.py", "tests/workers/test_stories.py"
+
+
+def _bug(name, file, before, after, test=_RANDOM):
+    return in_package("quorate/member/sharing", name, file, before, after, test)
+
+
+WORKERS = (
+    _bug("a copy that lags is read", "attachment", " and copy.index >= node.applied_index", ""),
+    _bug("other code applies entries", "attachment", "if Edition(*node.edition).code != self._code:", "if False:"),
+    _bug("a process that never reads has a copy", "attachment", "elif self._wants_copy and not", "elif not"),
+    _bug(
+        "two processes share a token",
+        "owner",
+        "tenure.end()  # the next process needs a greater token\n            tenure = None",
+        "self.runner = None",
+    ),
+    _bug("jobs start before the others have returned", "owner", "return not is_busy and ", "return "),
+    _bug("the youngest process runs the jobs", "owner", "chosen = min(", "chosen = max("),
+    _bug("a report counts as contact", "owner", "current_ms=node.current_ms", "current_ms=self.readiness[0]"),
+    _bug("the old owner takes the member back", "process", " and has_turn and ", " and "),
+    _bug("a new owner is read in its replay", "process", "        if node.has_replayed:", "        if True:"),
+    _bug(
+        "a process outlives its cluster",
+        "process",
+        "self._cluster or self.node.cluster",
+        "self.node.cluster",
+        _SCRIPTED,
+    ),
+    _bug("a refused rollback fails old processes", "process", "self._is_outdated or ", "", _SCRIPTED),
+    in_package(
+        "quorate/daemon",
+        "a watch waits for a member that is gone",
+        "forwarding",
+        "if kind == WATCH and",
+        "if False and",
+        _SCRIPTED,
+    ),
+)

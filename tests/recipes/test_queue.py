@@ -1,0 +1,178 @@
+"""`Queue` on a local cluster. `tests/workers/test_queues.py` has it under faults."""
+
+import time
+from contextlib import suppress
+from dataclasses import dataclass
+
+import gevent
+import pytest
+
+from quorate import InvalidConfig, JobLost, Queue, QueueEmpty, QueueFull, StoreFull, WrongArgument
+from quorate.queues import stored
+
+
+@dataclass
+class Email:
+    to: str
+
+
+@dataclass
+class LaterEmail:
+    to: str
+    cc: str = ""
+
+
+def drain(queue, timeout=0):
+    values = []
+    with suppress(QueueEmpty):
+        while True:
+            with queue.take(timeout) as job:
+                values.append(job.value)
+    return values
+
+
+def fail(queue, error, timeout=0):
+    with pytest.raises(type(error)), queue.take(timeout):
+        raise error
+
+
+@pytest.mark.contract("Q1")
+def test_jobs_leave_in_order_and_only_from_their_own_queue(cluster):
+    emails = [Email(str(number)) for number in range(20)]
+    Queue(cluster, "mail2").put({"other": [1]})
+    for email in emails:
+        Queue(cluster, "mail", Email).put(email)
+
+    assert Queue(cluster, "mail").length() == 20
+    assert drain(Queue(cluster, "mail", Email)) == emails
+    assert [item.key for item in cluster.scan("quorate/queues/mail/")] == [b"quorate/queues/mail/reserve"]
+
+
+@pytest.mark.contract("Q1")
+def test_concurrent_producers_fill_the_queue_exactly(cluster):
+    queue = Queue(cluster, "q", int, limit=7)
+
+    def put(number):
+        with suppress(QueueFull):
+            queue.put(number)
+
+    gevent.joinall([gevent.spawn(put, number) for number in range(20)], raise_error=True)
+
+    assert len(drain(queue)) == 7
+    assert queue.put(0)
+
+
+@pytest.mark.contract("Q1")
+def test_delay_holds_whatever_the_producers_clock_says(cluster, monkeypatch):
+    queue = Queue(cluster, "q", str)
+    monkeypatch.setattr(stored, "HELD_PAGE", 3)
+    with monkeypatch.context() as patch:
+        patch.setattr(stored, "_wall_ms", lambda: 1)
+        for _ in range(4):
+            queue.put("late", delay=3600)
+    queue.put("soon", delay=3)
+
+    assert drain(queue, 1) == []
+    monkeypatch.setattr(stored, "_wall_ms", lambda: int(1000 * (time.time() + 3)))
+    assert drain(queue, 3) == ["soon"]
+
+
+@pytest.mark.contract("Q3")
+def test_failing_job_backs_off_dies_and_is_requeued(cluster):
+    queue = Queue(cluster, "q", Email, attempts=3, backoff=4, limit=1)
+    id = queue.put(Email("a"))
+    for backoff_s in (4, 8):
+        fail(queue, OSError(), 3)
+        assert drain(queue, backoff_s - 2) == []
+    fail(queue, OSError("no\nroute"), 3)
+
+    (letter,) = queue.dead_letters()
+    assert (letter.id, letter.value, letter.attempts, letter.error) == (id, Email("a"), 3, "OSError: no route")
+    with pytest.raises(QueueFull, match="including dead letters"):
+        queue.put(Email("b"))
+    assert [queue.requeue(each) for each in ("", id[:-1], id, id)] == [0, 0, 1, 0]
+    with queue.take(0) as job:
+        assert (job.id, job.attempt) == (id, 1)
+
+
+@pytest.mark.contract("Q3")
+def test_interrupted_job_returns_at_once(cluster):
+    queue = Queue(cluster, "q", int)
+    queue.put(1)
+    queue.put(2)
+
+    fail(queue, KeyboardInterrupt())
+
+    assert drain(queue) == [1, 2]
+
+
+@pytest.mark.contract("Q3")
+def test_job_that_cannot_be_decoded_becomes_a_dead_letter(cluster):
+    old, new = Queue(cluster, "q", str), Queue(cluster, "q", Email)
+    old.put("a")
+    new.put(Email("b"))
+
+    assert drain(new) == [Email("b")]
+    (letter,) = new.dead_letters()
+    assert (letter.value, letter.error) == (None, "cannot be decoded: value must be Email, not str")
+    assert new.requeue() == 1
+    assert drain(old) == ["a"]
+
+
+@pytest.mark.contract("Q2")
+def test_worker_that_lost_its_job_cannot_mark_it_done(cluster):
+    queue = Queue(cluster, "q", int, ttl=3)
+    queue.put(1)
+    taking = queue.take()
+    first = taking.__enter__()
+    assert drain(queue, 7) == []
+
+    for lease in cluster.leases():
+        cluster.revoke(lease.id)
+    with queue.take(1) as second:
+        with pytest.raises(JobLost):
+            taking.__exit__(None, None, None)
+        assert (second.attempt, second.token > first.token) == (2, True)
+
+
+def test_releases_with_and_without_a_new_field_share_a_queue(cluster):
+    old, new = Queue(cluster, "q", Email), Queue(cluster, "q", LaterEmail)
+    old.put(Email("a"))
+    assert drain(new) == [LaterEmail("a")]
+    new.put(LaterEmail("b", "c"))
+    assert drain(old) == [Email("b")]
+
+
+def test_workers_drain_a_full_store(cluster):
+    queue = Queue(cluster, "q", int, attempts=2, backoff=0.1)
+    for _ in range(2):  # a put restores the reserve
+        cluster.cluster.set_quota(None)
+        queue.put(1)
+        queue.put(2, delay=3)
+        cluster.cluster.set_quota(cluster.usage().bytes)
+        with pytest.raises(StoreFull):
+            queue.put(3)
+
+        for _ in range(2):
+            fail(queue, ValueError('"' * 10_000), 1)
+
+        assert drain(queue, 4) == [2]
+        assert queue.discard() == 1
+        cluster.sleep(1)  # until the last take has left the line
+
+
+@pytest.mark.parametrize(
+    "wrong", [{"name": "a/b"}, {"name": ""}, {"value_type": list}, {"attempts": 0}, {"limit": 1.5}, {"backoff": -1}]
+)
+def test_invalid_setting_is_rejected(cluster, wrong):
+    with pytest.raises(InvalidConfig, match=next(iter(wrong))):
+        Queue(cluster, **{"name": "q", **wrong})
+
+
+def test_invalid_job_is_rejected(cluster):
+    queue = Queue(cluster, "q", Email)
+    with pytest.raises(WrongArgument, match=r"value\.to must be str"):
+        queue.put(Email(1))
+    with pytest.raises(InvalidConfig, match="delay"):
+        queue.put(Email("a"), delay=float("nan"))
+    assert queue.length() == 0

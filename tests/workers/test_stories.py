@@ -1,0 +1,121 @@
+"""Scripted runs of workers, for what the random ones rarely or never reach."""
+
+import pytest
+
+from actors.client.deadline import Deadline
+from quorate.daemon.options import AUTO
+from tests.workers.ports import BREAKING
+from tests.workers.service import Service
+
+
+def until_ready(service):
+    service.expect("H9", lambda: [each for each in service.workers if each.process.why_not_ready() or not each.is_open])
+
+
+def result(worker, coroutine, seconds=10):
+    results = []
+
+    async def run():
+        results.append(await coroutine)
+
+    worker.loop.spawn(run)
+    worker.service.expect("H9", lambda: not results and "the call has not returned", seconds)
+    return results[0]
+
+
+@pytest.mark.contract("H4", "H10")
+@pytest.mark.parametrize("is_frozen", [False, True], ids=["takes over", "attaches"])
+def test_worker_fails_instead_of_mixing_the_states_of_two_clusters(is_frozen):
+    with Service(0, 1, (), AUTO) as service:
+        site = service.sites["n1"]
+        owner, old = site.start(), site.start()
+        until_ready(service)
+        result(old, old.calls.propose(b"old"))
+        result(old, old.process.find_replica(Deadline(5)))
+        site.loses_disk = old.may_fail = True
+        if is_frozen:
+            old.freeze()
+
+        owner.kill()
+        service.run(0.05)
+        new = site.start()
+        service.run(5)
+
+        assert "another cluster" in str(old.process.failure)
+        assert result(new, new.calls.propose(b"new")) == 1
+
+
+@pytest.mark.contract("H11")
+def test_refused_rollback_spares_the_old_workers_with_that_code():
+    with Service(0, 1, ()) as service:
+        site = service.sites["n1"]
+        old = site.start(b"a")
+        until_ready(service)
+        new = site.start(BREAKING)
+        until_ready(service)
+
+        site.start(b"a")
+        until_ready(service)
+
+        assert site.workers == [old, new]
+        assert result(old, old.calls.propose(b"x")) == 1
+
+
+@pytest.mark.contract("H10")
+def test_watch_that_another_member_serves_survives_a_takeover_there():
+    with Service(0, 3, ()) as service:
+        for site in [*service.sites.values()] * 2:
+            site.start()
+        until_ready(service)
+        leader = service.sites[service.cluster.leader().id]
+        home, other = (site for site in service.sites.values() if site is not leader)
+        worker, events = home.workers[1], []
+        watch = result(worker, worker.calls.watch("key"))
+
+        async def wait():
+            events.append(await anext(watch))
+
+        worker.loop.spawn(wait)
+        service.network.cut.add((leader.host.id, home.host.id))  # without a leader, its member refuses the watch
+        service.run(1.5)
+        service.network.heal()
+        leader.holder.kill()
+        other.holder.kill()
+        result(worker, worker.calls.put("key", "value"))
+        service.run(1)
+
+        assert events
+
+
+@pytest.mark.contract("H11")
+def test_outdated_worker_takes_over_after_a_second_and_accepts_no_changes():
+    with Service(0, 1, ()) as service:
+        site = service.sites["n1"]
+        old, new = site.start(b"a"), site.start(b"b")
+        until_ready(service)
+        assert (site.holder, site.accepts_changes) == (new, True)
+
+        new.kill()
+        service.run(0.99)
+        assert site.holder is None
+        service.run(0.3)
+
+        assert (site.holder, site.accepts_changes) == (old, False)
+
+
+@pytest.mark.contract("H10")
+@pytest.mark.parametrize("caller", [0, 1], ids=["owner", "attached"])
+def test_member_that_leaves_closes_in_all_its_workers(caller):
+    with Service(0, 3, (), AUTO) as service:
+        service.buffer_bytes = 1 << 17
+        for site in [*service.sites.values()] * 3:
+            site.start()
+        until_ready(service)
+        for worker in site.workers:
+            worker.is_closing = True
+
+        result(site.workers[caller], site.workers[caller].process.leave(Deadline(5)))
+        service.run(2)
+
+        assert (site.workers, site.launches) == ([], 1)
+        assert service.cluster.leader().node.configuration.members == ("n1", "n2")

@@ -1,0 +1,272 @@
+"""What the workers' programs do, and what they must see. Each workload stands alone."""
+
+from collections import Counter
+from contextlib import suppress
+from functools import partial
+
+from actors.client.deadline import Deadline
+from actors.errors import TookEffect
+from quorate.client.core import Call
+from quorate.member.sharing.copies import Copy
+from raft.errors import OutcomeUnknown, QuorateError
+from raft.machines import kv_commands
+from tests.workers.service import TIMEOUT_S
+from transport_sim.workloads.member_ports import JobFailed
+from transport_sim.world.checker_state import InvariantError
+
+PATIENT_S = 10.0
+TTL_S = 4.0
+
+
+class Workload:
+    def __init__(self, service):
+        self.service = service
+
+    def begin(self, worker):
+        """Add tasks or jobs to a worker whose `start` has returned."""
+
+    def before_fault(self):
+        """Put work in flight."""
+
+    def after_batch(self, site):
+        """Look at a node, before its workers do."""
+
+    def why_not_done(self):
+        """Return what has yet to happen now that the faults have ended, if anything."""
+
+    def check(self):
+        """Check the final state."""
+
+
+class Calls(Workload):
+    """Writes, linearizable reads and local reads (H3, H4, H9 to H11)."""
+
+    def __init__(self, service):
+        super().__init__(service)
+        self._log, self._refused, self._readers = [], set(), set()
+        self._sent = self._returned = 0  # the latter is the greatest position that any call has returned
+        self._pending, self._least, self._last_read = Counter(), Counter(), {}  # by worker
+
+    def begin(self, worker):
+        self._pending[worker] = 0
+        worker.loop.spawn(partial(self._call, worker))
+        if worker.rng.happens(0.7):
+            self._readers.add(worker)
+            worker.loop.spawn(partial(self._poll, worker))
+
+    def before_fault(self):
+        for worker in self._pending:
+            worker.loop.call_later(worker.rng.unit() * 0.005, partial(self._start_calls, worker))
+
+    def after_batch(self, site):
+        commands = site.host.machine.commands
+        self._log += commands[len(self._log) :]
+        if commands != self._log[: len(commands)]:
+            raise InvariantError("S5", f"{site.host.id} has applied other commands than the rest")
+        if site.holder in self._readers:
+            site.holder.loop.call_next(partial(self._read_at_once, site.holder))
+
+    def why_not_done(self):
+        for worker in self.service.workers:
+            if self._pending[worker]:
+                return f"a call of {worker} has not returned"
+            if worker in self._readers and self._last_read.get(worker) != len(self._log):
+                return f"the local reads of {worker} lag"
+            owner, copy = worker.site.holder, worker.process._attachment._copy
+            if (copy is not None) != (worker in self._readers and worker is not owner and worker.code == owner.code):
+                return f"the copy of {worker} is {copy}"
+            if copy and b"".join(copy._sessions.snapshot()) != b"".join(worker.site.host.sessions.snapshot()):
+                return f"the copy of {worker} differs from the owner's state"
+        return None
+
+    def check(self):
+        if wrong := [each for each, times in Counter(self._log).items() if times > (each not in self._refused)]:
+            raise InvariantError("H3", f"{wrong} were applied twice, or although they were refused")
+
+    async def _call(self, worker):
+        while not self.service.is_ending:
+            self._start_calls(worker)
+            await worker.loop.sleep(worker.rng.long_tailed(0, 200_000 * len(self.service.workers)) / 1e6)
+
+    def _start_calls(self, worker):
+        if worker.is_open and self._pending[worker] < 4:
+            worker.process.core.start([self._new_call(worker) for _ in range(worker.rng.pick((1, 1, 3)))])
+
+    def _new_call(self, worker):
+        self._sent += 1
+        self._pending[worker] += 1
+        timeout, is_read = worker.rng.pick((0.1, 1, PATIENT_S, PATIENT_S)), worker.rng.happens(0.25)
+        call = Call(worker.process.core, b"%d" % self._sent, timeout, is_read)
+        # Deferred, because a core turns an exception of its caller into an outcome.
+        finish = partial(self._finish, worker, call, self._returned)
+        call.finish = lambda *outcome: worker.loop.call_next(partial(finish, *outcome))
+        return call
+
+    def _finish(self, worker, call, returned, error, position):
+        self._pending[worker] -= 1
+        if error is not None:
+            must_succeed = self.service.is_gentle and worker.is_open and call.timeout == PATIENT_S
+            if must_succeed or not isinstance(error, QuorateError):
+                raise InvariantError("H10", f"a call of {worker} raises {error!r}") from error
+            if not isinstance(error, OutcomeUnknown | TookEffect):
+                self._refused.add(call.request)
+            return
+        if not returned <= position <= len(self._log):
+            raise InvariantError("L1", f"{worker} gets {position} after {returned} has returned")
+        self._returned = max(self._returned, position)
+        if not call.is_read:
+            if self._log[position - 1] != call.request:
+                raise InvariantError("H3", f"{worker} gets the result of another command")
+            self.service.seen["writes"] += 1
+            self._least[worker] = max(self._least[worker], position)
+            if worker in self._readers:
+                worker.loop.spawn(partial(self._read_locally, worker))
+
+    async def _poll(self, worker):
+        while True:
+            await self._read_locally(worker)
+            await worker.loop.sleep(worker.rng.long_tailed(1000, 100_000) / 1e6)
+
+    async def _read_locally(self, worker):
+        process = worker.process
+        with suppress(QuorateError):
+            process.core.check_open()
+            if process.replica() or await process.find_replica(Deadline(2)):
+                self._read_at_once(worker)
+            else:
+                bounds = self._bounds(worker)
+                self._check_read(worker, "at the owner", await process.read_at_owner(b"", Deadline(2)), bounds)
+
+    def _read_at_once(self, worker):
+        with suppress(QuorateError):
+            replica = worker.is_open and worker.process.replica()
+            if replica and not replica.machine.is_restoring:  # a thread would wait for the lock
+                commands = replica.machine.commands
+                if commands != self._log[: len(commands)]:
+                    raise InvariantError("H9", f"{worker} reads a state that the cluster never had")
+                where = "of a copy" if type(replica) is Copy else "of the node"
+                self._check_read(worker, where, len(commands), self._bounds(worker))
+
+    def _bounds(self, worker):
+        """Return the least that a local read may show: by what the worker has seen, and by its `staleness_s`."""
+        staleness_s = worker.process.staleness_s
+        claimed = (
+            0 if staleness_s is None else worker.site.claims.get(worker.clock.now_ms() - round(1000 * staleness_s))
+        )
+        if claimed is None:
+            raise InvariantError("H9", f"{worker} reports a staleness that no node has vouched for")
+        return {"H4": self._least[worker], "H9": claimed}
+
+    def _check_read(self, worker, where, count, bounds):
+        for promise, least in bounds.items():
+            if count < least and worker.is_alive:
+                raise InvariantError(promise, f"a local read {where} in {worker} has {count} of {least} commands")
+        self.service.seen[f"local reads {where}"] += 1
+        self._least[worker], self._last_read[worker] = max(self._least[worker], count), count
+
+
+class Jobs(Workload):
+    """Leader-only jobs, of which some fail, and some are slow to return (H6 to H8, H12)."""
+
+    def __init__(self, service):
+        super().__init__(service)
+        self._willing, self._running, self._users = set(), {}, {}
+
+    def begin(self, worker):
+        if worker.rng.happens(0.75):
+            self._willing.add(worker)
+            worker.jobs.add(partial(self._job, worker))
+
+    def after_batch(self, site):
+        for worker, (lead, *_) in self._running.items():
+            is_expired = worker.clock.now_ms() >= worker.site.tenures[lead.token].expires_ms
+            if is_expired and worker.is_alive and not lead.lost:
+                raise InvariantError("H7", f"the job of {worker} outlasts its member's tenure")
+
+    def why_not_done(self):
+        if (leader := self.service.cluster.leader()) is None:
+            return "there is no leader"
+        site = self.service.sites[leader.id]
+        able = [each for each in site.workers if each in self._willing and each.code == site.holder.code]
+        first = [[each] for each in able if each.joined_ms == min(other.joined_ms for other in able)]
+        running = [each for each in self._running if each.is_alive]
+        return None if running in (first or [[]]) else f"jobs run in {running} instead of {first}"
+
+    async def _job(self, worker, lead):
+        self._check_start(worker, lead.token)
+        worker.log(f"runs a job as {'the owner' if worker.site.holder is worker else 'a guest'}")
+        worker.reach("job")
+        if not self.service.is_ending and worker.rng.happens(0.1):
+            raise JobFailed
+        self._running[worker] = lead, self.service.now_s(), worker.site.launches
+        await worker.jobs.wait(lead.lost.is_set)
+        await worker.loop.sleep(worker.rng.pick((0, 0.5, 3)) * TIMEOUT_S)
+        del self._running[worker]
+
+    def _check_start(self, worker, token):
+        site = worker.site
+        if token not in site.tenures or self._users.setdefault(token, worker) is not worker:
+            raise InvariantError("H8", f"{worker} gets the token {token}, which is another's")
+        for used, user in self._users.items():
+            if used > token and user.site is site:
+                raise InvariantError("H8", f"{worker} gets the token {token} after {user} had {used}")
+        with suppress(QuorateError):
+            replica = worker.process.replica()
+            if worker.process.node.applied_index < token or (type(replica) is Copy and replica.index < token):
+                raise InvariantError("H6", f"{worker} starts a job on a state from before its tenure")
+        for other, (_, began_s, launches) in self._running.items():
+            # The limits of H12: the other was silent, or a frozen owner has kept it from attaching.
+            suspects = [other] if launches == site.launches else site.started
+            is_excused = other is not worker and any(each.thaws_s >= began_s for each in suspects)
+            if other.is_alive and other.site is site and not is_excused:
+                raise InvariantError("H12", f"{worker} starts a job while that of {other} runs")
+
+
+class Leases(Workload):
+    """Workers that keep a key alive with a lease, and watch another key, across takeovers (H10)."""
+
+    def __init__(self, service):
+        super().__init__(service)
+        self._leases, self._watching = {}, set()
+        self._granted = []  # a lease that is dropped causes a warning
+
+    def begin(self, worker):
+        if worker.rng.happens(0.4):
+            worker.loop.spawn(partial(self._hold, worker))
+
+    def why_not_done(self):
+        return [f"the watch of {each} is silent" for each in self.service.workers if each in self._watching]
+
+    def check(self):
+        for worker, (lease, launches) in self._leases.items():
+            if not worker.is_alive or (lease.lost and not self.service.is_gentle):
+                continue
+            store = self.service.cluster.leader().machine.store
+            if lease.lost or store.read(kv_commands.get(worker.name.encode())).value is None:
+                raise InvariantError("H10", f"{worker} has lost its lease")
+            self.service.seen["leases that survive a takeover"] += worker.site.launches > launches
+
+    async def _hold(self, worker):
+        calls, key = worker.calls, f"end/{worker}"
+        try:
+            lease = await calls.grant(TTL_S, PATIENT_S, keep_alive=True)
+            self._granted.append(lease)
+            await calls.put(worker.name, b"alive", PATIENT_S, lease=lease)
+            self._leases[worker] = lease, worker.site.launches
+            watch = await calls.watch(key)
+            self._watching.add(worker)
+            worker.loop.spawn(partial(self._put_at_end, worker, key))
+            await anext(watch)
+            self.service.seen["watches that fire"] += 1
+        except QuorateError:
+            if self.service.is_gentle and worker.is_open:
+                raise
+        self._watching.discard(worker)
+
+    async def _put_at_end(self, worker, key):
+        while not self.service.is_ending:
+            await worker.loop.sleep(0.2)
+        await worker.calls.put(key, b"", PATIENT_S)
+
+
+ALL = Calls, Jobs, Leases
