@@ -45,7 +45,8 @@ class Writes:
         self._pending = self._pending[finished:]
         if finished:
             took_ms = 0 if self.waiting_since_ms is None else now - self.waiting_since_ms
-            self.slowest_ms = max(took_ms, self.slowest_ms * 63 // 64)
+            if took_ms or not self._pending:  # one slow sync completes many writes, which are no sign of a fast disk
+                self.slowest_ms = max(took_ms, self.slowest_ms * 63 // 64)
             self.waiting_since_ms = now if self._pending else None
         return finished > 0
 

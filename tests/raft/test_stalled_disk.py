@@ -255,6 +255,18 @@ def test_out_of_order_write_completion_does_not_count_as_progress():
     assert writes.waiting_since_ms == 100
 
 
+@pytest.mark.contract("D4")
+def test_slow_sync_is_forgotten_after_fast_syncs_but_not_after_the_writes_that_it_completed():
+    writes = Writes()
+    for number in [writes.issue(index, 0) for index in range(1, 201)]:
+        writes.complete(number, 400)
+    assert writes.slowest_ms > 390
+
+    for now in range(400, 600):
+        writes.complete(writes.issue(0, now), now)
+    assert writes.slowest_ms == 0
+
+
 # Whole clusters
 
 
