@@ -14,7 +14,7 @@ from tests.support.served import cluster, endpoints_of
 from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
 from transport_zmq import Client
-from transport_zmq.refusal import MALFORMED, Refusal
+from transport_zmq.refusal import HANDSHAKE, MALFORMED, Refusal
 from transport_zmq.server.translation import farewell
 from transport_zmq.wire import client_codec
 from transport_zmq.wire.client_codec import Request
@@ -70,7 +70,8 @@ def test_session_close_is_not_sent_below_feature_level_2(tmp_path, closing):
         client.put("k", "1")
 
     assert all(node.actor.sessions == 2 for node in nodes if node.status.role == "leader")
-    assert not any(node.statistics.refused for node in nodes)
+    # A client may close while it is still connecting to a follower.
+    assert not any(node.statistics.refused.keys() - {HANDSHAKE} for node in nodes)
 
 
 def test_close_does_not_block_when_the_cluster_is_down(tmp_path, closing):

@@ -4,10 +4,16 @@ import gevent
 
 from tests.support.timeouts import Stopwatch
 from tests.support.waiting import T, until
+from transport_zmq.refusal import HANDSHAKE
 
 
 def refused(daemon):
     return daemon.status.get("transport", {}).get("refused", {})
+
+
+def refused_messages(daemon):
+    """Like `refused`, without abandoned handshakes: a peer hangs up and reconnects if a daemon is slow to start."""
+    return {reason: count for reason, count in daemon.status["transport"]["refused"].items() if reason != HANDSHAKE}
 
 
 class Writer:

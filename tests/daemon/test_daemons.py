@@ -6,6 +6,7 @@ import gevent
 import pytest
 
 from quorate.client.client import Client
+from tests.daemon.load import refused_messages
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import leader_of
 from tests.support.waiting import until
@@ -49,6 +50,7 @@ class Writer:
 
 def test_cluster_serves_requests_survives_leader_loss_and_shuts_down_cleanly(daemons, closing):
     # All agree on who leads, and say so.
+    until(lambda: all(all(daemon.status["transport"]["connected"].values()) for daemon in daemons))
     leader = until(lambda: leader_of(daemons))
     statuses = [daemon.status for daemon in daemons]
     assert {status["leader"] for status in statuses} == {leader.id}
@@ -59,8 +61,7 @@ def test_cluster_serves_requests_survives_leader_loss_and_shuts_down_cleanly(dae
         assert status["configuration"]["voters"] == ["n1", "n2", "n3"]
         assert status["configuration"]["addresses"][daemon.id] == daemon.address
         assert status["commit_index"] == status["applied_index"] >= 1
-        assert all(status["transport"]["connected"].values())
-        assert status["transport"]["refused"] == {}
+        assert refused_messages(daemon) == {}
     assert {follower["id"] for follower in leader.status["followers"]} == {"n1", "n2", "n3"} - {leader.id}
     assert leader.ask("/livez") == (200, "alive\n")
 

@@ -12,6 +12,7 @@ from gevent.fileobject import FileObject
 
 from raft.membership import Configuration
 from tests.support.nodes import Node
+from transport_zmq.refusal import HANDSHAKE
 from transport_zmq.security.allow_list import AllowList
 from transport_zmq.security.keys import KeyPair
 from transport_zmq.sockets.security import Security
@@ -41,7 +42,8 @@ def obey(node, order):
         answer({"get": None if value is None else value.decode()})
     else:
         status = node.status
-        answer({"role": status.role, "term": status.term, "refused": node.statistics.refused.total()})
+        refused = node.statistics.refused  # a peer that is killed may abandon a handshake
+        answer({"role": status.role, "term": status.term, "refused": refused.total() - refused[HANDSHAKE]})
 
 
 def answer(what):

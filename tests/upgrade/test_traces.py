@@ -5,12 +5,13 @@ from opentelemetry.sdk.trace import TracerProvider
 
 from actors.tracing.client import ClientTracing
 from quorate.client.client import Client
-from tests.daemon.load import refused
+from tests.daemon.load import refused_messages
 from tests.support.collector import SOON, Collector
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import leader_of
 from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS
+from transport_zmq.refusal import HANDSHAKE
 
 pytestmark = pytest.mark.contract("M10")
 
@@ -46,6 +47,5 @@ def test_previous_release_rejects_no_message_from_tracing_members(released, tmp_
         wanted = {(leader.id, "propose"), (follower.id, "replicate")}
         until(lambda wanted=wanted: put() >= wanted, f"does {follower.id} know the traces of {leader.id}")
 
-    assert refused(old) == {}
-    assert [refused(daemon) for daemon in new] == [{}, {}]
-    assert "refused" not in old.logged
+    assert [refused_messages(daemon) for daemon in daemons] == [{}, {}, {}]
+    assert not [line for line in old.logged.splitlines() if "refused" in line and HANDSHAKE not in line]
