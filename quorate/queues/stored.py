@@ -27,6 +27,7 @@ from random import SystemRandom
 from actors.client.deadline import Deadline
 from actors.runtime.loop import VIRTUAL_CLOCK
 from quorate.client.store.calls import AsyncKeyValueCalls
+from quorate.client.store.results import in_doubt_without_result
 from quorate.client.store.transactions import AsyncTransaction
 from quorate.client.store.types import Item
 from raft.errors import InvalidConfig, UsageError
@@ -101,7 +102,8 @@ class StoredJobs:
             else:
                 change.put(self.key("reserve"), b" " * RESERVE_BYTES)
             self.enqueue(change, record, delay)
-            outcome = await change.commit(deadline.left_s)
+            with in_doubt_without_result():
+                outcome = await change.commit(deadline.left_s)
             self._has_reserve = outcome.succeeded
             if outcome.succeeded:
                 return record.id
@@ -157,7 +159,8 @@ class StoredJobs:
                     self.enqueue(change, replace(record, attempts=0, error=""), 0)
                 else:
                     self.forget(change, record)
-                count += (await change.commit(timeout)).succeeded
+                with in_doubt_without_result():
+                    count += (await change.commit(timeout)).succeeded
         return count
 
     async def _items(self, path: str, timeout: float) -> list[Item]:

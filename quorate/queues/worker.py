@@ -24,6 +24,7 @@ from actors.runtime.default_loop import GEVENT
 from actors.runtime.forks import this_process
 from actors.runtime.loop import Loop, run
 from quorate.client.store.lease_keepalive import LeaseKeepalive, now_s
+from quorate.client.store.results import in_doubt_without_result
 from quorate.client.store.transactions import AsyncTransaction
 from quorate.client.store.types import BaseLease, Item
 from quorate.recipes.wait_queue import TTL_S
@@ -161,7 +162,8 @@ class Worker:
             backoff_s = min(self._crew.backoff * 2 ** min(record.attempts - 1, 64), MAX_BACKOFF_S)
             self._jobs.enqueue(change, record, 0 if is_interrupted else backoff_s)
         try:
-            outcome = await change.commit(CANCEL_S if is_interrupted else self._commit_s)
+            with in_doubt_without_result():
+                outcome = await change.commit(CANCEL_S if is_interrupted else self._commit_s)
         except BaseException as interruption:
             if not isinstance(interruption, Exception | GeneratorExit):
                 with suppress(QuorateError):  # a shutdown must not make a finished job run again

@@ -8,6 +8,7 @@ from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
 from quorate.client.store.lease_keepalive import LeaseKeepalive
+from quorate.client.store.results import in_doubt_without_result
 from quorate.client.store.types import Item
 from raft.errors import InvalidConfig
 
@@ -107,8 +108,9 @@ class AsyncBarrier:
         self._taken = True
         entered = False
         try:
-            keepalive = self._keepalive = await LeaseKeepalive.begin(self._client, self._ttl, seconds_of(requests))
-            entered = await self._arrive(keepalive, waiting, requests)
+            with in_doubt_without_result():
+                keepalive = self._keepalive = await LeaseKeepalive.begin(self._client, self._ttl, seconds_of(requests))
+                entered = await self._arrive(keepalive, waiting, requests)
             if not entered:
                 await self._end(seconds_of(requests))
                 return False

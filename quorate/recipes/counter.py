@@ -6,6 +6,7 @@ from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
 from actors.errors import Unavailable
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
+from quorate.client.store.results import in_doubt_without_result
 from quorate.client.store.types import Item
 from raft.errors import InvalidConfig
 
@@ -67,13 +68,15 @@ class AsyncCounter:
         if type(amount) is not int:
             raise InvalidConfig("amount", amount, "a whole number")
         deadline = Deadline(timeout)
-        found = (await self._client.txn().get(self._key).commit(deadline.left_s)).results[0]
+        with in_doubt_without_result():
+            found = (await self._client.txn().get(self._key).commit(deadline.left_s)).results[0]
         while True:
             assert found is None or isinstance(found, Item), found
             number = amount + (0 if found is None else self._number(found.value))
             change = self._client.txn().if_revision(self._key, 0 if found is None else found.revision)
             change.put(self._key, b"%d" % number, lease=0 if found is None else found.lease).otherwise().get(self._key)
-            outcome = await change.commit(deadline.left_s)
+            with in_doubt_without_result():
+                outcome = await change.commit(deadline.left_s)
             if outcome.succeeded:
                 return number
             found = outcome.results[0]

@@ -19,7 +19,7 @@ from weakref import WeakValueDictionary
 
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
-from actors.errors import Compacted, LeaseExpired, Unavailable
+from actors.errors import Compacted, LeaseExpired, NotAppliedHere, Unavailable
 from actors.log import logger
 from actors.runtime import background
 from actors.runtime.forks import this_process
@@ -27,6 +27,7 @@ from actors.runtime.loop import Event, Loop
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.client.store.held_keys import is_unchanged
 from quorate.client.store.lease_keepalive import LeaseKeepalive, now_s
+from quorate.client.store.results import in_doubt_without_result
 from quorate.client.store.types import Item
 from raft.errors import OutcomeUnknown, Overloaded, TooManyReads
 
@@ -149,7 +150,8 @@ class WaitQueue(StoredQueue):
             while self._hold is None:
                 try:
                     if self._keepalive is None:
-                        await self._enter(value, requests)
+                        with in_doubt_without_result(NotAppliedHere):
+                            await self._enter(value, requests)
                     if await self._become_holder(waiting, requests):
                         self._hold = _Hold(self.keepalive, self._token)
                 except (LeaseExpired, PlaceLost):

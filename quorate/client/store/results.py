@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from actors.errors import CommandRefused, StoreFull, TooManyLeases
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from actors.errors import CommandRefused, StoreFull, TookEffect, TooManyLeases
+from raft.errors import OutcomeUnknown
 from raft.machines.kv import CROWDED, INVALID, Result
 from raft.machines.kv_commands import OutOfBounds
 from raft.machines.kv_leases import MAX_TTL_MS, MIN_TTL_MS
@@ -15,6 +19,15 @@ def checked(result: Result) -> Result:
         problem = str(result.problem)
         raise StoreFull(problem) if problem.startswith(FULL) else CommandRefused(problem)
     return result
+
+
+@contextmanager
+def in_doubt_without_result(kind: type[TookEffect] = TookEffect) -> Iterator[None]:
+    """Wrap one step of a longer call. Its `TookEffect` would tell the caller that the whole call has succeeded."""
+    try:
+        yield
+    except kind as error:
+        raise OutcomeUnknown("a step of the call was committed, but its result did not arrive") from error
 
 
 def is_unsupported(error: CommandRefused, operation: int) -> bool:

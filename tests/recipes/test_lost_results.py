@@ -1,0 +1,65 @@
+"""A step that is committed without a result must not pass for the success of a whole recipe."""
+
+import pytest
+
+from quorate import Barrier, Counter, Lock, NotAppliedHere, OutcomeUnknown, Queue
+from quorate.queues.stored import StoredJobs
+from tests.support.waiting import T
+
+
+@pytest.fixture
+def lag(cluster, monkeypatch):
+    """Return a function that makes a later command end as it does at a member whose replica lags."""
+    errors = []
+    cluster.txn().commit(T)
+    monkeypatch.setattr(cluster._links, "is_behind", lambda: bool(errors))
+    monkeypatch.setattr(cluster._links, "when_applied", lambda deadline, done: done(errors.pop(0)))
+    return lambda step=0: errors.extend([None] * step + [NotAppliedHere("n1", "in time")])
+
+
+@pytest.mark.contract("Q1")
+def test_put_that_lost_its_slot_does_not_claim_to_have_added_the_job(cluster, lag, monkeypatch):
+    async def taken_slot(*_):
+        return 0, 1
+
+    queue = Queue(cluster, "q", int, limit=1)
+    queue.put(1, timeout=T)
+    monkeypatch.setattr(StoredJobs, "_free_slot", taken_slot)
+    lag()
+
+    with pytest.raises(OutcomeUnknown):
+        queue.put(2, timeout=T)
+    assert queue.length(T) == 1
+
+
+def test_worker_does_not_claim_to_have_finished_its_job(cluster, lag):
+    queue = Queue(cluster, "q", int, ttl=3600)
+    queue.put(1, timeout=T)
+
+    with pytest.raises(OutcomeUnknown), queue.take():
+        lag()
+
+
+@pytest.mark.parametrize("step", [0, 1])
+def test_counter_does_not_claim_to_have_added(cluster, lag, step):
+    lag(step)
+
+    with pytest.raises(OutcomeUnknown):
+        Counter(cluster, "n").add(timeout=T)
+    assert Counter(cluster, "n").value(T) == step
+
+
+@pytest.mark.parametrize("step", [0, 1])
+def test_barrier_does_not_claim_to_have_been_entered(cluster, lag, step):
+    lag(step)
+
+    with pytest.raises(OutcomeUnknown):
+        Barrier(cluster, "b", 1).enter(T)
+
+
+@pytest.mark.parametrize("step", [0, 1])
+def test_lock_without_a_timeout_keeps_waiting(cluster, lag, step):
+    lag(step)
+
+    with Lock(cluster, "l") as lock:
+        assert lock.held
