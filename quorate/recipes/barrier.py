@@ -16,7 +16,7 @@ from .clients import awaitable, coroutines_of
 from .errors import AlreadyHeld, NotHeld, PlaceLost
 from .prefix_cache import PrefixCache, seconds_of
 from .timeouts import deadlines
-from .wait_queue import TTL_S
+from .wait_queue import STEM, TTL_S
 
 MAX_PARTIES = 1000
 
@@ -76,7 +76,8 @@ class AsyncBarrier:
     """A `Barrier` for an `AsyncClient`, with the same arguments and errors."""
 
     # Each party has a leased key, and starts watching the other keys before it writes its own. It therefore observes
-    # the revision at which all parties were present, even if some have left since.
+    # the revision at which all parties were present, even if some have left since. It reads the whole prefix, because
+    # the keys of clients before 0.3 do not begin with `STEM`.
 
     def __init__(self, client: AsyncKeyValueCalls, name: bytes | str, parties: int, *, ttl: float = TTL_S) -> None:
         if type(parties) is not int or not 1 <= parties <= MAX_PARTIES:
@@ -87,7 +88,7 @@ class AsyncBarrier:
         self._parties = parties
         self._ttl = ttl
         # Always the same key: if a failed `enter` has left it behind, this party must not count twice.
-        self._key = self._prefix + secrets.token_hex(8).encode()
+        self._key = self._prefix + STEM + secrets.token_hex(7).encode()
         self._keepalive: LeaseKeepalive | None = None
         self._taken = False  # whether this party is entering or has entered
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from functools import partial
+from os.path import commonprefix
 from typing import Self
 
 from actors.client.deadline import Deadline
@@ -35,7 +36,6 @@ class PrefixCache:
         self.values: dict[bytes, bytes] = {}
         self._calls = calls
         self._prefix = prefix
-        self._stem = stem
         self._is_own = is_own
         self._unconfirmed: set[bytes] = set()
         self._listed: dict[tuple[bytes, int], bool] = {}  # by key and revision: whether the item is the recipe's
@@ -67,8 +67,9 @@ class PrefixCache:
         Without a deadline this waits indefinitely, even while the cluster is unavailable.
         """
         while self._unconfirmed:
+            prefix = commonprefix(list(self._unconfirmed)) or self._prefix
             try:
-                items, _ = await items_under(self._calls, self._prefix + self._stem, partial(seconds_of, deadline))
+                items, _ = await items_under(self._calls, prefix, partial(seconds_of, deadline))
             except Unavailable:
                 if deadline is not None:
                     raise

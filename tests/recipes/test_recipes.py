@@ -21,6 +21,7 @@ from quorate.recipes import (
     NotHeld,
     PlaceLost,
     Semaphore,
+    prefix_cache,
     wait_queue,
 )
 from quorate.recipes import barrier as barrier_module
@@ -644,3 +645,32 @@ def test_lock_does_not_read_the_users_keys_under_its_name(cluster, monkeypatch):
 
     with Lock(cluster, "l"):
         assert read and b"mine" not in read
+
+
+def test_barrier_confirms_its_parties_without_reading_the_users_keys_again(cluster, monkeypatch):
+    cluster.put("b/5", "mine")
+    read = []
+    items_under = prefix_cache.items_under
+
+    async def recording(*arguments):
+        items, revision = await items_under(*arguments)
+        read.extend(item.value for item in items)
+        return items, revision
+
+    monkeypatch.setattr(prefix_cache, "items_under", recording)
+    parties = [Barrier(cluster, "b", 3) for _ in range(3)]
+    for step in (Barrier.enter, Barrier.leave):
+        assert all(each.get(timeout=T) for each in [begin(step, party, T) for party in parties])
+
+    assert set(read) == {b""}
+
+
+def test_barrier_counts_a_party_of_an_earlier_release(cluster):
+    barrier = Barrier(cluster, "b", 2)
+    entering = begin(barrier.enter, T)
+    in_line(cluster, "b", 1)
+
+    with cluster.grant(3600) as lease:
+        cluster.put("b/fedcba9876543210", "", lease=lease)
+        assert entering.get(timeout=T)
+    assert barrier.leave(T)
