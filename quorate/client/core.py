@@ -109,12 +109,12 @@ class Core(Generic[L]):
         query, recipient = routed
         links, was_sent = self.links, attempts is not None
         attempts = attempts or ReadAttempts(links)
-        is_patient = deadline.timeout_s > ANSWER_S
+        takes_late_answers = deadline.timeout_s > ANSWER_S
         try:
             if node is None and consistency != STALE and not was_sent:
                 outcome = self.loop.future()
                 reply = attempts.begin(links.leadership.first_reader() or "", outcome.answer)
-                if was_sent := links.start([Read(query, consistency, reply if is_patient else outcome.answer)]):
+                if was_sent := links.start([Read(query, consistency, reply if takes_late_answers else outcome.answer)]):
                     try:
                         return recipient.decode_answer(await self.loop.outcome(outcome, attempt_timeout_s(deadline)))
                     except (TimedOut, ReadFailed, NodeStopped) as failure:
@@ -123,7 +123,7 @@ class Core(Generic[L]):
                     attempts.unanswered = {}
             member = await links.find_reader(query, node, deadline)
             submit = partial(attempts.submit, deadline)
-            requester = Requester(links.members, submit, links.leadership) if is_patient else self.requester
+            requester = Requester(links.members, submit, links.leadership) if takes_late_answers else self.requester
             answer = await requester.read(partial(Read, query, consistency), deadline, member, leader_last=was_sent)
         finally:
             attempts.unanswered = {}

@@ -117,8 +117,7 @@ class LocalLinks(Links):
     def check_open(self) -> None:
         """Check the thread, and raise `ClusterClosed` after `close`."""
         self.check_thread()
-        if self.closed:
-            raise ClusterClosed
+        super().check_open()
 
     def check_may_wait(self) -> None:
         """Raise `UsageError` if the caller has interrupted the members' own thread."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Collection
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import gevent
@@ -159,11 +160,7 @@ class LocalNodes:
             raise NoMoreNodes(MAX_NODES)
         storage = self._factory.make(id, witness, configuration, self._limits, self._cluster_ids())
         node = LocalNode(id, witness, configuration, storage)
-
-        def spawn(on_down: Callable[[BaseException | None], None]) -> NodeActor:
-            return self._spawn(node, on_down)
-
-        node.supervisor = Supervisor(id, spawn, self._on_down)
+        node.supervisor = Supervisor(id, partial(self._spawn, node), self._on_down)
         self._nodes[id] = node
 
     def drop(self, id: str) -> None:
@@ -331,7 +328,7 @@ class LocalNodes:
 
 
 class Watcher:
-    """Forwards one node's events to all of its observers; implements `actors.ports.Observer`."""
+    """Forwards one node's events to all of its observers; implements `raft.driver.ports.Observer`."""
 
     def __init__(
         self,

@@ -114,7 +114,7 @@ class Worker:
         self._jobs = crew.jobs
         self._calls = crew.jobs.calls
         self._process = this_process()
-        self._patience_s = min(crew.ttl, TTL_S)  # a long ttl must not slow the line
+        self._capped_ttl_s = min(crew.ttl, TTL_S)  # a long ttl must not slow the line
         self._commit_s = max(crew.ttl, CALL_S)
         self._name = ""  # set while the store may have a key of this worker
         self._keepalive: LeaseKeepalive | None = None
@@ -209,7 +209,7 @@ class Worker:
         connect = self._calls.in_background()
 
         async def give_up(loop: Loop) -> None:
-            await loop.sleep(LINGER_TTLS * self._patience_s)
+            await loop.sleep(LINGER_TTLS * self._capped_ttl_s)
             if self._crew.lingering.pop(self, None):
                 keepalive.end()
                 with suppress(QuorateError):
@@ -253,7 +253,7 @@ class Worker:
                 self._crew.lingering[self] = position
                 self._linger(keepalive)
                 raise QueueEmpty(self._jobs.name)
-            stall_s = STALL_TTLS * self._patience_s
+            stall_s = STALL_TTLS * self._capped_ttl_s
             if ready is None:
                 # Workers further back look less often, so that a long line reads little more than a short one.
                 wait_s = _within(deadline, stall_s * min(max(len(ahead), 1), MAX_STALLS))

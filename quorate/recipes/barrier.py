@@ -32,7 +32,7 @@ class Barrier:
     Each object is one party, so each thread needs its own.
 
     Args:
-        client: a `Client` or a `LocalCluster`.
+        client: a `Member`, a `Client` or a `LocalCluster`.
         name: 1 to 1000 bytes. The barrier's keys start with the name and a slash.
         parties: 1 to 1000; all parties must pass the same number.
         ttl: the seconds after which a crashed party counts as having left, at least 0.1.

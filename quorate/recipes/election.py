@@ -41,7 +41,7 @@ class Election(QueueHolder):
     Like a `Lock`, leadership has a ttl and a fencing `token`, and can be `lost`.
 
     Args:
-        client: a `Client` or a `LocalCluster`.
+        client: a `Member`, a `Client` or a `LocalCluster`.
         name: 1 to 1000 bytes. The election's keys start with the name and a slash.
         ttl: the seconds after which a crashed leader is replaced, at least 0.1.
     """

@@ -75,7 +75,7 @@ class Lock(_Held):
     holders at once would do harm, have the protected resource check the fencing `token`.
 
     Args:
-        client: a `Client` or a `LocalCluster`.
+        client: a `Member`, a `Client` or a `LocalCluster`.
         name: 1 to 1000 bytes. The lock's keys start with the name and a slash.
         ttl: the seconds after which a crashed holder loses the lock, at least 0.1.
         owner: stored as the value of the holder's key, for others to read.

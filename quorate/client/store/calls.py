@@ -44,7 +44,7 @@ _EMPTY_RANGE = kv_ranges.between(b"", b"", 1)  # a query that returns only the s
 
 
 class KeyValueCalls:
-    """The blocking calls that `Client` and `LocalCluster` share."""
+    """The blocking calls that `Client`, `Member` and `LocalCluster` share."""
 
     def __init__(self, dispatcher: Dispatcher[Links]) -> None:
         self._async = AsyncKeyValueCalls(dispatcher, GEVENT)
