@@ -28,8 +28,6 @@ command's own. Each command has exactly one encoding.
 
 import struct
 
-from raft.members.machine_versions import MACHINE_LEVEL as MACHINE_LEVEL
-
 PLAIN = 0
 REGISTER = 1
 SESSION = 2
@@ -51,6 +49,7 @@ VERDICT = 16
 TYPED_KINDS = (b"\x0d", b"\x0e", b"\x0f", b"\x10")
 
 CLOSING_LEVEL = 2  # the feature level (see `raft.features`) that introduces `LIMITS`, `CLOSE` and `OPEN`
+MACHINE_LEVEL = 4  # the feature level that introduces `MACHINE`, `COMPARE` and `EXPECT`
 STORE_LEVEL = 5  # the feature level that introduces `STORE` and `STORE_SESSION`
 
 MAX_NUMBER = (1 << 63) - 1

@@ -8,13 +8,13 @@ later.
 from .. import errors
 from ..entries import COMMAND
 from ..errors import ProposalRefused
+from ..machines.session_commands import CLOCK
+from ..machines.session_commands import MACHINE_LEVEL as MACHINE_LEVEL
 from ..messages import Message
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from ..node import Node
-
-MACHINE_LEVEL = 4  # the first feature level at which the log records the state machine's version
 
 MAX_VERSION = (1 << 32) - 1
 MAX_NAME_LENGTH = 255
@@ -136,9 +136,9 @@ class MachineVersions:
         if self._bootstrap_term != node.term:
             self._bootstrap_term = node.term
             log = node.log
-            self._bootstraps = version.newest > 1 and log.base_index == 0 and not version.is_bootstrapped
-            for index in range(1, log.last_index + 1 if self._bootstraps else 0):
-                self._bootstraps = self._bootstraps and log.entry(index).kind != COMMAND
+            is_due = version.newest > 1 and log.base_index == 0 and not version.is_bootstrapped
+            commands = (log.entry(at).data for at in range(1, log.last_index + 1) if log.entry(at).kind == COMMAND)
+            self._bootstraps = is_due and all(data and data[0] == CLOCK for data in commands)  # no client sent those
         return self._bootstraps
 
     def on_machine_note(self, note: MachineNote, now: int) -> None:
