@@ -120,7 +120,7 @@ class DirectoryFactory:
     """
 
     def __init__(self, directory: Path, policy: SyncPolicy = ALWAYS, entry_bytes: int = 0) -> None:
-        self._directory = directory
+        self._directory = directory.absolute()  # the program may change its working directory
         self._policy = policy
         self._segment_bytes = max(SEGMENT_BYTES, segment_bytes_for(entry_bytes))
         self._shared: set[str] = set()  # nodes whose own data was deleted; their directories may still hold other files

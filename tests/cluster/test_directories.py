@@ -32,6 +32,19 @@ def test_cluster_resumes_from_its_directory(tmp_path):
         assert cluster.get("key") == b"third"
 
 
+def test_relative_directory_survives_a_change_of_the_working_directory(tmp_path, monkeypatch):
+    elsewhere = tmp_path / "elsewhere"
+    elsewhere.mkdir()
+    monkeypatch.chdir(tmp_path)
+    with LocalCluster(1, directory="data") as cluster:
+        cluster.put("key", "value")
+        monkeypatch.chdir(elsewhere)
+        cluster.kill("n1")
+        cluster.restart("n1")
+        assert cluster.get("key") == b"value"
+    assert not list(elsewhere.iterdir())
+
+
 def fail(work):
     raise OSError("the disk is broken")
 
