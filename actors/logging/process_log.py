@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from gevent import get_hub
 
 from actors.log import loguru_logger, using_loguru
-from actors.text import one_line, text_of
+from actors.text import one_line, text_of, without_secrets
 
 from .line import MAX_CHARACTERS, Format, Line
 from .stack import raised_at
@@ -81,7 +81,7 @@ class ProcessLog:
         if error is None:
             line = Line(record["time"], record["level"].name, text, fields)
         else:
-            shown = one_line(text_of(error.value, repr)[:MAX_CHARACTERS])
+            shown = one_line(without_secrets(text_of(error.value, repr))[:MAX_CHARACTERS])
             line = Line(record["time"], record["level"].name, text, fields, shown, raised_at(error.traceback))
         self._writer.put(line)
 

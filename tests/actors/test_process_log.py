@@ -253,3 +253,15 @@ def test_library_logs_warnings_and_uncaught_errors_go_to_the_process_log():
     assert lines[5]["exception"] == "Odd, whose message raises ValueError"
     assert lines[3]["where"].startswith("fail ")
     assert "ValueError: two\nlines" in rest, "once the log is closed, Python reports errors itself"
+
+
+@pytest.mark.system
+@pytest.mark.contract("A7")
+def test_secret_in_an_uncaught_error_is_masked():
+    secret = "quorate_secret_" + "x" * 32
+    program = PROGRAM.replace("two", secret).removesuffix("fail()\n")
+
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, timeout=60)
+
+    assert "quorate_secret_***" in done.stderr
+    assert secret not in done.stderr
