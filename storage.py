@@ -12,7 +12,7 @@ def _programs_own() -> ModuleSpec | None:
     """Return what `import storage` would find without this file, unless that is a folder without code."""
     here = os.path.realpath(os.path.dirname(__file__))
     elsewhere = [entry for entry in sys.path if os.path.realpath(entry) != here]
-    for finder in sys.meta_path:
+    for finder in [each for each in sys.meta_path if hasattr(each, "find_spec")]:  # that of an old `six` has none
         spec = finder.find_spec(__name__, elsewhere if finder is PathFinder else None)
         if spec is None:
             continue

@@ -58,6 +58,7 @@ def test_old_import_works_in_a_fresh_interpreter(program, tmp_path):
         ("later/storage.py", "from storage import OWN"),
         ("later/storage/__init__.py", "import storage; storage.OWN"),
         ("storage/data.txt", "from storage.log import Log"),
+        ("storage/data.txt", "sys.meta_path.append(type('Old', (), {'find_module': lambda *_: None})); import storage"),
     ],
 )
 def test_storage_steps_aside_for_a_programs_own_code(file, program, tmp_path):
