@@ -75,7 +75,26 @@ def member_state(
     core.follow_levels(lambda index: configurations.at(index).feature_level)
     core.skipped = skipped
     core.state.is_outdated = lambda index, stamp_ms: True  # there are no other replicas to compare with
-    return snapshot, _content(core, stored, entries, told, lambda: _checked(core, found, notes))
+
+    def content() -> Iterator[bytes]:
+        done = stored.size if stored is not None else 0
+        of = done + sum(entry.size_bytes for entry in entries)
+        try:
+            apply = _checked(core, found, notes)
+            if stored is not None:
+                core.restore(stored.pieces())
+            for entry in entries:
+                if entry.kind == COMMAND:
+                    apply(entry)
+                done += entry.size_bytes
+                told(done, of)
+            yield from core.snapshot()
+        except DamagedStorage:
+            raise
+        except Exception as error:
+            raise MachineFailed(error) from error
+
+    return snapshot, content()
 
 
 def check_is_full_member(found: Recovered) -> None:
@@ -119,29 +138,3 @@ def _checked(core: SnapshotSessionMachine, found: Recovered, notes: Notes | None
     core.hooks.checksums.judge = lambda *verdict: False  # a member that has diverged can be read too
     node = Node(found.identity.node, None, restored=found.restored)
     return ReplayCheck(node, core, core, wall=None, notes=notes).apply
-
-
-def _content(
-    core: SnapshotSessionMachine,
-    stored: SnapshotFile | None,
-    entries: list[Entry],
-    told: ProgressCallback,
-    checked: Callable[[], Callable[[Entry], object]],
-) -> Iterator[bytes]:
-    """Yield the state machine's snapshot content after restoring the stored snapshot and applying later entries."""
-    done = stored.size if stored is not None else 0
-    of = done + sum(entry.size_bytes for entry in entries)
-    try:
-        apply = checked()
-        if stored is not None:
-            core.restore(stored.pieces())
-        for entry in entries:
-            if entry.kind == COMMAND:
-                apply(entry)
-            done += entry.size_bytes
-            told(done, of)
-        yield from core.snapshot()
-    except DamagedStorage:
-        raise
-    except Exception as error:
-        raise MachineFailed(error) from error

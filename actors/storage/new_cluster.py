@@ -94,8 +94,23 @@ class NewCluster:
         self.identities = [Identity(node, incarnation, False, first) for node, incarnation in incarnations.items()]
 
     def content(self, saved: Saved, machine: Callable[[], StateMachine] | None) -> Saved:
-        """Return the content of `snapshot`, given that of the backup."""
-        return _renumbered(saved, self.snapshot, self._gap, machine, self._floor)
+        """Return the backup's content after its state machine, and the store beside it, have skipped their numbers."""
+        count, floor = self._gap, self._floor
+        try:
+            name, has_store = outline(saved)
+        except ValueError:
+            return with_numbers_skipped(saved, count, machine, floor)
+        content = saved if machine is None and has_store else with_numbers_skipped(saved, count, machine, floor)
+        if not has_store:
+            if self.snapshot.configuration.feature_level < STORE_LEVEL:
+                return content  # older releases must be able to read it
+            looks_like_store = name == KeyValue.name or content is not saved
+            if looks_like_store if machine is None else is_store(machine()):
+                return content
+        try:
+            return with_store_skipped(content, count, floor)
+        except ValueError as error:
+            raise MachineFailed(error) from error
 
 
 def floor_at(unix_time_s: float) -> int:
@@ -112,30 +127,7 @@ def floor_at(unix_time_s: float) -> int:
     return floor
 
 
-def _renumbered(
-    saved: Saved, snapshot: Snapshot, count: int, machine: Callable[[], StateMachine] | None, floor: int
-) -> Saved:
-    """Like `with_numbers_skipped`, but also for the store beside the state machine."""
-    try:
-        name, has_store = outline(saved)
-    except ValueError:
-        return with_numbers_skipped(saved, count, machine, floor)
-    content = saved if machine is None and has_store else with_numbers_skipped(saved, count, machine, floor)
-    if not has_store:
-        if snapshot.configuration.feature_level < STORE_LEVEL:
-            return content  # older releases must be able to read it
-        looks_like_store = name == KeyValue.name or content is not saved
-        if looks_like_store if machine is None else is_store(machine()):
-            return content
-    try:
-        return with_store_skipped(content, count, floor)
-    except ValueError as error:
-        raise MachineFailed(error) from error
-
-
-def with_numbers_skipped(
-    saved: Saved, count: int, machine: Callable[[], StateMachine] | None = None, floor: int = 0
-) -> Saved:
+def with_numbers_skipped(saved: Saved, count: int, machine: Callable[[], StateMachine] | None, floor: int) -> Saved:
     """Return the content of a backup after its state machine has skipped some numbers.
 
     Args:
