@@ -8,7 +8,7 @@ Through its `amendment` method, a state machine can have each new leader replica
 but must be the same on all members. There is at most one such command per term, so members that disagree cannot make
 the log grow without bound.
 
-The timer also runs *duties*: `machine_versions.py`, `machine_setup.py` and `state_comparison.py` in `members/`.
+The timer also runs *duties*, such as `members/machine_versions.py`; `server.py` lists them.
 """
 
 from ..errors import ProposalRefused

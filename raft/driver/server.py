@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 class SharingActor(RaftActor):
     """An actor whose state machine other threads may read. It applies entries only while it holds `lock`, if any.
 
-    It serves nothing but backups and removals while its cluster yields.
+    It holds proposals until a new cluster has its feature level (see `members/first_level.py`), and serves nothing but
+    backups and removals while its cluster yields (contract M19).
     """
 
     def __init__(self, lock, *args, **features) -> None:

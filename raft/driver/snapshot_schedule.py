@@ -47,7 +47,7 @@ class SnapshotScheduler:
     Attributes:
         size_bytes: the size of the newest snapshot's content; 0 if unknown.
         failure: the exception that made the last attempt fail, or None.
-        is_allowed: returns whether a snapshot may be taken; it is told whether the thresholds do not ask for one.
+        is_allowed: returns whether a snapshot may be taken, given whether it is an extra one below the thresholds.
         is_last: whether the node is about to stop, so that a snapshot must not wait for its slot.
         handlers: maps each mailbox message class that this object handles to its handler.
     """

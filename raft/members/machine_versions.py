@@ -65,10 +65,10 @@ class MachineVersions:
     """
 
     def __init__(self, node: "Node", version, max_version=None) -> None:
-        self._max_version = max_version
         node.extensions[MachineNote] = self
         self._node = node
         self._version = version
+        self._max_version = max_version
         self._name: bytes = version.name.encode()
         self._notes: "dict[str, MachineNote]" = {}  # responses to the last poll
         self._term = 0  # the term in which this node last polled
