@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
-from enum import Flag
+from enum import CONFORM, EJECT, STRICT, Flag
 from ipaddress import (
     IPv4Address,
     IPv4Interface,
@@ -142,18 +142,27 @@ class Converted(Kind):
 class Member(Converted):
     """The serializer for an enum: members are encoded by name, or by value for a `Flag`."""
 
-    def _is_pending(self, plain: Any) -> bool:
-        if type(plain) is not int:
-            return type(plain) is str and plain in self.pending
+    def _pending_bits(self) -> int:
         new = old = 0  # a new flag may only combine old ones
         for name, flag in self.cls.__members__.items():  # type: ignore[attr-defined]
             if isinstance(flag, Flag):
                 new, old = (new | flag.value, old) if name in self.pending else (new, old | flag.value)
-        return bool(plain & new & ~old)
+        return new & ~old
+
+    def read_all(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        return each(self.read, plain, encoding) if self.pending else super().read_all(plain, encoding)
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
-        if self.pending and encoding.is_request and self._is_pending(plain):
-            raise Misfit(self.text, plain)
+        if self.pending and encoding.is_request:
+            # Act like a class without the pending members. A flag's boundary says what that does with unknown bits.
+            bits = plain & self._pending_bits() if type(plain) is int else 0
+            boundary = getattr(self.cls, "_boundary_", None) if bits else None
+            if boundary is STRICT or (type(plain) is str and plain in self.pending):
+                raise Misfit(self.text, plain)
+            if boundary is EJECT:
+                return plain
+            if boundary is CONFORM:
+                plain &= ~bits
         try:
             return self._read(plain)
         except (KeyError, ValueError):

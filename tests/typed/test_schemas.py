@@ -17,7 +17,8 @@ SOURCE = """
 import os, time
 from dataclasses import dataclass, field
 from datetime import date, datetime
-from enum import Enum, Flag
+from enum import CONFORM, EJECT, KEEP, STRICT, Enum, Flag, IntFlag
+from typing import Literal
 from uuid import UUID, uuid4
 from quorate import Machine, command
 
@@ -113,6 +114,46 @@ def test_pending_alternative_changes_no_answer(before, after, value):
 
     assert new.apply(call) == old.apply(call)
     assert new.__quorate__.by_field() == old.__quorate__.by_field()
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [
+        ("Tag", "new"),
+        ("list[Tag]", "[new]"),
+        ("set[Tag]", "{new}"),
+        ("tuple[Tag, int]", "(new, 1)"),
+        ("dict[Tag, int]", "{new: 1}"),
+        ("dict[int, Tag]", "{1: new}"),
+        ("list[Tag | None]", "[new]"),
+    ],
+)
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("Enum('Tag', 'OLD')", "Enum('Tag', 'OLD NEW'); new = Tag.NEW"),
+        ("Flag('Tag', 'OLD', boundary=STRICT)", "Flag('Tag', 'OLD NEW', boundary=STRICT); new = Tag.NEW"),
+        ("Literal['old']", "Literal['old', 'new']; new = 'new'"),
+        ("date | int", "date | int | str; new = 'new'"),
+    ],
+)
+def test_pending_alternative_is_rejected_inside_any_container(before, after, annotation, value):
+    old, _ = release(f"Tag = {before}\nItem = {annotation}")
+    new, names = release(f"Tag = {after}\nItem = {annotation}", old)
+    call = request(new, "add", eval(value, names))
+
+    assert new.apply(call) == old.apply(call)
+    assert new.items == old.items == []
+
+
+@pytest.mark.parametrize("boundary", ["CONFORM", "EJECT", "KEEP", "STRICT"])
+def test_pending_flag_is_an_unknown_bit_to_every_member(boundary):
+    old, _ = release(f"Item = IntFlag('Item', 'OLD', boundary={boundary})")
+    new, names = release(f"Item = IntFlag('Item', 'OLD NEW', boundary={boundary})", old)
+    call = request(new, "add", names["Item"](3))
+
+    assert new.apply(call) == old.apply(call)
+    assert new.items == old.items
 
 
 @pytest.mark.parametrize("order", [1, -1])
