@@ -22,6 +22,7 @@ def test_errors_are_one_object(tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(sys, "stderr", sys.stderr)  # `main` wraps it
     (tmp_path / "junk").write_text("junk")
     failures = ["verify junk", "export junk", "wal verify .", "snapshot ls .", "keys generate junk", "sim replay junk"]
+    failures += ["wal dump .", "sim explain junk", "sim convert junk --to etcd-tla -o out", "sim run --faults junk"]
 
     for line in [*failures, *(f"{name} --no-such-option" for name in commands_with_json())]:
         monkeypatch.setattr(sys, "argv", ["quorate", *line.split(), "--json"])

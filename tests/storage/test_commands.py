@@ -12,6 +12,7 @@ from raft.storage.segment import BATCH_BYTES
 from raft.storage.snapshots import SnapshotFile
 from raft.storage.store import Store
 from tests.storage.life import SEGMENT_BYTES, Life
+from tests.support.json_errors import json_error
 
 
 @pytest.fixture
@@ -195,6 +196,17 @@ def test_unrelated_file_is_not_treated_as_a_snapshot(lived):
         assert Store(disk, SEGMENT_BYTES).restored.snapshot == life.acknowledged.snapshots[-1][0]
     finally:
         disk.close()
+
+
+def test_json_error_names_the_damaged_snapshots(lived):
+    folder, _ = lived
+    files = sorted(folder.glob("*.snap"))
+    for file in files:
+        file.write_bytes(b"junk")
+
+    message = json_error("snapshot", "ls", folder, code=1)
+
+    assert all(f"{file} is damaged" in message for file in files)
 
 
 def test_directory_without_snapshots_reports_none(tmp_path):

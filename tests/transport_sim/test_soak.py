@@ -17,6 +17,7 @@ from click.testing import CliRunner
 
 from quorate.cli.sim.soak import command
 from tests.mutations.run import ROOT
+from tests.support.json_errors import json_error
 from tests.support.timeouts import ScaledDeadline
 from tests.transport_sim.traces import mutated
 from transport_sim.faults.fault_profile import CLIMATES
@@ -333,10 +334,7 @@ def test_usage_error_exits_with_code_2(tmp_path, arguments, complaint):
         journal.save(Progress(PLAN, 0, 3))
     places = {"FILE": "file", "FILE/soak": "file/soak", "OTHER": "other"}
     given = [str(tmp_path / places[text]) if text in places else text for text in arguments]
-    ran = CliRunner().invoke(command, [*FAST, "--state", str(tmp_path / "soak"), *given, "--json"])
-    assert ran.exit_code == 2, ran.output
-    assert complaint in ran.stderr
-    assert ran.stdout == ""
+    assert complaint in json_error("sim", "soak", *FAST, "--state", tmp_path / "soak", *given)
 
 
 def test_help_shows_an_example():

@@ -200,7 +200,5 @@ def _described(directory: Path, damage: DamagedStorage) -> str:
 
 def _end(directory: Path, damage: list[DamagedStorage]) -> None:
     """Print a snapshot corruption error and exit. The error is not called fatal: the member may still start."""
-    for error in damage:
-        say(f"quorate: {_described(directory, error)}")
-    if damage:
-        end(DAMAGED, f"quorate wal verify {directory} says whether the node can start without it")
+    if problems := "; ".join(_described(directory, error) for error in damage):
+        end(DAMAGED, f"{problems}; quorate wal verify {directory} says whether the node can start without it")

@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.sim.check import MODELS, command
+from tests.support.json_errors import json_error
 from tests.transport_sim.histories.executed import executed, with_stale_result
 from tests.transport_sim.histories.notation import history
 from transport_sim.histories import MODELS as KNOWN_MODELS
@@ -127,11 +128,7 @@ def test_unreadable_history_exits_with_code_2(tmp_path, content, text):
     if content is not None:
         file.write_bytes(content)
 
-    result = CliRunner().invoke(command, [str(file), "--model", "kv", "--json"])
-
-    assert result.exit_code == 2
-    assert text in " ".join(result.stderr.split())
-    assert result.stdout == ""
+    assert text in json_error("sim", "check", file, "--model", "kv")
 
 
 def test_directory_is_rejected_as_a_history(tmp_path):

@@ -8,6 +8,7 @@ from click.testing import CliRunner
 
 from quorate.cli.sim.replay import command
 from tests.mutations.run import ROOT
+from tests.support.json_errors import json_error
 from tests.transport_sim.traces import mutated
 from transport_sim import Simulation
 from transport_sim.faults.kinds import KINDS
@@ -208,10 +209,7 @@ def test_invalid_header_raises_a_typed_error_and_exits_with_code_2(changed, fiel
     assert isinstance(caught.value, TraceError)
     assert caught.value.line == 1
 
-    ran = CliRunner().invoke(command, [str(path), "--json"])
-    assert ran.exit_code == 2
-    assert complaint in ran.stderr
-    assert ran.stdout == ""
+    assert complaint in json_error("sim", "replay", path)
 
 
 @pytest.mark.system

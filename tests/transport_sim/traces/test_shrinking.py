@@ -11,6 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.sim.shrink import command
+from tests.support.json_errors import json_error
 from tests.support.timeouts import ScaledDeadline
 from tests.transport_sim.traces import mutated, sample
 from transport_sim import Simulation
@@ -197,10 +198,8 @@ def good(tmp_path):
 
 
 def test_run_without_a_violation_exits_with_code_2(good, tmp_path):
-    ran = CliRunner().invoke(command, [str(good), "-o", str(tmp_path / "small.ndjson"), "--jobs", "1", "--json"])
-    assert ran.exit_code == 2
-    assert "seed 1 violates no guarantee, so there is nothing to shrink" in ran.stderr
-    assert ran.stdout == ""
+    message = json_error("sim", "shrink", good, "-o", tmp_path / "small.ndjson", "--jobs", "1")
+    assert "seed 1 violates no guarantee, so there is nothing to shrink" in message
     assert not (tmp_path / "small.ndjson").exists()
 
 
