@@ -60,11 +60,13 @@ class Links(ABC):
         leadership: tracks the leader, and has that loop.
         closed: whether calls are refused. Any thread may set this ahead of `close`.
         batch_size: how many commands to pass to `start` at once; 0 if it never succeeds.
+        is_read_only: whether the members are known to refuse every write.
     """
 
     leadership: LeaderTracker
     closed = False
     batch_size = 0
+    is_read_only = False
 
     def check_open(self) -> None:
         """Raise an error unless the caller may make a call."""

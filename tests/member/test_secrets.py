@@ -10,6 +10,7 @@ from quorate.daemon import keys
 from tests.member.members import QUICK, T, runtime_of
 from tests.support.daemons import free_ports
 from tests.support.keyring import Keyring
+from tests.support.logs import captured_log
 from tests.support.tokens import NEW, OLD, assert_is_locked_out, token
 from tests.support.waiting import until
 from transport_zmq.security.secret import Secrets
@@ -200,6 +201,18 @@ def test_directory_in_quotes_is_used_only_if_it_exists(tmp_path, caplog):
 
 
 @pytest.mark.contract("A7")
+def test_reader_lists_leases_without_a_refused_write(replicas, stack):
+    for member in [replicas.start(name, secret=OLD) for name in NAMES]:
+        member.wait_until_ready(T)
+    lease = replicas.members["n1"].grant(3600, T)
+    reader = stack.enter_context(Client(list(replicas.endpoints.values()), token=token("board", "reader")))
+
+    with captured_log() as lines:
+        assert lease.id in [each.id for each in reader.leases(T)]
+
+    assert not [line for line in lines if "refused data from board" in line]
+
+
 def test_reader_cannot_write_through_a_member_that_forwards(replicas, stack):
     replicas.endpoints.update(n1="off", n2="off")
     for member in [replicas.start(name, secret=OLD) for name in NAMES[:2]]:

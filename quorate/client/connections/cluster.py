@@ -20,7 +20,7 @@ from raft.driver.requests import Propose
 from raft.errors import NotLeader, RaftError, ReadFailed
 from raft.membership import MAX_MEMBERS
 from transport_zmq.errors import AnotherCluster, ClientClosed, InvalidAddress, NotAdmitted, NotConnected
-from transport_zmq.security.allow_list import AllowList
+from transport_zmq.security.allow_list import READER, AllowList
 from transport_zmq.sockets.address import Address, Resolve
 from transport_zmq.sockets.alarm import Alarm
 from transport_zmq.sockets.network import Network
@@ -84,6 +84,7 @@ class ClusterConnections(RemoteLinks):
         self._refreshes = self._missed_refreshes = 0
         self._refresh_alarm = Alarm(REFRESH_S, self._refresh, loop)
         self._token = token
+        self.is_read_only = token is not None and token.role == READER
         self.refreshes = discovery.is_enabled or self._token is not None  # a token's holder must learn of a new secret
         if self.refreshes:
             self._refresh_alarm.set()

@@ -271,7 +271,8 @@ class KeyValueCalls:
     def lease_info(self, lease: int | Lease, timeout: float = 5.0) -> LeaseInfo:
         """Return a lease's remaining time and its keys.
 
-        Log time advances only with the log, so this call first commits an entry that changes nothing.
+        Log time advances only with the log, so this call first commits an entry that changes nothing. A reader cannot,
+        so it gets an upper bound.
 
         Raises:
             LeaseExpired: the lease has expired or never existed.

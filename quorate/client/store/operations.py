@@ -139,8 +139,9 @@ async def lease_page(calls: Store, timeout: float, first: int, last: int) -> _Le
     query = kv_leases.listing(first, last)
     deadline = Deadline(timeout)
     # On an idle cluster, log time is that of the last entry. If no entry can be committed, the times are upper bounds.
-    with suppress(ProposalRefused, OutcomeUnknown):
-        await calls._command(_NO_OP, timeout / 2)
+    if not calls._dispatcher.here().core.links.is_read_only:
+        with suppress(ProposalRefused, OutcomeUnknown):
+            await calls._command(_NO_OP, timeout / 2)
     return await _read_leases(calls, query, deadline.left_s)
 
 
