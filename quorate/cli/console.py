@@ -19,7 +19,7 @@ def plain_console(*, stderr: bool = False, quiet: bool = False) -> Console:
 
 
 def table_console() -> Console:
-    """Return a console for standard output."""
+    """Return a console for standard output that wraps lines only on a terminal."""
     found = plain_console()
     if not found.is_terminal:
         found.width = UNLIMITED

@@ -10,7 +10,6 @@ import types
 from collections import Counter, OrderedDict, abc, defaultdict, deque
 from collections.abc import Callable, Collection, Iterator
 from copy import copy, deepcopy
-from dataclasses import fields, is_dataclass
 from datetime import date, datetime
 from enum import Enum, Flag
 from functools import cache, partial
@@ -478,9 +477,9 @@ def can_change(value: Any) -> bool:
     if isinstance(value, (Iterator, Random)):
         return True
     kind = type(value)
-    if is_dataclass(kind):
+    if dataclasses.is_dataclass(kind):
         is_frozen = kind.__dataclass_params__.frozen  # type: ignore[attr-defined]
-        return not is_frozen or any(can_change(getattr(value, field.name)) for field in fields(kind))
+        return not is_frozen or any(can_change(getattr(value, field.name)) for field in dataclasses.fields(kind))
     try:
         hash(value)
     except TypeError:

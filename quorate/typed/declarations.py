@@ -74,9 +74,10 @@ def command(
 def command(method: Any = None, /, *, since: int = 1, was: str | None = None) -> Any:
     """Mark a method of a `Machine` as a command, which every member applies in the same order.
 
-    Annotate every argument and the result. The method may change the machine's fields. It must be deterministic: no
-    clock except `now_ms`, no randomness, no dependence on set order. To reject the command, raise `Refused` before
-    changing anything. After any other exception the caller gets `CommandFailed`, and changes are not rolled back.
+    Annotate every argument and the result. The method may change the machine's fields. It must be deterministic: use
+    `self.now()`, `self.uuid()` and `self.random()`, and do not depend on set order. To reject the command, raise
+    `Refused` before changing anything. After any other exception the caller gets `CommandFailed`, and changes are not
+    rolled back.
 
     Args:
         since: the machine version that added the command.

@@ -69,14 +69,12 @@ class Failures:
         )
 
 
-# Logs commands that this class does not know, even though they claim to need only the active version.
-#
-# Another member may know such a command if someone changed its class without bumping the version. The replicas then
-# diverge with no other sign. A member must not stop because of this, because any client could send such a command.
-
-
 class UnknownCommandLog:
-    """Logs each unknown command once."""
+    """Logs, once each, the commands that the class does not know although they need only the active version.
+
+    Until there is a schema, another member's class may know such a command, and the replicas then diverge. A member
+    must not stop because of this, since any client could send one.
+    """
 
     def __init__(self, machine: str) -> None:
         self._machine = machine

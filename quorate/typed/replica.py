@@ -194,13 +194,14 @@ class Replica:
             return False
         if before.fit and after.fit:
             self._activate(machine, before.fit.pending - after.fit.pending, after)
-        is_first = before.schema is None and after.schema is not None
-        if (is_first or after.view is not before.view) and self.alarms.has_typed():  # the fields in force identify them
+        is_first_schema = before.schema is None and after.schema is not None
+        if (is_first_schema or after.view is not before.view) and self.alarms.has_typed():
+            # The fields in force identify typed alarms.
             saved = [(due_ms, Alarm(method, args)) for due_ms, method, args in self.alarms.saved()]
             calls = [(due_ms, (alarm, *call_of(before, alarm))) for due_ms, alarm in saved]
             self.alarms = Alarms([(due_ms, encode_again(after, *call)) for due_ms, call in calls])
         self.schema = after
-        if not (is_first or after.has_removed_from(before)):
+        if not (is_first_schema or after.has_removed_from(before)):
             return False
         self.checksums.results.clear()  # classes that lacked a part could not compute them
         return self.has_history
@@ -210,7 +211,7 @@ class Replica:
         kinds = machine._typed.extraction.kinds
         if any(isinstance(kinds.get(owner, [None])[0], Named) for owner, _ in activated):
             try:  # the snapshot omits the new fields of records, so restoring it resets them
-                self._restore_fields(machine, list(self.snapshot(machine)), after)
+                _set_fields(machine, self._read(machine, list(self.snapshot(machine)), after)[0].values)
             except WrongState as error:
                 logger.error("new fields keep the values that were written early, so replicas may diverge: {}", error)
         for field in [machine._typed.fields[name] for owner, name in activated if owner == FIELDS]:
@@ -268,9 +269,6 @@ class Replica:
         name = type(machine).__name__
         if found.dropped:
             logger.warning("{} drops the data of fields that it no longer has: {}", name, ", ".join(found.dropped))
-
-    def _restore_fields(self, machine: Replicated, chunks: Iterable[bytes], schema: SchemaInForce) -> None:
-        _set_fields(machine, self._read(machine, chunks, schema)[0].values)
 
     def _read(
         self, machine: Replicated, chunks: Iterable[bytes], schema: SchemaInForce | None

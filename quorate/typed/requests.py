@@ -340,7 +340,7 @@ class Requests:
     def __init__(self, declared: Iterable[Declared], are_commands: bool) -> None:
         self.are_commands = are_commands
         self.max_values = MAX_COMMAND_VALUES if are_commands else MAX_QUERY_VALUES
-        self.declared = self._declared = {each.stored_name.encode(): each for each in declared}
+        self.declared = {each.stored_name.encode(): each for each in declared}
         self._shapes: dict[bytes, Shape] = {}  # by the request's head, up to the closing parenthesis
 
     def parse(self, request: bytes, version: int, encoding: Encoding) -> tuple[Shape, list[Any]]:
@@ -374,7 +374,7 @@ class Requests:
 
     def name(self, request: bytes) -> str | None:
         """Return the name of the command or query that a request calls; None if it is unknown."""
-        declared = self._declared.get(request.partition(b"(")[0].partition(b" ")[2])
+        declared = self.declared.get(request.partition(b"(")[0].partition(b" ")[2])
         return None if declared is None else declared.name
 
     def shown(self, request: bytes) -> str | None:
@@ -391,7 +391,7 @@ class Requests:
     def answered(self, request: bytes, answer: bytes) -> Any:
         """Return the result or error that the caller of a request receives."""
         name = request.partition(b"(")[0].partition(b" ")[2]
-        declared = self._declared.get(name)
+        declared = self.declared.get(name)
         if declared is None:
             return UnknownCommand(name.decode(errors="replace"), "")
         try:
@@ -412,7 +412,7 @@ class Requests:
         needs = int(number)
         if needs > version:  # check this first: it is the only check that an older class can make
             raise Rejected(TOO_EARLY, needs, version)
-        declared = self._declared.get(name)
+        declared = self.declared.get(name)
         if declared is None or declared.mark.since > version:
             raise Rejected(UNKNOWN, "")
         names = [each.decode(errors="replace") for each in listed.split(b",", MAX_NAMES)] if listed else []

@@ -9,6 +9,7 @@ import click
 
 from actors.text import lines
 from quorate.cli.options import PathType
+from quorate.cli.output import exit_with_error
 from quorate.client.store.as_json import as_item
 from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 
@@ -118,8 +119,7 @@ def _write(output: str, value: bytes) -> None:
     except OSError as error:
         if output == STDOUT:
             raise
-        complain(f"{output}: {error.strerror}")
-        sys.exit(USAGE)
+        exit_with_error(f"{output}: {error.strerror}", USAGE)
 
 
 def _print_all(client: Client, timeout: float, as_json: bool, prefix: bytes, consistency: str, keys_only: bool) -> None:

@@ -213,7 +213,7 @@ def progress(what: str) -> Iterator[Callable[[int, int], Any]]:
         yield told
 
 
-# Shared code for the commands that read or write backups: `-` for the standard streams, and cleanup on signals.
+# Backups: `-` for the standard streams, and cleanup on signals.
 
 
 def backup_input(name: str) -> Path | BinaryIO:

@@ -16,7 +16,7 @@ from quorate.cli.output import PIPE_CLOSED as PIPE_CLOSED
 from quorate.client.store.as_json import as_change
 
 from .asking import as_line, asks_servers_or_mesh, complain, with_key
-from .jobs import WithTrailingCommand
+from .jobs import Job, Signals, WithTrailingCommand, exit_with, require_executable
 
 if TYPE_CHECKING:
     from quorate.client.client import Client
@@ -109,8 +109,6 @@ def command(
     from quorate.cli.changes import Backlog, latest_values  # imported lazily: --help need not load the client
 
     if argv:
-        from .jobs import require_executable  # imported lazily: most watches run no command
-
         require_executable(argv[0], as_json)
     wanted = {"prefix": key} if prefix else {"key": key}
     events: Mirror | Watch | closing[Any]
@@ -133,8 +131,6 @@ def command(
 
 def _run(argv: tuple[str, ...], event: Event, stdin: bytes, as_json: bool, wait: Callable[..., Any]) -> None:
     """Run the command for one change. Exit if that was interrupted, or if nobody reads its output any more."""
-    from .jobs import Job, Signals, exit_with
-
     variables = {
         "QUORATE_WATCH_REVISION": b"%d" % event.revision,
         "QUORATE_WATCH_CHANGE": b"delete" if event.value is None else b"put",

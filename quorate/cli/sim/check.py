@@ -8,15 +8,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
+from rich.console import Console
+from rich.table import Table
 
-from quorate.cli.console import figures_table
+from quorate.cli.console import figures_table, plain_console
 from quorate.cli.options import NumberRange, PathType
 
 from .options import JSON, Positive
 
 if TYPE_CHECKING:
-    from rich.console import Console
-
     from transport_sim.histories import Explanation, Operation, Verdict
 
 MODELS = ("register", "kv", "list", "counter")
@@ -75,7 +75,6 @@ def command(history: Path, model: str, seconds: float, allowance: float, as_json
 
     Exit codes: 0 linearizable, 1 not linearizable, 3 undecided within the time limit, 2 the history cannot be read.
     """
-    from quorate.cli.console import plain_console
     from transport_sim.histories import InvalidHistory, check, read_history
 
     console = plain_console(stderr=True)
@@ -95,7 +94,6 @@ def command(history: Path, model: str, seconds: float, allowance: float, as_json
 
 
 def _print(console: Console, verdict: Verdict) -> None:
-
     table = figures_table(None, "")
     word = {True: "yes", False: "no", None: "undecided"}[verdict.linearizable]
     style = {True: "green", False: "bold red", None: "yellow"}[verdict.linearizable]
@@ -139,8 +137,6 @@ def _explain(console: Console, key: str, explanation: Explanation) -> None:
 
 
 def _list(console: Console, operations: list[Operation]) -> None:
-    from rich.table import Table
-
     table = Table("line", "process", "operation", "result", "start", "end")
     for each in operations:
         asked = each.op if each.value is None else f"{each.op} {_short(each.value)}"

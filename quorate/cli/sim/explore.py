@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from quorate.cli.console import figures_table
+from quorate.cli.console import figures_table, plain_console
 from quorate.cli.options import PathType
 
 from .options import JSON, Positive, refuse
@@ -153,8 +153,6 @@ def _run(walk: Walk, limits: Limits, ended_by: list[int]) -> Progress:
     from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
     from rich.progress import Progress as Bar
 
-    from quorate.cli.console import plain_console
-
     def end(number: int, frame: object) -> None:
         if ended_by:
             raise KeyboardInterrupt  # the second signal: do not wait for the round
@@ -205,9 +203,7 @@ def _as_object(bounds: Bounds, progress: Progress, trace_file: Path) -> dict[str
 
 
 def _print(found: dict[str, Any], checkpoint: Path | None) -> None:
-
     from actors.text import lines
-    from quorate.cli.console import plain_console
 
     console = plain_console(stderr=True)
     table = figures_table("exploration", "total")
@@ -222,7 +218,3 @@ def _print(found: dict[str, Any], checkpoint: Path | None) -> None:
             console.print(f"path to it: {one['trace']}", soft_wrap=True)
     if not found["complete"] and not found["violations"] and checkpoint is not None:
         console.print(f"saved in {checkpoint}; run the same command to resume", soft_wrap=True)
-
-
-if __name__ == "__main__":
-    command()

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from quorate.cli.console import figures_table
+from quorate.cli.console import figures_table, plain_console
 from quorate.cli.options import PathType
 
 from .options import JSON, Positive, fault_kinds, refuse, storage_option
@@ -89,7 +89,6 @@ def command(
     Exit codes: 0 every promise held, 1 a promise was broken, in this or an earlier session of the same soak, 2 usage
     error or an unusable directory, 130 interrupted.
     """
-    from quorate.cli.console import plain_console
     from transport_sim.soaking.journal import SoakError
     from transport_sim.soaking.runner import Plan
     from transport_sim.soaking.soak import MAX_FAILURES, soak
@@ -191,7 +190,6 @@ class _Display:
 
 
 def _table(progress: Progress, rate: float, running_s: float | None = None) -> Table:
-
     summary = progress.summary
     plan = progress.plan
     table = figures_table(f"soak of {plan.nodes} nodes, faults: {plan.seconds:g} s each", "total")

@@ -95,7 +95,7 @@ def test_violation_is_reported_with_a_trace(tmp_path):
     apply(mutation, tmp_path)
 
     ran = subprocess.run(
-        [sys.executable, "-P", "-m", "quorate.cli.sim.explore", "--max-heartbeats", "0", "--max-crashes", "0"]
+        [sys.executable, "-P", "-m", "quorate", "sim", "explore", "--max-heartbeats", "0", "--max-crashes", "0"]
         + ["--jobs", "2", "--output", "way.ndjson", "--json"],
         cwd=tmp_path,
         env={**os.environ, "PYTHONPATH": str(tmp_path)},
@@ -127,7 +127,7 @@ def handles(process, number):
 def test_interrupted_exploration_saves_its_checkpoint(tmp_path):
     file = tmp_path / "walk"
     process = subprocess.Popen(
-        [sys.executable, "-m", "quorate.cli.sim.explore", "--jobs", "2", "--checkpoint", str(file)]
+        [sys.executable, "-m", "quorate", "sim", "explore", "--jobs", "2", "--checkpoint", str(file)]
         + ["--seconds", "60", "--json"],
         cwd=CHECKOUT,
         env={**os.environ, "PYTHONPATH": str(CHECKOUT)},
