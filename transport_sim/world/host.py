@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
+from pykka import ActorDeadError
+
 from actors.errors import ReplayDiffers, SchemaDiffers
 from actors.machine import with_sessions
 from actors.replay_check import SKIPPED, ReplayCheck
@@ -437,7 +439,7 @@ class Host:
 
     def tell(self, message: object) -> None:
         """Put a message in the node's mailbox, if it is running."""
-        if self.actor is not None and not self.actor.actor_stopped.is_set():
+        if self.actor is not None and not self.actor.is_stopped:
             self.actor.put(message)
 
     def report_peer_down(self, member: str) -> None:
@@ -511,7 +513,9 @@ class Host:
     def _ask(self, request: object) -> bool:
         if self.actor is None or not self._world.has_clients:
             return False
-        self.actor.actor_ref.tell(request)
+        if self.actor.is_stopped:
+            raise ActorDeadError(f"{self.id} has stopped")  # as the reference to a real actor does
+        self.actor.put(request)
         return True
 
     # Ports
