@@ -8,19 +8,14 @@ from __future__ import annotations
 import hashlib
 import marshal
 import traceback
-from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable
 from functools import cache
 from operator import attrgetter
 from typing import Any, NoReturn, cast
 
-from actors.storage.policy import ALWAYS, SyncPolicy
 from actors.supervision.leadership import Leadership
-from raft.config import Config
 from raft.errors import StateDiffers
 from raft.leader import Leader
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
 from raft.messages import Message
 from transport_sim.checks.audit import Audit
 from transport_sim.checks.committed import NOTHING, InheritedState
@@ -34,68 +29,16 @@ from transport_sim.checks.session_model import SessionModel
 from transport_sim.checks.situations import Situations
 from transport_sim.checks.tenures import TenureChecker
 from transport_sim.traces.recording import Line, Recorder
-from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.host import MODEL, REAL, Host, World
+from transport_sim.world.host import Host, Setting, World
 from transport_sim.world.loop import SimLoop
-from transport_sim.world.network import Network, NetworkConditions
+from transport_sim.world.network import Network
 from transport_sim.world.places import HostAddresses
 from transport_sim.world.programs import InstalledReleases
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.scheduler import Scheduler
 
 _MARSHAL_VERSION = 2  # later ones depend on which objects are shared
-
-
-@dataclass
-class Setting:
-    """The settings of a simulated cluster.
-
-    Attributes:
-        ids: all hosts, both members and spares.
-        configuration: the initial configuration.
-        witnesses: the hosts that start as witnesses.
-        limits: the session limits, until a log entry changes them.
-        wanted_limits: the limits that some hosts propose when they lead; the other hosts keep `limits`.
-        policy: when the disks sync entries.
-        storage: one of `STORAGES`.
-        busy, slow_restores, failing_snapshots, long_snapshots, compare_ms, boards: see `World`.
-        drift_ppm: clock drift in parts per million; each clock runs fast or slow by exactly this amount.
-        drifts_ppm: clock drift by host; positive runs fast. Used if `drift_ppm` is 0.
-        programs: the feature level of each host's initial release, see `InstalledReleases`.
-        application: the state machine under test.
-        reserve_bytes: log space that every disk preallocates; more than the largest entry.
-        may_move: whether hosts may restart at another address.
-    """
-
-    ids: Sequence[str]
-    configuration: Configuration
-    witnesses: Collection[str]
-    config: Config
-    limits: SessionLimits
-    network_conditions: NetworkConditions
-    disk_speed: DiskSpeed
-    policy: SyncPolicy = ALWAYS
-    storage: str = MODEL
-    busy: float = 0.0
-    slow_restores: float = 0.0
-    failing_snapshots: float = 0.0
-    long_snapshots: float = 0.0
-    drift_ppm: int = 0
-    drifts_ppm: Mapping[str, int] = field(default_factory=dict)
-    programs: Mapping[str, int] = field(default_factory=dict)
-    wanted_limits: Mapping[str, SessionLimits] = field(default_factory=dict)
-    application: Application = field(default_factory=Application)
-    reserve_bytes: int = 1 << 26
-    may_move: bool = False
-    compare_ms: int = 0
-    boards: bool = False
-
-    @property
-    def storage_option(self) -> str:
-        """The `--storage` value that reproduces this run; "real" would also force the disks to always sync."""
-        return "mixed" if self.storage == REAL and self.policy is not ALWAYS else self.storage
 
 
 class Cluster:
@@ -167,6 +110,7 @@ class Cluster:
         self.liveness = Liveness(self.scheduler, self.network, self.hosts, self.checker, config, self.situations)
         self.programs = InstalledReleases(config, setting.programs, setting.application.versions)
         self.world = World(
+            setting=setting,
             scheduler=self.scheduler,
             rng=rng,
             network=self.network,
@@ -175,18 +119,8 @@ class Cluster:
             audit=self.audit,
             configuration=setting.configuration,
             programs=self.programs,
-            disk_speed=setting.disk_speed,
-            reserve_bytes=setting.reserve_bytes,
-            policy=setting.policy,
-            storage=setting.storage,
             leadership=self.leadership,
-            busy=setting.busy,
-            slow_restores=setting.slow_restores,
-            failing_snapshots=setting.failing_snapshots,
-            long_snapshots=setting.long_snapshots,
             faults=self.faults,
-            limits=setting.limits,
-            wanted_limits=setting.wanted_limits,
             turn_ended=self._turn_ended,
             record=self._record_sent,
             role_changed=lambda host, role: self.role_changed(host, role),
@@ -194,8 +128,6 @@ class Cluster:
             storage_failed=lambda host: self.storage_failed(host),
             coverage=Coverage(self.hosts, self.situations, config.election_timeout_ms),
             application=setting.application,
-            compare_ms=setting.compare_ms,
-            boards=setting.boards,
         )
         self.hosts += [Host(id, self.world, id in setting.witnesses, self._drift_ppm(id)) for id in setting.ids]
         self._host = {host.id: host for host in self.hosts}

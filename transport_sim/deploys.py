@@ -16,11 +16,11 @@ from transport_sim.faults.rolling import RollingRestart
 from transport_sim.workloads.bank import Extended, First, Migrated, Trimmed, Undeclared, edited, has_used_addition
 from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
+from transport_sim.world.host import Host, Setting
 from transport_sim.world.machine import addressed
 from transport_sim.world.rng import RandomSource
 
-from .cluster import Cluster, Setting
+from .cluster import Cluster
 from .recovery import ANSWER_TIMEOUTS, Recovery
 
 SHARE = 0.22  # of the runs with another focus that can have a typed machine; about a fifth of all runs have one

@@ -16,11 +16,9 @@ from raft.machines.session_table import SessionLimits
 from raft.membership import Configuration
 from transport_sim.faults.fault_profile import FaultProfile
 from transport_sim.world.application import Application
-from transport_sim.world.host import MODEL, REAL, Host
+from transport_sim.world.host import MODEL, REAL, Host, Setting
 from transport_sim.world.places import initial_address
 from transport_sim.world.rng import RandomSource
-
-from .cluster import Setting
 
 SPARES = 2
 """Number of standby machines that may become members."""

@@ -554,9 +554,9 @@ class Simulation:
                 source.stop()
         self._fall_silent(False)
         self.network.network_conditions = NetworkConditions()
-        self.cluster.world.disk_speed.stall = 0.0
-        world = self.cluster.world
-        world.busy = world.slow_restores = world.failing_snapshots = world.long_snapshots = 0.0
+        setting = self.cluster.setting
+        setting.disk_speed.stall = 0.0
+        setting.busy = setting.slow_restores = setting.failing_snapshots = setting.long_snapshots = 0.0
         self.cluster.looked_at = lambda host: None  # no more targeted faults
         self._injector.repair(self.checker.configurations(), self.operator.waits)
 

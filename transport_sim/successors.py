@@ -30,7 +30,7 @@ from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
 from transport_sim.world.faulty_disk import FaultyDisk
-from transport_sim.world.host import MODEL, Host
+from transport_sim.world.host import MODEL, Host, Setting
 from transport_sim.world.machine import SnapshotMachine
 from transport_sim.world.membership import Membership, MembershipHistory
 from transport_sim.world.network import NetworkConditions
@@ -38,7 +38,7 @@ from transport_sim.world.programs import LATEST
 from transport_sim.world.rng import RandomSource
 from transport_sim.world.stored_disk import StoredDisk, create_directory
 
-from .cluster import Cluster, Setting
+from .cluster import Cluster
 
 MAX_ID = (1 << 53) - 1
 

@@ -21,10 +21,11 @@ from raft.machines.session_table import SessionLimits
 from raft.members.tenure import Tenures
 from raft.membership import Configuration
 from raft.messages import HeartbeatEcho
-from transport_sim.cluster import Cluster, Setting
+from transport_sim.cluster import Cluster
 from transport_sim.workloads.member_ports import SimMember
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
+from transport_sim.world.host import Setting
 from transport_sim.world.network import NetworkConditions
 from transport_sim.world.places import initial_address
 from transport_sim.world.rng import RandomSource

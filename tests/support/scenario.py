@@ -29,7 +29,7 @@ from raft.machines.session_table import APPLIED, Reply, SessionLimits
 from raft.membership import Configuration
 from raft.messages import Message
 from raft.node import Node
-from transport_sim.cluster import Cluster, Setting
+from transport_sim.cluster import Cluster
 from transport_sim.faults.injector import RECONNECT_US
 from transport_sim.recovery import Recovery
 from transport_sim.workloads.hostile_client import Readings
@@ -37,7 +37,7 @@ from transport_sim.world.agreement import Answer
 from transport_sim.world.application import Application
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.host import MODEL, Host
+from transport_sim.world.host import MODEL, Host, Setting
 from transport_sim.world.machine import addressed
 from transport_sim.world.network import NetworkConditions
 from transport_sim.world.places import initial_address

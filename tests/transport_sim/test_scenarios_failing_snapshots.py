@@ -69,7 +69,7 @@ def test_no_violation_with_random_faults_and_failing_snapshots(storage):
     failed = taken = 0
     for seed in range(8):
         simulation = Simulation(seed, 3, seconds=5, storage=storage)
-        simulation.cluster.world.failing_snapshots = 0.5
+        simulation.cluster.setting.failing_snapshots = 0.5
         simulation.run().check()
         failed += simulation.faults["failing-snapshot"]
         taken += sum(bool(host.disk.snapshots) for host in simulation.hosts)

@@ -130,7 +130,7 @@ def test_no_violation_with_random_faults_and_long_snapshots():
     long = 0
     for seed in range(10):
         simulation = Simulation(seed, 3, seconds=5)
-        simulation.cluster.world.long_snapshots = 0.5
+        simulation.cluster.setting.long_snapshots = 0.5
         simulation.run().check()
         long += simulation.faults["long-snapshot"]
     assert long > 10

@@ -20,10 +20,11 @@ from raft.machines.side_store import new_store
 from raft.membership import Configuration
 from tests.lives.life import Unchecked
 from tests.workers.ports import BAD_REPLAY, BAD_SCHEMA, BREAKING, SimLauncher, SimRendezvous, WorkerLoop
-from transport_sim.cluster import Cluster, Setting
+from transport_sim.cluster import Cluster
 from transport_sim.workloads.member_ports import SimJobs
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
+from transport_sim.world.host import Setting
 from transport_sim.world.network import NetworkConditions
 from transport_sim.world.rng import RandomSource
 

@@ -88,7 +88,7 @@ class Climate:
         weight: how often this preset is chosen, relative to the other presets.
         usual_us, drop, duplicate, reorder, late_us: see `NetworkConditions`.
         disk_us, stall: see `DiskSpeed`.
-        busy: see `World`.
+        busy: see `Setting`.
         pace_us: typical time between faults; empty for no faults.
         share: probability that each fault kind in `STRUCK` is enabled.
         worst_moments: probability of a fault during an election.

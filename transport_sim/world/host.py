@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pykka import ActorDeadError
@@ -12,9 +12,10 @@ from pykka import ActorDeadError
 from actors.errors import ReplayDiffers, SchemaDiffers
 from actors.machine import with_sessions
 from actors.replay_check import SKIPPED, ReplayCheck
-from actors.storage.policy import SyncPolicy
+from actors.storage.policy import ALWAYS, SyncPolicy
 from actors.supervision.leadership import Leadership
 from raft.changes import Change
+from raft.config import Config
 from raft.driver.actor import RaftActor
 from raft.driver.deferred_responses import can_defer, is_idle_echo
 from raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
@@ -39,7 +40,7 @@ from .delays import DiskSpeed
 from .disk import DamagedStorage, SimDisk
 from .machine import Machine, Query, SnapshotMachine
 from .membership import Membership
-from .network import Network
+from .network import Network, NetworkConditions
 from .places import initial_address
 from .programs import InstalledReleases
 from .restorer import SimRestorer
@@ -68,25 +69,73 @@ class SnapshotError(Exception):
     """An injected snapshot failure."""
 
 
-@dataclass(slots=True)
-class World:
-    """Objects and settings that all hosts of a simulation share.
+@dataclass
+class Setting:
+    """The settings of a simulated cluster.
 
     Attributes:
-        reserve_bytes: log space that every disk preallocates.
+        ids: all hosts, both members and spares.
+        configuration: the initial configuration.
+        witnesses: the hosts that start as witnesses.
+        limits: the session limits, until a log entry changes them.
+        wanted_limits: the limits that some hosts propose when they lead; the other hosts keep `limits`.
+        policy: when the disks sync entries.
         storage: one of `STORAGES`.
-        leadership: tracks the leader for clients.
         busy: probability that an actor is delayed, so that messages pile up into one batch; also the probability that
             it defers work to the next batch.
         slow_restores: probability that a restore is slow.
         failing_snapshots: probability that `snapshot` raises.
         long_snapshots: probability that `snapshot` is slow, which stalls the node.
-        has_clients: whether hosts serve requests.
         compare_ms: the interval between state comparisons, see `StateDigest.every_ms`.
         boards: whether members behave like microcontroller boards, without the optional features of `RaftActor`.
+        drift_ppm: clock drift in parts per million; each clock runs fast or slow by exactly this amount.
+        drifts_ppm: clock drift by host; positive runs fast. Used if `drift_ppm` is 0.
+        programs: the feature level of each host's initial release, see `InstalledReleases`.
+        application: the state machine under test.
+        reserve_bytes: log space that every disk preallocates; more than the largest entry.
+        may_move: whether hosts may restart at another address.
+    """
+
+    ids: Sequence[str]
+    configuration: Configuration
+    witnesses: Collection[str]
+    config: Config
+    limits: SessionLimits
+    network_conditions: NetworkConditions
+    disk_speed: DiskSpeed
+    policy: SyncPolicy = ALWAYS
+    storage: str = MODEL
+    busy: float = 0.0
+    slow_restores: float = 0.0
+    failing_snapshots: float = 0.0
+    long_snapshots: float = 0.0
+    drift_ppm: int = 0
+    drifts_ppm: Mapping[str, int] = field(default_factory=dict)
+    programs: Mapping[str, int] = field(default_factory=dict)
+    wanted_limits: Mapping[str, SessionLimits] = field(default_factory=dict)
+    application: Application = field(default_factory=Application)
+    reserve_bytes: int = 1 << 26
+    may_move: bool = False
+    compare_ms: int = 0
+    boards: bool = False
+
+    @property
+    def storage_option(self) -> str:
+        """The `--storage` value that reproduces this run; "real" would also force the disks to always sync."""
+        return "mixed" if self.storage == REAL and self.policy is not ALWAYS else self.storage
+
+
+@dataclass(slots=True)
+class World:
+    """Objects and settings that all hosts of a simulation share.
+
+    Attributes:
+        leadership: tracks the leader for clients.
+        has_clients: whether hosts serve requests.
         may_refuse: returns whether a member is right to refuse its class; None if only an outdated one is.
     """
 
+    setting: Setting
     scheduler: Scheduler
     rng: RandomSource
     network: Network
@@ -95,18 +144,8 @@ class World:
     audit: Audit
     configuration: Configuration
     programs: InstalledReleases
-    disk_speed: DiskSpeed
-    reserve_bytes: int
-    policy: SyncPolicy
-    storage: str
     leadership: Leadership
-    busy: float
-    slow_restores: float
-    failing_snapshots: float
-    long_snapshots: float
     faults: Counter[str]
-    limits: SessionLimits
-    wanted_limits: Mapping[str, SessionLimits]
     turn_ended: Callable[[Host], None]
     record: Callable[..., None]
     role_changed: Callable[[Host, str], None]
@@ -116,8 +155,6 @@ class World:
     application: Application
     trace: Recorder | None = None
     has_clients: bool = True
-    compare_ms: int = 0
-    boards: bool = False
     may_refuse: Callable[[Host, Exception], bool] | None = None
 
 
@@ -142,7 +179,7 @@ class Host:
         level: the minimum level of the events that the host observes.
         changes: counts starts, stops, pauses, clock jumps, transfers and membership changes on this host.
         restoring_us: the duration of a restore; random if None.
-        failing_snapshots: overrides `World.failing_snapshots` unless None.
+        failing_snapshots: overrides `Setting.failing_snapshots` unless None.
         is_overloaded: whether every batch is delayed, and applies only one command.
         snapshot_us: the duration of a snapshot; random if None.
     """
@@ -187,11 +224,11 @@ class Host:
         self._wall = SimWall(world.scheduler, world.rng.fork(f"wall {id}"))
         self.notes = SimNotes(world.rng.fork(f"notes {id}"))
         rng = world.rng.fork(f"disk {id}")
-        disk = (world.scheduler, rng, world.disk_speed, self.tell, self._disk_changed, is_witness)
-        if world.storage == REAL:
-            self.disk: SimDisk = StoredDisk(id, *disk, world.policy, self._disk_cut)
+        disk = (world.scheduler, rng, world.setting.disk_speed, self.tell, self._disk_changed, is_witness)
+        if world.setting.storage == REAL:
+            self.disk: SimDisk = StoredDisk(id, *disk, world.setting.policy, self._disk_cut)
         else:
-            self.disk = SimDisk(*disk, world.reserve_bytes, world.policy, self._disk_cut)
+            self.disk = SimDisk(*disk, world.setting.reserve_bytes, world.setting.policy, self._disk_cut)
 
     @property
     def is_witness(self) -> bool:
@@ -254,19 +291,18 @@ class Host:
             self.machine.trouble = self._snapshot
         if world.application.sets_up and world.programs.has_setup(self.id):
             self.machine.use_setup()
-        wanted = world.wanted_limits.get(self.id)
+        wanted = world.setting.wanted_limits.get(self.id)
         side: Any = self.machine.side
         make_store = None if side is None else lambda: side
-        machine: Any = (
-            WitnessMachine() if self.is_witness else with_sessions(self.machine, world.limits, wanted, make_store)
-        )
+        limits = world.setting.limits
+        machine: Any = WitnessMachine() if self.is_witness else with_sessions(self.machine, limits, wanted, make_store)
         self.replay = None
         self.sessions = machine if isinstance(machine, SessionMachine) else None
         if isinstance(machine, SessionMachine):
             if machine.side is not None:
                 machine.side.active_level = lambda: self.node.features.level
             machine.state.every_entries = COMPARE_ENTRIES
-            machine.state.every_ms = world.compare_ms
+            machine.state.every_ms = world.setting.compare_ms
             if machine.hooks is not None:
                 try:
                     self.replay = ReplayCheck(self.node, machine, machine, self._wall, self.notes, self.accepted)
@@ -281,7 +317,7 @@ class Host:
         self.timer = timer = SimTimer(world.scheduler, self._clock, self._on_timer)
         self._restorer = SimRestorer(world.scheduler, self._restore_duration_us, self.machine, self.tell)
         ports = (self.node, self._clock, timer, self, self.disk, machine, self)
-        behaviour = RaftActor(*ports) if world.boards else server_actor(*ports, self._restorer, self._is_late)
+        behaviour = RaftActor(*ports) if world.setting.boards else server_actor(*ports, self._restorer, self._is_late)
         world.checker.started(self)
         world.audit.started(self, behaviour.snapshots if hasattr(machine, "snapshot") else None)
         world.coverage.started(self)
@@ -292,7 +328,7 @@ class Host:
             world.scheduler,
             lambda message: world.audit.handle(self, message, behaviour.on_receive),
             lambda message: (
-                not world.boards and (can_defer if self.saves_batches else is_idle_echo)(self.node, message)
+                not world.setting.boards and (can_defer if self.saves_batches else is_idle_echo)(self.node, message)
             ),
             self._turn_delay,
             self._turn_ended,
@@ -444,7 +480,7 @@ class Host:
 
     def report_peer_down(self, member: str) -> None:
         """Notify the node that a peer's process seems to have died. The report may be false (contract E13)."""
-        if self.actor is not None and not self._world.boards:  # boards use datagrams, which are never refused
+        if self.actor is not None and not self._world.setting.boards:  # boards use datagrams, which are never refused
             self._world.checker.reported_down(self, member)
             self._world.coverage.reported_down(self, member)
             self.tell(MemberDown(member))
@@ -566,14 +602,14 @@ class Host:
             return paused_us
         if self.is_overloaded:
             return TURN_DELAY_US
-        if not world.busy:
+        if not world.setting.busy:
             return 0
         delay_us = self._rng.between(1, TURN_DELAY_US)
-        return delay_us if self._rng.strikes("busy", world.busy) else 0
+        return delay_us if self._rng.strikes("busy", world.setting.busy) else 0
 
     def _is_late(self) -> bool:
         """Whether the actor should defer its remaining work to the next batch."""
-        return self.is_overloaded or self._lateness.strikes("busy", self._world.busy)
+        return self.is_overloaded or self._lateness.strikes("busy", self._world.setting.busy)
 
     def _turn_ended(self) -> None:
         self._clock.ahead_us = 0
@@ -596,19 +632,20 @@ class Host:
             return self.restoring_us or 0
         rng = self._restores
         lasts_us = rng.long_tailed(1_000, self.node.config.election_timeout_ms * 1000)
-        return lasts_us if rng.strikes("slow-restore", self._world.slow_restores) else 0
+        return lasts_us if rng.strikes("slow-restore", self._world.setting.slow_restores) else 0
 
     def _snapshot(self, content: Sequence[bytes]) -> Iterable[bytes]:
         """Return a snapshot's content, possibly after a delay, or inject a failure now or partway through reading."""
         rng = self._snapshots
         lasts_us = self.snapshot_us
-        if lasts_us is None and rng.strikes("long-snapshot", self._world.long_snapshots):
+        if lasts_us is None and rng.strikes("long-snapshot", self._world.setting.long_snapshots):
             lasts_us = rng.between(1_000, 2_000 * self.node.config.election_timeout_ms)
         if lasts_us:
             self.pause(lasts_us)
             self._clock.ahead_us = lasts_us
-        probability = self._world.failing_snapshots if self.failing_snapshots is None else self.failing_snapshots
-        if self._world.boards or not rng.strikes("failing-snapshot", probability):  # a failure stops a board
+        setting = self._world.setting
+        probability = setting.failing_snapshots if self.failing_snapshots is None else self.failing_snapshots
+        if setting.boards or not rng.strikes("failing-snapshot", probability):  # a failure stops a board
             return content
         if rng.happens(0.5):
             raise SnapshotError
