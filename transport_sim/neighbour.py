@@ -26,6 +26,7 @@ from raft.machines.session_table import APPLIED, Reply
 from raft.messages import Message
 from raft.snapshot import Snapshot
 from transport_sim.workloads.hostile_client import HostileClient
+from transport_sim.workloads.ledger import Ledger
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import SnapshotError
 from transport_sim.world.rng import RandomSource
@@ -234,7 +235,7 @@ class Neighbour:
             check_second_restore(self._first, *self._oldest_backup, [*self._first.hosts, *self.cluster.hosts])
 
 
-class OldSessions:
+class OldSessions(Ledger):
     """Clients that repeat their last command and then send a new one, until both are answered.
 
     The checker knows which of these commands must be applied.
@@ -245,14 +246,11 @@ class OldSessions:
         went_on: called when a new command of an old session was applied.
 
     Attributes:
-        acknowledged: the commands that succeeded, each with its result.
-        refused: always empty.
         repeated: the commands that were repeated.
     """
 
     def __init__(self, cluster: Cluster, entries: Sequence[Entry], went_on: Callable[[], None]) -> None:
-        self.acknowledged: list[tuple[bytes, object]] = []
-        self.refused: list[bytes] = []
+        super().__init__("old")
         self.repeated: set[bytes] = set()
         self._cluster = cluster
         self._went_on = went_on

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection
 from math import ceil, log
-from typing import Protocol
 
 from raft.features import SCHEMA_LEVEL
 from raft.members.machine_versions import MACHINE_LEVEL, MAX_PAUSE
 from transport_sim.checks.quorums import is_quorum, voter_sets_of
 from transport_sim.workloads.hostile_client import HostileClient
+from transport_sim.workloads.ledger import Ledger
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.host import Host
 
@@ -31,18 +31,6 @@ STALL_TIMEOUTS = 10
 
 UNLIKELY = 1e-9
 """Acceptable probability that a correct cluster makes no progress for longer, only because of lost messages."""
-
-
-class RecordingClient(Protocol):
-    """A client that records the outcomes of its commands.
-
-    Attributes:
-        acknowledged: the commands that succeeded, each with its result.
-        refused: the commands that definitely had no effect.
-    """
-
-    acknowledged: list[tuple[bytes, object]]
-    refused: list[bytes]
 
 
 class Recovery:
@@ -194,17 +182,14 @@ class Recovery:
     def _stop_dropping_messages(self) -> None:
         self._cluster.network.network_conditions.drop = 0.0
 
-    def check_outcomes(self, told: Iterable[RecordingClient], at_most_once: Iterable[bytes] = ()) -> None:
+    def check_outcomes(self, clients: Collection[Ledger], at_most_once: Collection[bytes] = ()) -> None:
         """Check that every acknowledged command was applied exactly once, and that no refused command was applied.
 
-        `told` lists the clients. Commands in `at_most_once` may have been proposed repeatedly, but must not be applied
-        twice.
+        Commands in `at_most_once` may have been proposed repeatedly, but must not be applied twice.
         """
-        everybody = list(told)
-        once = list(at_most_once)
         for host in self.settled:
             if not host.is_witness:
-                _check_outcomes(host, everybody, once)
+                _check_outcomes(host, clients, at_most_once)
 
     def _tries(self, messages: int) -> int:
         """Return how many attempts make a success almost certain, if each attempt needs `messages` deliveries."""
@@ -293,19 +278,19 @@ def _reached(host: Host, backlog: int | None = None) -> tuple[int, int, int]:
     return durable, applied if restoring is None else restoring.taken_bytes, downloaded
 
 
-def _check_outcomes(host: Host, told: list[RecordingClient], at_most_once: list[bytes]) -> None:
+def _check_outcomes(host: Host, clients: Collection[Ledger], at_most_once: Collection[bytes]) -> None:
     times = Counter(host.machine.commands)
     for command in at_most_once:
         if times[command] > 1:
             raise InvariantError("C1", f"{command!r} was applied {times[command]} times on {host.id}")
-    for one in told:
-        for command, position in one.acknowledged:
+    for client in clients:
+        for command, position in client.acknowledged:
             if times[command] != 1:
                 raise InvariantError(
                     "S5", f"the acknowledged command {command!r} was applied {times[command]} times on {host.id}"
                 )
             if not isinstance(position, int) or host.machine.commands[position - 1] != command:
                 raise InvariantError("S5", f"{command!r} got {position!r}, the result of another command")
-        for command in one.refused:
+        for command in client.refused:
             if times[command]:
                 raise InvariantError("C2", f"{command!r} was reported as refused, but {host.id} applied it")

@@ -151,8 +151,7 @@ class Simulation:
         application = user_test.application() if user_test else Application(oracle.versions(), sets_up=oracle.sets_up)
         if store_workload and not application.has_side_store:
             raise InvalidConfig("store_workload", True, "False, unless `machine` is a machine other than the store")
-        newest = machine[-1] if isinstance(machine, Sequence) else machine
-        self._hash_seeds = HashSeedCheck(application, newest) if newest is not None and second_process else None
+        self._hash_seeds = HashSeedCheck(application, machine) if machine is not None and second_process else None
         self._upgrades: list[RollingRestart] = []
         setting = draw_setting(
             root.fork("setting"), nodes, self._kinds, profile, application, bool(user_test), sync, storage
@@ -183,7 +182,6 @@ class Simulation:
                 root.fork("past"), {host.id: host.disk for host in members}, application.bootstrap_command
             )
         pauses_us = (200_000 if profile.focus else 50_000, 200_000, 1_000_000)  # races bring their own requests
-        self._sync = sync
         set_power_loss(root.fork("power"), hosts, profile.focus)
         scheduler = self.scheduler
         record = cluster.record
@@ -301,7 +299,7 @@ class Simulation:
             "seconds": self._seconds,
             "only": None if self._only is None else tuple(self._only),
             "climate": self._profile.climate,
-            "sync": self._sync,
+            "sync": self._given["sync"],
             "user_test": self._user_test,
             "second_process": self._second_process,
         }
@@ -323,7 +321,7 @@ class Simulation:
         """The command that repeats the run, or a Python expression if the run has a custom machine or sync policy."""
         nodes = len(self.cluster.setting.configuration.voters)
         kinds = format_kinds(self._kinds)
-        if not self._user_test and self._sync is None:
+        if not self._user_test and self._given["sync"] is None:
             command = f"quorate sim run --seed {self.seed} --nodes {nodes} --faults {kinds} --seconds {self._seconds!r}"
             return f"{command} --climate {self._profile.climate} --storage {self.cluster.setting.storage_option}"
         run = f"{self.seed}, {nodes}, {kinds!r}, {self._seconds!r}"

@@ -42,15 +42,6 @@ class Lasting(FaultSource):
         self._slowed: set[Host] = set()
         self._speeds = {host.id: host.disk.speed for host in cluster.hosts}
         self._conditions = cluster.network.network_conditions
-        self._fault_actions = (
-            self._fill,
-            self._hang,
-            self._slow,
-            self._cut_off,
-            self._silence,
-            self._deafen,
-            self._stop,
-        )
         self._again()
 
     def stop(self) -> None:
@@ -98,8 +89,9 @@ class Lasting(FaultSource):
             else:
                 host.disk.speed = replace(host.disk.speed, stall=0.0)
         if not (self._rng.happens(0.5) and self._strand_favourite()):
+            faults = self._fill, self._hang, self._slow, self._cut_off, self._silence, self._deafen, self._stop
             for host in self._victims():
-                self._rng.pick(self._fault_actions)(host)
+                self._rng.pick(faults)(host)
         self._scheduler.after(LASTS * (self._timeout_us + slowest_us), self._end_unless_stopped)
 
     def _victims(self) -> list[Host]:

@@ -7,6 +7,7 @@ import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from actors.storage.policy import InvalidPolicy, SyncPolicy
 from transport_sim.explore import trace as exploration
@@ -86,7 +87,7 @@ class Recipe:
             storage,
         )
 
-    def simulation(self, trace: Callable[[Line], None] | None = None) -> Simulation:
+    def simulation(self, trace: Callable[[Line], None] | None = None, **more: Any) -> Simulation:
         """Build the simulation, ready to run; `trace` is called with every line of its trace."""
         return Simulation(
             self.seed,
@@ -98,6 +99,7 @@ class Recipe:
             climate=self.climate,
             sync=self.sync,
             storage=self.storage,
+            **more,
         )
 
 

@@ -37,20 +37,8 @@ class UsersRecipe(Recipe):
     user_test: UserTest = UserTest()
     second_process: bool = True
 
-    def simulation(self, trace: Callable[[Line], None] | None = None) -> Simulation:
-        """Build the simulation, ready to run; `trace` is called with every line of its trace."""
-        return Simulation(
-            self.seed,
-            self.nodes,
-            self.faults,
-            self.seconds,
-            self.only,
-            trace,
-            climate=self.climate,
-            sync=self.sync,
-            second_process=self.second_process,
-            **vars(self.user_test),
-        )
+    def simulation(self, trace: Callable[[Line], None] | None = None, **more: Any) -> Simulation:
+        return super().simulation(trace, second_process=self.second_process, **vars(self.user_test), **more)
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,7 @@ from transport_sim.world.machine import addressed
 
 
 class Ledger:
-    """The base of both client drivers.
+    """The base of all simulated clients.
 
     Attributes:
         name: part of every command, which makes it unique.

@@ -154,16 +154,16 @@ class Links:
         silence = OutcomeUnknown(f"{host.id} did not answer in time")
         self._scheduler.after(self._timeout_us, deliver, silence, None)
         if delay_us := self._delay_us(self._rng, LATE):
-            self._scheduler.after(delay_us, self._arrive, host, data, replied)
+            self._scheduler.after(delay_us, self._arrive, host.propose, data, replied)
         else:
-            self._arrive(host, data, replied)
+            self._arrive(host.propose, data, replied)
         return True
 
-    def _arrive(self, host: Host, data: bytes, replied: Done) -> None:
+    def _arrive(self, ask: Callable[..., bool], *request: object) -> None:
         if self.paused:
-            self._scheduler.after(PAUSED_US, self._arrive, host, data, replied)
+            self._scheduler.after(PAUSED_US, self._arrive, ask, *request)
         else:
-            host.propose(data, replied)
+            ask(*request)
 
     def _read(self, host: Host, message: Read) -> bool:
         if host.actor is None:
@@ -185,14 +185,8 @@ class Links:
 
         if not self._harsh:
             self._scheduler.after(self._timeout_us, deliver, ReadFailed(f"{host.id} did not answer in time"), None)
-        self._scheduler.after(request_us, self._arrive_to_read, host, message, answered)
+        self._scheduler.after(request_us, self._arrive, host.read, message.consistency, answered, message.query)
         return True
-
-    def _arrive_to_read(self, host: Host, message: Read, answered: Done) -> None:
-        if self.paused:
-            self._scheduler.after(PAUSED_US, self._arrive_to_read, host, message, answered)
-        else:
-            host.read(message.consistency, answered, message.query)
 
     def _loses(self, rng: RandomSource, probability: float) -> bool:
         may_lose = self._harsh or self._cluster.network.network_conditions.drop > 0

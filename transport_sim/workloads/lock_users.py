@@ -51,12 +51,11 @@ class LockUsers:
     Attributes:
         clients: the clients, which the run must pause and stop.
         acquired: how often the lock was acquired.
-        deposed: how often a holder's key was removed while it believed that it held the lock.
     """
 
     def __init__(self, cluster: Cluster, rng: RandomSource, oracle: Oracle, clocks_jump: bool) -> None:
         self.clients = [RealClient(name, cluster, oracle) for name in ("locker1", "locker2")]
-        self.acquired = self.deposed = 0
+        self.acquired = 0
         self._cluster = cluster
         self._scheduler = cluster.scheduler
         self._oracle = oracle
@@ -146,7 +145,6 @@ class LockUsers:
                 self._follow_deposed(hold)
 
     def _follow_deposed(self, hold: _Hold) -> None:
-        self.deposed += 1
         self._scheduler.after(SAMPLE_US, self._check_deposed, hold, False)
 
     def _check_deposed(self, hold: _Hold, was_connected: bool) -> None:

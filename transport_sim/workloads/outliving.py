@@ -6,6 +6,7 @@ import dis
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from operator import is_
 from types import CellType, CodeType, FunctionType
 from typing import Any
 
@@ -40,27 +41,14 @@ class OutlivingVariables:
     @contextmanager
     def initial_values(self) -> Iterator[None]:
         """Temporarily restore the initial values of the variables."""
-        present = [(container, _contents(container)) for _, container, _ in self._containers]
-        cells = [(cell, cell.cell_contents) for _, cell, _ in self._cells]
-        names = [(known, name, known.get(name)) for name, known, _ in self._names]
-        self._put_back()
+        containers = [(name, container, _contents(container)) for name, container, _ in self._containers]
+        cells = [(name, cell, cell.cell_contents) for name, cell, _ in self._cells]
+        names = [(name, known, known.get(name)) for name, known, _ in self._names]
+        _put_back(self._containers, self._cells, self._names)
         try:
             yield
         finally:
-            for container, contents in present:
-                _fill(container, contents)
-            for cell, value in cells:
-                cell.cell_contents = value
-            for known, name, value in names:
-                known[name] = value
-
-    def _put_back(self) -> None:
-        for _, container, contents in self._containers:
-            _fill(container, contents)
-        for _, cell, value in self._cells:
-            cell.cell_contents = value
-        for name, names, value in self._names:
-            names[name] = value
+            _put_back(containers, cells, names)
 
     def _search(self, name: str, value: Any, module: str) -> None:
         if id(value) in self._seen or len(self._seen) > MAX_OBJECTS:
@@ -91,6 +79,15 @@ class OutlivingVariables:
             self._search(name, names[name], function.__module__)
 
 
+def _put_back(containers: list[Any], cells: list[Any], names: list[Any]) -> None:
+    for _, container, contents in containers:
+        _fill(container, contents)
+    for _, cell, value in cells:
+        cell.cell_contents = value
+    for name, known, value in names:
+        known[name] = value
+
+
 def _contents(container: Any) -> list[Any]:
     return list(container.items() if isinstance(container, dict) else container)
 
@@ -111,11 +108,7 @@ def _same(one: list[Any], other: list[Any]) -> bool:
 
 
 def _same_pair(one: Any, other: Any) -> bool:
-    return type(other) is tuple and len(one) == len(other) and all(map(_is, one, other))
-
-
-def _is(one: object, other: object) -> bool:
-    return one is other
+    return type(other) is tuple and len(one) == len(other) and all(map(is_, one, other))
 
 
 def global_names(code: CodeType) -> Iterator[str]:

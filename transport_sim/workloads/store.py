@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
 from itertools import islice
 from types import ModuleType
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple
 
 from raft.machines import kv, kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_transactions
 from raft.machines.kv import COMPACTED, DONE, INVALID, KeyValue, Result
@@ -176,6 +176,12 @@ class CheckedStore:
     """A `KeyValue` that raises `InvariantError` when it diverges from the model.
 
     Its snapshot is the number of the model's state, followed by the store's own snapshot.
+
+    Attributes:
+        expected: the model's state, which the store must equal.
+        now_ms: the log time of the last applied entry.
+        replacements: how often the contents were restored or renumbered.
+        kept_previous_bytes: how many bytes of the latest previous values are certain to be kept.
     """
 
     name = KeyValue.name
@@ -185,25 +191,15 @@ class CheckedStore:
         self.version = version
         self.replacements = 0
         self.kept_previous_bytes = oracle.module.kv_history.MAX_PREVIOUS_BYTES * 15 // 16
-        self._expected = oracle.states[0]
+        self.expected = oracle.states[0]
         self._oracle = oracle
         self._number = 0
         self._knows_level = self._is_new = False
-        self._now_ms = 0
+        self.now_ms = 0
         self._store: KeyValue = oracle.module.KeyValue()
         self._slow_snapshot: Iterator[bytes] | None = None
         self.encode_result = self._store.encode_result
         self.decode_result = self._store.decode_result
-
-    @property
-    def expected(self) -> State:
-        """The model's state, which the store must equal."""
-        return self._expected
-
-    @property
-    def now_ms(self) -> int:
-        """The log time of the last applied entry."""
-        return self._now_ms
 
     def use_version(self, version: int) -> None:
         """Check that this member supports the active machine version."""
@@ -213,14 +209,14 @@ class CheckedStore:
         """Pass on the feature level of the next entry."""
         self._store.__quorate_level__(level)
         self._knows_level = True
-        if level >= 5 and not self._expected.is_level_5:
-            self.replacements += not self._expected.revision
+        if level >= 5 and not self.expected.is_level_5:
+            self.replacements += not self.expected.revision
             self._number, _ = self._oracle.step(self._number, ("level 5",), 0)  # a restored replica has no log time
-            self._expected = self._oracle.states[self._number]
+            self.expected = self._oracle.states[self._number]
 
     def __quorate_setup__(self, level: int, is_first: bool) -> bytes | None:
         """Return and check the setup command that is due. Only a new cluster gets the default quota."""
-        needs_quota = self._is_new and level >= 5 and not self._expected.quota
+        needs_quota = self._is_new and level >= 5 and not self.expected.quota
         due = _FIRST_COMMAND if is_first else ("set-quota", kv_quota.DEFAULT_BYTES, True) if needs_quota else None
         command = self._store.__quorate_setup__(level, is_first)
         if command != (due and self._oracle.encode(due)):
@@ -244,45 +240,45 @@ class CheckedStore:
 
     def pass_time(self, now_ms: int) -> None:
         """Advance log time, and check that the store deletes as many keys as the model."""
-        if now_ms >= self._oracle.level_5_from_ms and not self._expected.is_level_5:
+        if now_ms >= self._oracle.level_5_from_ms and not self.expected.is_level_5:
             self.__quorate_level__(5)
-        self._now_ms = now_ms
+        self.now_ms = now_ms
         self._store.pass_time(now_ms)
-        due_ms = self._expected.due_ms
+        due_ms = self.expected.due_ms
         if due_ms is not None and due_ms <= now_ms:
             self._step(("expire",))
-        if self._store.revision != self._expected.revision:
-            found = f"{self._store.revision} instead of {self._expected.revision}"
+        if self._store.revision != self.expected.revision:
+            found = f"{self._store.revision} instead of {self.expected.revision}"
             raise InvariantError("C6", f"at log time {now_ms} ms the store has revision {found}")
         self._check_usage()
 
     def _check_usage(self) -> None:
         """Check that no lease has outlived its TTL or, if a put created it, its keys; and that the size is right."""
-        store, expected = self._store, self._expected
+        store, expected = self._store, self.expected
         if store.lease_count != len(expected.leases):
             found = f"{store.lease_count} leases instead of {len(expected.leases)}"
-            raise InvariantError("C6", f"at log time {self._now_ms} ms the store has {found}")
+            raise InvariantError("C6", f"at log time {self.now_ms} ms the store has {found}")
         if store.used_bytes != expected.used_bytes:
             raise InvariantError("C6", f"the store counts {store.used_bytes} bytes instead of {expected.used_bytes}")
 
     def due_ms(self) -> int | None:
         """Return and check the log time at which the next lease expires."""
         due_ms = self._store.due_ms()
-        if due_ms != self._expected.due_ms:
-            raise InvariantError("C6", f"the next lease expires at {due_ms} ms instead of {self._expected.due_ms} ms")
+        if due_ms != self.expected.due_ms:
+            raise InvariantError("C6", f"the next lease expires at {due_ms} ms instead of {self.expected.due_ms} ms")
         return due_ms
 
     def skip_numbers(self, count: int, floor: int = 0) -> None:
         """Skip revisions and lease ids."""
         self._store.skip_numbers(count, floor)
         self.replacements += 1
-        self._now_ms = 0  # a freshly restored replica has no log time yet, and must reach the same state
+        self.now_ms = 0  # a freshly restored replica has no log time yet, and must reach the same state
         self._step(("skip", count, floor))
 
     @property
     def last_numbers(self) -> dict[str, int]:
         """The last number of each kind that was issued or skipped."""
-        return {"revision": self._expected.revision, "lease id": self._expected.last_lease}
+        return {"revision": self.expected.revision, "lease id": self.expected.last_lease}
 
     @property
     def events(self) -> tuple[Event, ...]:
@@ -293,13 +289,13 @@ class CheckedStore:
         """Answer a query and check the answer."""
         meaning = self._oracle.meanings[query]
         result = self._store.read(query)
-        _compare(meaning, result, self._expected.read(meaning, self._now_ms))
+        _compare(meaning, result, self.expected.read(meaning, self.now_ms))
         return result
 
     def watcher(self, query: bytes) -> Callable[[], Result | None]:
         """Return the store's watcher, wrapped to check each result, including the decision to keep waiting."""
         meaning, new_watcher = self._oracle.meanings[query], partial(self._store.watcher, query)
-        if self._knows_level and meaning[3] <= 1 and _is_refused(self._expected, new_watcher()):
+        if self._knows_level and meaning[3] <= 1 and _is_refused(self.expected, new_watcher()):
             return new_watcher()
         # Some watchers hide that they can wake the node, so that it polls them as it does those of users' machines.
         return (WakingWatcher if self._oracle.rng.happens(0.8) else CheckedWatcher)(self, meaning, new_watcher)
@@ -317,7 +313,7 @@ class CheckedStore:
 
     def _check_bookkeeping(self) -> None:
         """Check the summaries, and that what one replica counts incrementally equals what a restored one computes."""
-        history, expected = self._store.history, self._expected
+        history, expected = self._store.history, self.expected
         names = "_bytes", "_previous_bytes", *(("_older_bytes", "_horizon") if expected.is_level_5 else ())
         found = {name: getattr(history, name) for name in names}
         known = self._oracle.derived.setdefault(self._number, found)
@@ -334,18 +330,18 @@ class CheckedStore:
         """Restore the store. `SnapshotMachine` takes a snapshot right afterwards, which checks the restored state."""
         reader = Reader(chunks)
         self._number = int.from_bytes(reader.take(4), "big")
-        self._expected = self._oracle.states[self._number]
+        self.expected = self._oracle.states[self._number]
         self._store.restore(reader.rest())
         self.replacements += 1
 
     def _step(self, step: Command) -> Answer | None:
-        self._number, answer = self._oracle.step(self._number, step, self._now_ms)
-        self._expected = self._oracle.states[self._number]
+        self._number, answer = self._oracle.step(self._number, step, self.now_ms)
+        self.expected = self._oracle.states[self._number]
         return answer
 
     def _probe(self) -> None:
         if self._oracle.rng.happens(self._oracle.scan_share):
-            meaning = self._oracle.probe(self._oracle.rng, self._expected)
+            meaning = self._oracle.probe(self._oracle.rng, self.expected)
             query = self._oracle.encode(meaning)
             self.read(query)
             if meaning[0] == "changes":
@@ -358,7 +354,7 @@ class CheckedStore:
                 self._slow_snapshot = None
 
     def _checked_snapshot(self, which: str) -> Iterator[bytes]:
-        return _checked_pieces(self._number, self._store.snapshot(), self._expected, which)
+        return _checked_pieces(self._number, self._store.snapshot(), self.expected, which)
 
 
 def _compare(command: Command, result: Result | None, expected: Answer | None) -> None:
@@ -416,26 +412,6 @@ def events_between(before: State, after: State) -> tuple[Event, ...]:
     return tuple(events)
 
 
-class Replica(Protocol):
-    """What a watcher needs to know about its store.
-
-    Attributes:
-        replacements: how often the contents were restored or renumbered.
-        kept_previous_bytes: how many bytes of the latest previous values are certain to be kept.
-    """
-
-    replacements: int
-    kept_previous_bytes: int
-
-    @property
-    def expected(self) -> State:
-        """The model's state."""
-
-    @property
-    def events(self) -> tuple[Event, ...]:
-        """All events so far, according to the model."""
-
-
 class CheckedWatcher:
     """Checks each result of a watcher, including the decision to keep waiting. It is polled after every change.
 
@@ -443,7 +419,7 @@ class CheckedWatcher:
         new_watcher: returns a watcher of the real store for `query`.
     """
 
-    def __init__(self, replica: Replica, query: Command, new_watcher: Callable[[], Any]) -> None:
+    def __init__(self, replica: CheckedStore, query: Command, new_watcher: Callable[[], Any]) -> None:
         self._replica = replica
         self._query = query
         self._flags: int = query[4] if query[4:] else 0

@@ -81,7 +81,6 @@ class ByteDisk(SimDisk):
         self._owner = owner
         self._segment_bytes = rng.fork(" segments").pick(SEGMENT_BYTES)
         self._trial_rng = rng.fork(" supposed")
-        self._cache = rng.fork(" cache")
         self._shapes: Counter[tuple[object, ...]] = Counter()
         self._worker = DiskWorker(scheduler, self._lasts_us, self._carry_out, self._break)
         self._store: Store | None = None

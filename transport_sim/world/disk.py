@@ -422,9 +422,7 @@ class SimDisk(Storage):
         self._tell(ChunkRead(request, 0, None, False))
 
     def read_snapshot(self, snapshot: Snapshot) -> Iterable[bytes]:
-        return self.in_parts(*[content for stored, content in self.snapshots if stored == snapshot])
-
-    in_parts = staticmethod(in_parts)
+        return in_parts(*[content for stored, content in self.snapshots if stored == snapshot])
 
 
 def torn(write: Write, share: float) -> Write | None:

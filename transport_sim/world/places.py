@@ -55,7 +55,6 @@ class HostAddresses:
 
     Attributes:
         moves: the number of hosts that have moved.
-        commits: the number of committed address changes.
     """
 
     def __init__(
@@ -67,7 +66,6 @@ class HostAddresses:
         timeout_us: int,
     ) -> None:
         self.moves = 0
-        self.commits = 0
         self._scheduler = scheduler
         self._cut = cut
         self._hosts = hosts
@@ -158,7 +156,7 @@ class HostAddresses:
             return
         moved = book.moved(lambda id: self.of(id) if id == host.id or id in book.proven() else "")
         if moved.changes:
-            host.change(moved.changes, self._changed)
+            host.change(moved.changes, lambda error, index: None)
 
     def lost_links(self) -> set[tuple[str, str]]:
         """Return the links between running members that may never find each other (docs/contract.md, assumption 4).
@@ -173,9 +171,6 @@ class HostAddresses:
                 in_touch[other.id].add(host.id)
         named = [(host.id, id) for host in running for id in host.node.configuration.members if id in in_touch]
         return {link for a, b in named if not in_touch[a] & in_touch[b] for link in ((a, b), (b, a))}
-
-    def _changed(self, error: Exception | None, _: object) -> None:
-        self.commits += error is None
 
     def _peers(self, host: Host) -> list[Host]:
         """Return a member's peers: the hosts in its configuration, and those that have contacted it."""

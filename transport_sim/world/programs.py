@@ -11,19 +11,13 @@ from raft.config import Config
 from raft.features import BASE_LEVEL, FEATURE_LEVEL
 
 LATEST = FEATURE_LEVEL
-"""The highest feature level in a simulation; it must be at least the level that the real release supports."""
+"""The highest feature level in a simulation."""
 
 SETUP_LEVEL = 5
 """The feature level of the first release whose leaders set up a new cluster's state machine."""
 
 MACHINES = 3
 """The highest version of the state machine in a simulation."""
-
-
-class FutureReleaseConfig(Config):
-    """The `Config` of a simulated future release."""
-
-    program_level = LATEST
 
 
 class InstalledReleases:
@@ -42,12 +36,8 @@ class InstalledReleases:
     def __init__(self, config: Config, levels: Mapping[str, int], machines: int = MACHINES) -> None:
         self.differ = bool(levels)
         self._config = config
-        self._configs = {}
-        if self.differ:
-            settings = {name: value for name, value in vars(config).items() if name != "feature_level"}
-            self._configs = {
-                level: FutureReleaseConfig(**settings, feature_level=level) for level in range(BASE_LEVEL, LATEST + 1)
-            }
+        known = range(BASE_LEVEL, LATEST + 1) if self.differ else ()
+        self._configs = {level: config.replaced(feature_level=level) for level in known}
         self._first = dict(levels)
         self._levels = dict(levels)
         self._last_machine = machines

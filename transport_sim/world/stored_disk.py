@@ -26,12 +26,12 @@ from raft.storage.identity import Identity
 from raft.storage.log import SPARE
 from raft.storage.segment import number_of
 from raft.storage.snapshots import PART, SAVED_PART, is_snapshot, received_part
-from raft.storage.store import exists
 
 from .byte_disk import ByteDisk
 from .checker_state import InvariantError
 from .disk import Space
 from .disk_worker import RETRY_US, Job
+from .restorer import in_parts
 from .scheduler import Scheduler
 
 if TYPE_CHECKING:
@@ -285,7 +285,7 @@ class StoredDisk(ByteDisk):
     def read_snapshot(self, snapshot: Snapshot) -> Iterable[bytes]:
         file = self.opened.find_snapshot(snapshot)
         assert file is not None, "only a stored snapshot can be read"
-        return self.in_parts(b"".join(file.pieces()))
+        return in_parts(b"".join(file.pieces()))
 
     def crash(self, loses_power: bool = True) -> int:
         """Lose power, or only kill the process; return the number of writes known to be lost."""
@@ -314,10 +314,10 @@ class StoredSpace(Space):
 
     def fill_reserve(self) -> None:
         """Reserve as much space as possible before the node starts."""
-        store = self._disk.opened
-        wanted = store.reserve()
+        opened = self._disk.opened
+        wanted = opened.reserve()
         number = carry_out(self._disk.files, wanted)
-        store.reserved(wanted[:number])
+        opened.reserved(wanted[:number])
         self.is_full = number < len(wanted)
 
     def begin(self) -> None:
@@ -347,7 +347,7 @@ class StoredSpace(Space):
 
     def fill(self) -> None:
         """Fill the disk, so that files cannot grow. A new disk keeps enough space to create its data directory."""
-        if exists(self._disk.files):
+        if store.exists(self._disk.files):
             self._disk.files.capacity = self._disk.files.used
 
     def make(self) -> None:
