@@ -94,13 +94,11 @@ class CommittedLog:
         self.commands_at += [len(self.commands)] * left_out
 
 
-# Identifiers for log prefixes, so that the checker compares whole logs by comparing two numbers.
-#
-# A prefix's identifier is called its *chain*. Two prefixes have the same chain only if all their entries are equal.
-
-
 class Chains:
-    """Assigns each distinct log prefix in a cluster an integer id, its *chain*. Chain 0 is the empty log."""
+    """Assigns each distinct log prefix in a cluster an integer id, its *chain*. Chain 0 is the empty log.
+
+    Two prefixes have the same chain only if all their entries are equal, so one comparison compares whole logs.
+    """
 
     def __init__(self) -> None:
         self._ids: dict[tuple[int, int, int, int, bytes], int] = {}

@@ -216,11 +216,6 @@ def _shared(disk: SimDisk, log: Log) -> int:
     return low
 
 
-# Determines which members should be able to make progress: those that are up, connected and have working disks.
-#
-# `Liveness` checks that these members do make progress.
-
-
 class Conditions:
     """Decides from the state of the network, hosts and disks which members must make progress."""
 

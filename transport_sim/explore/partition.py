@@ -19,7 +19,7 @@ from .world import World, Worlds
 NOWHERE = (1 << 32) - 1  # the parent of initial worlds
 _CACHE = 1 << 18  # size of the cache of digests recently sent to other partitions; it avoids most duplicate sends
 
-_SMALLEST = 1 << 12  # slots
+_MIN_SLOTS = 1 << 12  # of `Visited`
 
 _LENGTH_BYTES = 4
 
@@ -233,7 +233,7 @@ class Visited:
 
     def __init__(self) -> None:
         self._count = 0
-        self._slots = array("Q", bytes(8 * _SMALLEST))
+        self._slots = array("Q", bytes(8 * _MIN_SLOTS))
 
     def __len__(self) -> int:
         return self._count

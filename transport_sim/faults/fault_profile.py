@@ -59,7 +59,13 @@ FOCUSES = (
     ("disks", "model", "interval", "failover"),
     ("elections", "leases", "idle"),
 )
-"""Each word is one of `fault_profile.THEMES`, or:
+"""The focus of a run: the features that it has for certain. Everything else is drawn at random.
+
+A rare state needs several features at once, and independent draws seldom bring them together. So the seeds take these
+combinations in rotation, and any 40 consecutive seeds have each of them twice, with an odd and an even seed. Runs of a
+user's state machine have no focus.
+
+Each word is one of `THEMES`, or:
 
 - calm, hostile: the fault profile, with nothing else decided.
 - real, model: the storage. interval: disks sync at intervals.
@@ -338,13 +344,6 @@ def _draw_conditions(rng: RandomSource, climate: Climate, kinds: Sequence[str]) 
         network_conditions.reorder = rng.pick(climate.reorder)
         network_conditions.late_us = rng.pick(climate.late_us)
     return network_conditions
-
-
-# The focus of a run: the features that it has for certain. Everything else is drawn at random.
-#
-# A rare state needs several features at once, and independent draws seldom bring them together. So the seeds take the
-# combinations below in rotation, and any 40 consecutive seeds have each of them twice, with an odd and an even seed.
-# Runs of a user's state machine have no focus.
 
 
 def focus_of(seed: int) -> tuple[str, ...]:

@@ -29,7 +29,7 @@ _MIN_BRIDGE_MEMBERS = 3
 _MIN_RING_MEMBERS = 4
 
 RECONNECT_US = 100_000  # ZeroMQ's reconnect interval
-LATE = 0.1  # fraction of reports that are delayed, possibly until the process has restarted
+LATE_REFUSALS = 0.1  # fraction of reports that are delayed, possibly until the process has restarted
 KILLED_LEADERS, KILLED_OTHERS = 0.5, 0.1  # share of crashes that kill only the process
 
 
@@ -62,12 +62,12 @@ class Injector(FaultSource):
             "disk-error": lambda: self.break_disk(self._victim()),
             "disk-full": lambda: self.fill_disk(self._victim(), self._duration()),
         }
-        most = {"bridge": _MIN_BRIDGE_MEMBERS, "ring": _MIN_RING_MEMBERS}
+        min_hosts = {"bridge": _MIN_BRIDGE_MEMBERS, "ring": _MIN_RING_MEMBERS}
         self._actions: list[Callable[[], object]] = [
             actions[kind]
             for kind in profile.struck
             if not (self._forget and kind in _STOPS)
-            if len(cluster.hosts) >= most.get(kind, 2)
+            if len(cluster.hosts) >= min_hosts.get(kind, 2)
             for _ in range(_WEIGHTS.get(kind, 1))
         ]
         if self._actions:
@@ -385,7 +385,8 @@ class Refusals(FaultSource):
             return
         if (host.id, ended.id) not in self._network.cut:
             delay_us = self._rng.between(0, 2 * self._timeout_us)
-            self._scheduler.after(delay_us if self._rng.strikes("late-refusal", LATE) else 0, self._report, host, ended)
+            is_late = self._rng.strikes("late-refusal", LATE_REFUSALS)
+            self._scheduler.after(delay_us if is_late else 0, self._report, host, ended)
         self._scheduler.after(RECONNECT_US, self._reconnect, host, ended, starts)
 
     def _report(self, host: Host, leader: Host) -> None:

@@ -87,9 +87,10 @@ class Replacement(FaultSource):
 
     def joined(self, host: Host) -> None:
         """End a self-replacement, if the host is in one, and check that it has succeeded."""
-        if host is self.waiting and self._lost != host.disk.incarnation in self.joiners:
+        incarnation = host.disk.incarnation
+        if host is self.waiting and incarnation != self._lost and incarnation in self.joiners:
             newest = self._checker.memberships.newest
-            if host.id not in newest.voters or newest.incarnations.get(host.id) != host.disk.incarnation:
+            if host.id not in newest.voters or newest.incarnations.get(host.id) != incarnation:
                 raise InvariantError("M6", f"{host.id} has stopped joining, but the membership is {newest!r}")
             self._end()
 

@@ -11,7 +11,7 @@ POLL_US = 5_000
 
 
 class RollingRestart:
-    """Restarts machines one after another, allowing `timeout_us` for a leadership transfer.
+    """Restarts machines one after another, allowing an election timeout for a leadership transfer.
 
     `install` is called with each machine while it is down.
     """

@@ -39,7 +39,7 @@ _OPERATIONS = (GET, GET, PUT, CAS, CAS, DELETE)
 
 CONSISTENCIES = (LINEARIZABLE, LINEARIZABLE, LEASE, LEASE, STALE)
 
-SHARE = 0.2  # share of the runs without hostile payloads that have these processes, whose traffic is expensive
+SHARE = 0.2  # share of the runs without hostile payloads that have `StoreClients`, whose traffic is expensive
 MAX_STATES = 200  # hostile clients stop using the store when the model has this many, which bounds their cost
 MALFORMED_SHARE = 0.15
 KEYS = (b"a", b"a/", b"a/1", b"a/2", b"a/3", b"a/\xff", b"a0", b"b/1", b"b/2", b"b/3", b"z", b"\xff")
@@ -47,7 +47,7 @@ PREFIXES = (b"", b"", b"a", b"a/", b"b/")
 DELETED_RANGES = ((b"a", b"a/2"), (b"a/", b"a0"), (b"a", b"b0"), (b"z", None))  # none has keys of other workloads
 QUIET = b"a/2/quiet"  # a key and prefix that nobody writes
 TTLS_MS = (100, 100, 300, 1000)
-QUOTA_SHARE = 0.5  # share of the runs with these processes in which they set quotas
+QUOTA_SHARE = 0.5  # share of the runs with `StoreClients` in which they set quotas
 FREE_BYTES = (-200, 0, 2, 170, 400, 700, None, None)  # what a new quota leaves; None removes the quota
 
 Steps = Generator[Request, Any, Any]

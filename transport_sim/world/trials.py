@@ -1,7 +1,6 @@
-"""What becomes of the copy of a disk after a trial crash: it is used, closed, and damaged (contract D1, D5).
+"""Checks the storage after a crash. After a trial crash, a copy is used, closed and damaged (contract D1, D5).
 
-A cluster can spare few members, so few of its disks can be damaged. Their copies can, in any state of a run. Each
-function modifies the files, and raises `InvariantError` on a violation.
+A cluster can spare few members, so few of its disks can be damaged. Their copies can, in any state of a run.
 """
 
 from __future__ import annotations
