@@ -565,6 +565,9 @@ class Simulation:
         leader. Later, messages are lost again while nobody proposes anything, so retransmission alone must make all
         logs converge.
         """
+        for client in self.session_clients:
+            if isinstance(client, RealClient):
+                client.check_deadlines()
         self._end_faults()
         recovery.elect()
         recovery.commit()

@@ -6,6 +6,7 @@ from actors.client.requester import Requester
 from actors.client.session_client import SessionClient
 from raft.machines.session_table import ANSWERED, Reply
 from transport_sim import Simulation
+from transport_sim.workloads.real_client import RealClient
 from transport_sim.world.host import Host
 
 pytestmark = pytest.mark.contract("C1", "C2")
@@ -65,6 +66,14 @@ def test_checker_detects_an_unacknowledged_reply_dropped_from_the_cache(monkeypa
 
     monkeypatch.setattr(Host, "propose", forgetful)
     assert "while its client waits for the result" in simulate(1, "none").run().violation.message
+
+
+def test_read_that_outlasts_its_deadline_is_found(monkeypatch):
+    simulations = (Simulation(seed, 1, "none", 5) for seed in range(40))
+    simulation = next(each for each in simulations if isinstance(each.session_clients[1], RealClient))
+    client = simulation.session_clients[1]
+    monkeypatch.setattr(client._requester, "read", lambda *_, **__: client.loop.sleep(1e6))
+    assert "a read of s2 is still pending after its deadline" in simulation.run().violation.message
 
 
 def link_faults(simulation):

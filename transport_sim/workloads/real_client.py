@@ -42,6 +42,7 @@ from .waiting import Waiting
 
 BACK_OFF_US = 500_000  # the longest pause of the client before it retries a read or a watch
 NO_TIMEOUT_S = 1e6  # longer than any run
+OVERDUE_S = 0.5  # after its deadline, when a read counts as hung
 FAST_PATH = 0.5  # share of the clients, and of pipelined commands, that try the known leader without the `Requester`
 FOLLOWER_READS = 0.6  # share of the queries that try the leader last
 ONLY_STORE = "client.store has only the store's calls; use client.call, client.read and client.wait"
@@ -76,7 +77,7 @@ class RealClient(Ledger):
         self._decode = getattr(cluster.setting.application.example, "decode_result", result_codec.decode)
         self._oracle = oracle
         self._scheduler = cluster.scheduler
-        self._reads = 0  # in flight
+        self._reads: list[Deadline] = []  # of the reads in flight
         self._read_failed_us: int | None = None
         self._is_beside = cluster.setting.application.has_side_store
         self._is_enabled = not self._is_beside
@@ -127,6 +128,11 @@ class RealClient(Ledger):
             and host.machine.store.expected.revision >= revision
             for host, starts in self._waiting.pending.values()
         )
+
+    def check_deadlines(self) -> None:
+        """Raise `InvariantError` if a read hangs. Call this before `stop`, which would cancel the read."""
+        if not all(deadline.overdue_in_s(OVERDUE_S) for deadline in self._reads):
+            raise InvariantError("L1", f"a read of {self.name} is still pending after its deadline")
 
     def stop(self) -> None:
         """Close the client, and cancel its tasks and unsent commands. Idempotent."""
@@ -256,14 +262,14 @@ class RealClient(Ledger):
         """Serve a read at the given consistency."""
         query = await self._route(query, deadline)
         self._announce(query)
-        self._reads += 1
+        self._reads.append(deadline)
         try:
             return await read(self._requester, self._marked(query), consistency, deadline, node)
         except Unavailable:
             self._read_failed_us = self._scheduler.now_us
             raise
         finally:
-            self._reads -= 1
+            self._reads.remove(deadline)
 
     async def machine_waiter(self, deadline: Deadline) -> Waiter:
         raise UsageError(ONLY_STORE)
