@@ -44,6 +44,8 @@ class UserTest:
                 raise InvalidConfig(name, condition, "a function of one argument, the state machine, or None")
         make = KeyValue if self.machine is None else self.machine
         application = Application(make, self.invariant, self.at_end, of_users=True)
+        if not application.examples:
+            raise InvalidConfig("machine", self.machine, "a state machine, or a list with at least one version of it")
         self._check_versions(application.examples)
         return application
 

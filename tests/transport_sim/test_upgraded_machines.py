@@ -136,3 +136,8 @@ def test_replay_command_distinguishes_versions_with_the_same_class_name():
     later = type("First", (Second,), {"__module__": "later"})
     replay = Simulation(1, seconds=1, machine=[First, later], clients=[count], second_process=False).run().replay
     assert f"machine=[{__name__}.First, later.First], clients=[count]" in replay
+
+
+def test_empty_list_of_versions_is_rejected():
+    with pytest.raises(InvalidConfig, match="at least one version"):
+        Simulation(1, machine=[], clients=[count])
