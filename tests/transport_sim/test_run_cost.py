@@ -1,8 +1,13 @@
 """A run of a user's machine reports where its time was spent."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from raft.node import Node
 from transport_sim import Simulation
+from transport_sim.checks.cost import Meter
+from transport_sim.checks.rules import Rules
 
 
 class Slow:
@@ -76,3 +81,21 @@ def test_run_reports_its_most_expensive_part(monkeypatch):
     assert most_costly(SlowSnapshot, ask) == "snapshot"
     assert most_costly(Slow, ask_slowly) == "clients"
     assert most_costly(Slow, ask) == "simulator"
+
+
+@pytest.mark.parametrize(
+    ("owner", "method", "part"),
+    [
+        (Rules, "handle", "rules and reports"),
+        (Rules, "sent", "rules and reports"),
+        (Rules, "batch_ended", "rules and reports"),
+        (Node, "step", "core, actors, network, disks and workload"),
+    ],
+)
+def test_profile_separates_the_rules_from_the_core(monkeypatch, owner, method, part):
+    calls, original = [], getattr(owner, method)
+    monkeypatch.setattr(owner, method, lambda *args: calls.append(None) or original(*args))
+    monkeypatch.setattr("transport_sim.world.stopwatch.time", SimpleNamespace(perf_counter=lambda: len(calls)))
+    simulations = (Simulation(seed, 2, "none", 0.1, meter=Meter()) for seed in range(40))
+    cost = next(each for each in simulations if each.neighbour is None).run().check().cost
+    assert cost[part] == cost["the whole run"] > 0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from transport_sim.world.stopwatch import Stopwatch
 
@@ -51,6 +51,11 @@ class Meter:
             self._measure(checker._durability, method, "durability: disks")
         self._measure(checker._log._sessions, "read", "sessions")
         self._measure(cluster.liveness, "look", "progress during faults")
+        audit: Any = cluster.audit
+        handle, run = audit.handle, self._stopwatch.run
+        audit.handle = lambda host, message, receive: handle(host, message, partial(run, REST, receive))
+        for method in ("handle", "sent", "delivered", "observe", "turn_ended"):
+            self._measure(audit, method, "rules and reports")
         for method in _COVERAGE:
             self._measure(cluster.world.coverage, method, "situations")
         for owner, method in ((cluster, "record"), (cluster.world, "record"), (cluster.world, "turn_ended")):
