@@ -38,16 +38,12 @@ class RealLauncher:
 
     Attributes:
         runtime: the last one that was launched.
-        exit_s: replaces `stop_timeout_ms` once the interpreter exits.
-        is_takeover: whether calls may be waiting for the launch, so that a sole voter should campaign at once.
     """
 
     def __init__(self, settings: Settings, registry: Any) -> None:
         self.loop = GEVENT
         self.clock: Clock = MonotonicClock()
         self.runtime: MemberRuntime | None = None
-        self.exit_s: float | None = None
-        self.is_takeover = False
         self._settings, self._registry = settings, registry
         self._release = ExitStack()
         with in_python_terms():
@@ -70,7 +66,7 @@ class RealLauncher:
         machine = self.new_machine()
         return machine, with_sessions(machine, first_limits.read(self._settings.data_dir) or LIMITS)
 
-    def launch(self, on_down: Callable[[], object], may_accept_changes: bool) -> MemberRuntime:
+    def launch(self, on_down: Callable[[], object], may_accept_changes: bool, is_takeover: bool) -> MemberRuntime:
         settings = self._settings if may_accept_changes else replace(self._settings, accept_changes=())
         warn_if_only_loopback(settings)
         try:
@@ -81,7 +77,7 @@ class RealLauncher:
         except CannotListen as error:
             raise explain_listen_error(error, settings) from None
         self.runtime = runtime
-        if self.is_takeover and runtime.actor and runtime.actor.configuration.voter_sets == ((settings.name,),):
+        if is_takeover and runtime.actor and runtime.actor.configuration.voter_sets == ((settings.name,),):
             runtime.actor.skip_election_timeout()
         with ExitStack() as stack:
             stack.callback(runtime.close)
@@ -94,11 +90,11 @@ class RealLauncher:
             self._release = stack.pop_all()
         return runtime
 
-    async def shut_down(self, runtime: MemberRuntime) -> None:
-        if self.exit_s is None:
+    async def shut_down(self, runtime: MemberRuntime, timeout_s: float | None) -> None:
+        if timeout_s is None:
             runtime.shut_down()
         elif runtime.failure is None:
-            runtime.end(self.exit_s)
+            runtime.end(timeout_s)
 
     def release(self, runtime: MemberRuntime) -> None:
         self._release.close()

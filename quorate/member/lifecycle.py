@@ -175,7 +175,6 @@ class Lifecycle:
         except BaseException:
             rendezvous.close()
             raise
-        launcher.is_takeover = True
         if settings.switch_interval_us:
             sys.setswitchinterval(settings.switch_interval_us / 1e6)
         self._is_implicit = is_implicit
@@ -220,8 +219,8 @@ class Lifecycle:
         if not background.is_here():
             log_queue.flush()
 
-    def _stop(self) -> None:
-        self.started().end()
+    def _stop(self, timeout_s: float | None = None) -> None:
+        self.started().end(timeout_s)
         self._monitor.join()
 
     def _inherit(self, started_here: list[object]) -> None:
@@ -245,11 +244,9 @@ class Lifecycle:
         """Hand over as the interpreter exits. The core stays open, so daemon threads wait instead of raising."""
 
         def stop() -> None:
-            assert self._launcher is not None
-            self._launcher.exit_s = EXIT_S / 2
             core = self.started().core
             core.links.end_session(None if core.session is None else core.session.leave())
-            self._stop()
+            self._stop(EXIT_S / 2)
 
         if self.is_open:
             log_queue.discard(is_final=True)  # the host has closed its handlers

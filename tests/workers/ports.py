@@ -189,7 +189,7 @@ class SimLauncher:
         self.loop, self.clock = worker.loop, worker.clock
         self._worker, self._site, self._service = worker, worker.site, worker.service
 
-    def launch(self, on_down, may_accept_changes):
+    def launch(self, on_down, may_accept_changes, is_takeover):
         worker, site = self._worker, self._site
         if site.runtime is not None:
             raise InvariantError("H10", f"{worker} launches a member that still runs")
@@ -204,7 +204,7 @@ class SimLauncher:
         site.host.tell(Tick())
         return site.runtime
 
-    async def shut_down(self, runtime):
+    async def shut_down(self, runtime, timeout_s):
         worker, host = self._worker, self._site.host
         runtime.state.ending = "it is shutting down"
         worker.reach("shut down")

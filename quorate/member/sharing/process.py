@@ -85,6 +85,7 @@ class Process:
         self._joined_ms: int | None = None
         self._alone_s: float | None = None  # since when there has been no owner
         self._copy_asked_s = -math.inf
+        self._stop_timeout_s: float | None = None
         self._woken = self._loop.event()
 
     @property
@@ -116,7 +117,7 @@ class Process:
 
     # Owning and attaching
 
-    def join(self) -> None:
+    def join(self, is_takeover: bool = False) -> None:
         """Try once to run the member or to attach to it. This raises what the launch does."""
         now_s = self._loop.now_s()
         alone_s = self._alone_s = now_s if self._alone_s is None else self._alone_s
@@ -124,7 +125,7 @@ class Process:
         if self._may_own and has_turn and self._rendezvous.lock():
             try:
                 # Changes were accepted for the deploy that brought this class, not for its return.
-                runtime = self._launcher.launch(self._woken.set, not self._newest.supersedes(self.edition))
+                runtime = self._launcher.launch(self._woken.set, not self._newest.supersedes(self.edition), is_takeover)
             except BaseException:
                 self._rendezvous.unlock()
                 raise
@@ -153,7 +154,9 @@ class Process:
         self._attachment.closed()
         self._attachment.drop_copy()
 
-    def end(self) -> None:
+    def end(self, timeout_s: float | None = None) -> None:
+        """Make `run` return. A timeout replaces `stop_timeout_ms`."""
+        self._stop_timeout_s = timeout_s or self._stop_timeout_s
         self.is_over = True
         self._woken.set()
         self.moved.fire()
@@ -169,7 +172,7 @@ class Process:
     async def _join_again(self) -> None:
         waited_s = 0.0 if self._alone_s is None else self._loop.now_s() - self._alone_s
         try:
-            self.join()
+            self.join(is_takeover=True)
         except Exception as error:
             if waited_s > RELEASE_S or not isinstance(error, CannotListen | DirectoryInUse):
                 self._fail(str(error), error)
@@ -183,7 +186,7 @@ class Process:
                 pause_s = owner.check(pause_s)
                 self._drop_copy_after_replay(owner)
                 pause_s *= not await self._sleep(pause_s)
-            await self._launcher.shut_down(runtime)
+            await self._launcher.shut_down(runtime, self._stop_timeout_s)
         finally:
             self._drop_copy_after_replay(owner)
             self._attachment.on_applied(owner.node.applied_index)

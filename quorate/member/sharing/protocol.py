@@ -133,10 +133,11 @@ class Launcher(Protocol):
     loop: Loop
     clock: Clock
 
-    def launch(self, on_down: Callable[[], object], may_accept_changes: bool) -> MemberRuntime: ...
+    def launch(self, on_down: Callable[[], object], may_accept_changes: bool, is_takeover: bool) -> MemberRuntime:
+        """Start the member. Calls may be waiting for a takeover, so a sole voter then campaigns at once."""
 
-    async def shut_down(self, runtime: MemberRuntime) -> None:
-        """Hand over leadership, take the last snapshot, and stop the node."""
+    async def shut_down(self, runtime: MemberRuntime, timeout_s: float | None) -> None:
+        """Hand over leadership, take the last snapshot, and stop the node; None stands for `stop_timeout_ms`."""
 
     def release(self, runtime: MemberRuntime) -> None:
         """Release the ports and the files."""
