@@ -58,6 +58,8 @@ def settings_from(
             given["heartbeat-interval-ms"] = Given(HEARTBEAT_INTERVAL_MS, DEFAULT)
         _check_machine(machine, given["machine"])
         selector = dev.selected_by(texts.get("dev"))
+        if not selector and given["name"].text is None and not given["peers"].text:
+            raise MissingSetting("name", "the id of this member, unless it is in dev mode (dev=True or QUORATE_DEV=1)")
         settings = dev.finish(settle(given | dev.options(given, machine, selector))) if selector else settle(given)
         if given["listen"].source == DEFAULT:
             settings = replace(settings, listen=BY_NAME["listen"].read(_own_address(settings)))

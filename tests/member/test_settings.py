@@ -141,3 +141,13 @@ def test_invalid_settings_are_reported_by_keyword(keywords, message):
 def test_values_and_commands_in_messages_keep_their_spelling():
     kept = "'data-dir' /srv/data-dir `quorate member add --witness` quorate keys --help"
     assert as_keywords(f"{kept}, --join, --data-dir or key-file") == f"{kept}, join=True, data_dir or key_file"
+
+
+def test_missing_name_suggests_dev_mode_unless_there_are_peers():
+    with pytest.raises(InvalidConfig, match=r"name is not set.*QUORATE_DEV=1.*QUORATE_NAME") as raised:
+        settings_from(None, {}, environment={})
+    assert raised.value.field == "name"
+
+    with pytest.raises(InvalidConfig, match="name is not set") as raised:
+        settings(name=None)
+    assert "QUORATE_DEV" not in str(raised.value)
