@@ -41,6 +41,8 @@ ATTACH_S = 1.0  # how long a forked child's first use waits for the owner's firs
 EXIT_JOBS_S = 1.0  # how long the interpreter's exit waits for jobs,
 EXIT_S = 2.0  # and then for the handover
 ATTACH_POLL_S = 0.005
+# Django's and Flask's reloaders set these in the child that serves. Its parent has the jobs' code from before any edit.
+RELOADER_VARIABLES = ("RUN_MAIN", "WERKZEUG_RUN_MAIN")
 
 _abandoned: list[object] = []  # inherited from parent processes, and so never to be garbage-collected
 
@@ -168,7 +170,8 @@ class Lifecycle:
         try:
             self._jobs.open(launcher.clock, launcher.loop.now_s)
             has_caught_up = parent is not None and (parent.has_caught_up or parent.node.has_replayed)
-            process = Process(settings, edition, machine, self._jobs, launcher, rendezvous, has_caught_up)
+            is_reloaded = "true" in map(os.environ.get, RELOADER_VARIABLES)
+            process = Process(settings, edition, machine, self._jobs, launcher, rendezvous, has_caught_up, is_reloaded)
             self._changes.open(process)
             if not is_implicit:  # otherwise an error becomes the member's failure
                 process.join()

@@ -211,3 +211,16 @@ def test_leaving_from_an_attached_process_closes_the_member_everywhere(worker, t
     for each in (owner, attached, third):
         each.until("'is closed' in member.why_not_ready")
     assert other(ADD) == 2
+
+
+@pytest.mark.contract("H12")
+@pytest.mark.parametrize("variable", ["RUN_MAIN", "WERKZEUG_RUN_MAIN"], ids=["django", "flask"])
+def test_child_of_a_reloader_takes_the_jobs_from_its_parent(worker, variable):
+    parent, child = worker(), worker(f"{TALLY}\nos.environ[{variable!r}] = 'true'")
+    parent("member.while_leader(job) and None")
+    parent.until("len(leads) > 0")
+
+    child("member.while_leader(job) and None")
+
+    child.until(f"leads[0].token > {parent('leads[0].token')}")
+    assert parent("leads[0].lost.is_set()") is True

@@ -33,6 +33,7 @@ HEAD_START_S = 1.0  # that processes with the current edition get, when the owne
 RELEASE_S = 5.0  # how long a dying owner may keep its port or its files after it has lost the lock
 COPY_WAIT_S = 0.5  # how long local reads wait for their copy, before they ask the owner
 READ_POLL_S = 0.001
+PREFERENCE_MS = 1 << 40  # a preferred process counts as this much older, which exceeds any uptime
 
 NO_ANSWER = "this process has no copy of the state, and the one that runs the member does not answer"
 OTHER_CLUSTER = "its data was lost at a takeover, and it now belongs to another cluster; restart this process"
@@ -50,6 +51,7 @@ class Process:
     Args:
         machine: an instance of the state machine, which only decodes results and checks schemas.
         has_caught_up: whether local reads have worked before, so that they wait for a takeover instead of failing.
+        is_preferred: whether it gets the jobs before processes that have run for longer.
 
     Attributes:
         node: the owner's `NodeActor`, or else the `ReportedNode`.
@@ -66,6 +68,7 @@ class Process:
         launcher: Launcher,
         rendezvous: Rendezvous,
         has_caught_up: bool = False,
+        is_preferred: bool = False,
     ) -> None:
         self.edition, self.machine, self.has_caught_up = edition, machine, has_caught_up
         self.owner: Owner | None = None
@@ -80,6 +83,7 @@ class Process:
         self._failure: tuple[str, BaseException | None] | None = None
         self._current = self._newest = edition  # that of the last owner or its successor, and the latest of all
         self._may_own = True
+        self._is_preferred = is_preferred
         self._is_outdated = False  # whether the last owner that worked had another edition
         self._cluster = 0
         self._joined_ms: int | None = None
@@ -279,7 +283,7 @@ class Process:
 
     def _joined(self) -> int:
         if self._joined_ms is None:
-            self._joined_ms = self._clock.now_ms()
+            self._joined_ms = self._clock.now_ms() - PREFERENCE_MS * self._is_preferred
         return self._joined_ms
 
     def _move(self, connections: MemberConnections) -> None:
