@@ -33,7 +33,6 @@ spec: # no `replicas`: use `kubectl scale`, so that applying this again never st
       containers:
         - name: flags
           image: registry.example/flags:1
-          # One worker, because only one process can run the member.
           command: [python3, -m, uvicorn, "service:app", --host=0.0.0.0, --port=8000, --timeout-graceful-shutdown=10]
           env:
             - name: QUORATE_NAME
