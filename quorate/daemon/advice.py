@@ -10,7 +10,6 @@ AWAY = (
     "start them, or check their network and their logs; if they have moved, restart this member with their new "
     "addresses in --peers, including its own"
 )
-MOVED = AWAY  # alias for an old name
 ONE_AWAY = "start it, or check its network and its log"
 NEVER_JOINED = "; to join, it needs a release that supports feature level {}, so upgrade it if it runs an older one"
 SLOW = "check its disk and its log"

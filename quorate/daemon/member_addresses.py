@@ -37,10 +37,10 @@ SAVED_WITHIN_S = 5.0
 
 def address_book(settings: Settings, initial_members: Configuration | None) -> AddressBook:
     """Return a member's address book, from its settings, its directory and its bootstrap configuration, if any."""
-    founding = {} if initial_members is None else initial_members.addresses
+    initial = {} if initial_members is None else initial_members.addresses
     remembered = address_file.read(settings.data_dir)
     return AddressBook(
-        settings.name, settings.peers, remembered, founding, settings.advertise, reachable(settings.listen)
+        settings.name, settings.peers, remembered, initial, settings.advertise, reachable(settings.listen)
     )
 
 
