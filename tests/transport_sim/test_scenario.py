@@ -1,9 +1,7 @@
 """The scenario API does exactly what the script says, and prints the event history when an expectation fails."""
 
-import gc
-import weakref
-
 import pytest
+from pykka import ActorRegistry
 
 from raft.errors import NotLeader
 from raft.messages import Append, Heartbeat, PreVoteRequest
@@ -155,9 +153,7 @@ def test_data_loss_from_a_wiped_quorum_is_detected():
 
 
 def test_scenario_leaks_no_actors():
+    before = len(ActorRegistry.get_all())
     with Scenario() as cluster:
         cluster.elect()
-        actor = weakref.ref(cluster._cluster.leader().actor)
-    del cluster
-    gc.collect()
-    assert actor() is None
+    assert len(ActorRegistry.get_all()) == before

@@ -1,6 +1,3 @@
-import gc
-import weakref
-
 import pytest
 
 from transport_sim import Simulation
@@ -79,10 +76,8 @@ def test_fault_kinds_are_parsed():
 
 @pytest.mark.long
 def test_simulation_leaks_no_actors():
-    simulation = Simulation(1, seconds=2)
-    simulation.run()
-    actors = weakref.WeakSet(host.actor for host in simulation.hosts if host.actor is not None)
-    assert actors
-    del simulation
-    gc.collect()
-    assert not actors
+    from pykka import ActorRegistry
+
+    before = len(ActorRegistry.get_all())
+    Simulation(1, seconds=2).run()
+    assert len(ActorRegistry.get_all()) == before

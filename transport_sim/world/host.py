@@ -7,8 +7,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pykka import ActorDeadError
-
 from actors.errors import ReplayDiffers, SchemaDiffers
 from actors.machine import with_sessions
 from actors.replay_check import SKIPPED, ReplayCheck
@@ -475,7 +473,7 @@ class Host:
 
     def tell(self, message: object) -> None:
         """Put a message in the node's mailbox, if it is running."""
-        if self.actor is not None and not self.actor.is_stopped:
+        if self.actor is not None and not self.actor.actor_stopped.is_set():
             self.actor.put(message)
 
     def report_peer_down(self, member: str) -> None:
@@ -549,9 +547,7 @@ class Host:
     def _ask(self, request: object) -> bool:
         if self.actor is None or not self._world.has_clients:
             return False
-        if self.actor.is_stopped:
-            raise ActorDeadError(f"{self.id} has stopped")  # as the reference to a real actor does
-        self.actor.put(request)
+        self.actor.actor_ref.tell(request)
         return True
 
     # Ports

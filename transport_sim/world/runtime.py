@@ -1,4 +1,4 @@
-"""Runs actors in virtual time: when a message arrives, the scheduler runs the actor."""
+"""Runs pykka actors in virtual time: when a message arrives, the scheduler runs the actor."""
 
 from __future__ import annotations
 
@@ -6,12 +6,55 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
+from pykka import Actor, ActorRegistry, Future
+from pykka._envelope import Envelope
+
+from actors.runtime.references import BareRef
 from raft.driver.actor import RaftActor, Tick
 
 from .scheduler import Scheduler
 
 
-class SimActor:
+class SimFuture(Future[Any]):
+    """The future returned by `ask`. It never blocks, so run the scheduler until it is set before calling `get`."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._outcome: tuple[bool, Any] | None = None
+
+    def set(self, value: Any = None) -> None:
+        self._outcome = (True, value)
+
+    def set_exception(self, exc_info: Any = None) -> None:
+        """Set the error, as (type, value, traceback)."""
+        self._outcome = (False, exc_info[1])
+
+    def get(self, *, timeout: float | None = None) -> Any:
+        """Return the result or raise the error; raise RuntimeError if there is none yet."""
+        if self._outcome is None:
+            raise RuntimeError("the result is not ready yet: keep running the scheduler")
+        succeeded, value = self._outcome
+        if not succeeded:
+            raise value
+        return value
+
+
+class SimInbox:
+    """An inbox as pykka sees it; `put` is that of its actor."""
+
+    put: Callable[[Any], None]
+
+    def __init__(self) -> None:
+        self.waiting: deque[Any] = deque()
+
+    def get(self) -> Any:
+        return self.waiting.popleft()
+
+    def empty(self) -> bool:
+        return not self.waiting
+
+
+class SimActor(Actor):
     """An actor run by the scheduler, which handles its whole inbox as one batch.
 
     Args:
@@ -32,7 +75,8 @@ class SimActor:
         ended: Callable[[], None],
         failed: Callable[[Exception], None],
     ) -> None:
-        self.is_stopped = False
+        super().__init__()
+        self._actor_ref = BareRef(self)
         self.behaviour = behaviour
         self._scheduler = scheduler
         self._turn_delay_us = turn_delay_us
@@ -41,10 +85,23 @@ class SimActor:
         self._failed = failed
         self._turn_is_due = False
         self._may_wait = may_wait
-        self._waiting: deque[Any] = deque()
+        self._waiting: deque[Any] = self.actor_inbox.waiting  # type: ignore[attr-defined]
+        self.actor_inbox.put = self.put  # type: ignore[method-assign]
+
+    @staticmethod
+    def _create_actor_inbox() -> SimInbox:
+        return SimInbox()
+
+    @staticmethod
+    def _create_future() -> SimFuture:
+        return SimFuture()
 
     def launch(self) -> None:
-        """Start the behaviour, which counts as the first batch."""
+        """Like `start`, but for an existing actor instance."""
+        ActorRegistry.register(self.actor_ref)
+        self._start_actor_loop()
+
+    def _start_actor_loop(self) -> None:
         try:
             self.behaviour.on_start()
         except Exception as error:  # for example, a snapshot that needs a newer release
@@ -57,15 +114,19 @@ class SimActor:
         """The newest message in the inbox, or None if the inbox is empty."""
         return self._waiting[-1] if self._waiting else None
 
+    def on_receive(self, message: Any) -> Any:
+        return self._receive(message)
+
     def kill(self) -> None:
         """Stop at once, like a crash: messages in the inbox are lost."""
-        self.is_stopped = True
+        ActorRegistry.unregister(self.actor_ref)
+        self.actor_stopped.set()
         self._waiting.clear()
 
-    def put(self, message: object) -> None:
-        """Add a message to the inbox, and schedule a batch unless the message can wait."""
-        self._waiting.append(message)
-        if self._turn_is_due or self._may_wait(message):
+    def put(self, item: Any, /) -> None:
+        """Add an envelope or a bare message to the inbox, and schedule a batch unless the message can wait."""
+        self._waiting.append(item)
+        if self._turn_is_due or self._may_wait(item):
             return
         self._turn_is_due = True
         delay_us = self._turn_delay_us()
@@ -76,12 +137,18 @@ class SimActor:
 
     def _turn(self) -> None:
         self._turn_is_due = False
-        if self.is_stopped:
+        if self.actor_stopped.is_set():
             return
         try:
             waiting = self._waiting
             while waiting:
-                self._receive(waiting.popleft())
+                item = waiting.popleft()
+                if type(item) is not Envelope:
+                    self._receive(item)
+                    continue
+                answer = self._handle_receive(item.message)
+                if item.reply_to is not None:
+                    item.reply_to.set(answer)
             self.behaviour.on_drained()
         except Exception as error:
             self._stop_with(error)
