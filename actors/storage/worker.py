@@ -47,9 +47,10 @@ class Worker:
     def do(self, work: Work, done: Done) -> None:
         """Queue work for the thread; then call done(result, error) in the event loop."""
         if self._bell is None:
-            self._bell = get_hub().loop.async_()
-            self._bell.start(self._report)
-            start_thread(self._run, self._queue, self._bell)
+            bell = get_hub().loop.async_()
+            start_thread(self._run, self._queue, bell)  # first, so that the next job tries again if this fails
+            bell.start(self._report)
+            self._bell = bell
         self._bell.ref = True  # keeps the event loop alive
         if not self._in_flight:
             self._since_s = time.monotonic()
