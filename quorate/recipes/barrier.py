@@ -6,6 +6,7 @@ import secrets
 
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
+from actors.runtime.forks import this_process
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
 from quorate.client.store.lease_keepalive import LeaseKeepalive
 from quorate.client.store.results import in_doubt_without_result
@@ -29,7 +30,7 @@ class Barrier:
         compute()
         barrier.leave()  # waits until the other two are done
 
-    Each object is one party, so each thread needs its own.
+    Each object is one party, so each thread needs its own. In a forked child it is a new party.
 
     Args:
         client: a `Member`, a `Client` or a `LocalCluster`.
@@ -87,6 +88,10 @@ class AsyncBarrier:
         self._prefix = self._name + b"/"
         self._parties = parties
         self._ttl = ttl
+        self._become_party()
+
+    def _become_party(self) -> None:
+        self._process = this_process()
         # Always the same key: if a failed `enter` has left it behind, this party must not count twice.
         self._key = self._prefix + STEM + secrets.token_hex(7).encode()
         self._keepalive: LeaseKeepalive | None = None
@@ -103,6 +108,8 @@ class AsyncBarrier:
 
     async def enter(self, timeout: float | None = None) -> bool:
         """Enter and wait for all parties. On timeout, leave again and return False."""
+        if self._process is not this_process():
+            self._become_party()
         if self._taken:
             raise AlreadyHeld(self._name)
         waiting, requests = deadlines(timeout)
@@ -127,7 +134,7 @@ class AsyncBarrier:
 
     async def leave(self, timeout: float | None = None) -> bool:
         """Leave the barrier, then wait until every party that entered has left. Return False on timeout."""
-        if self._keepalive is None:
+        if self._keepalive is None or self._process is not this_process():
             raise NotHeld(self._name)
         waiting, requests = deadlines(timeout)
         keepalive, self._keepalive = self._keepalive, None

@@ -2,7 +2,7 @@
 
 import gevent
 
-from quorate.recipes import Lock
+from quorate.recipes import Barrier, Lock
 from tests.support.forked import in_a_fork
 from tests.support.threads import in_a_thread
 from tests.support.waiting import until
@@ -53,6 +53,15 @@ def test_forked_child_does_not_release_the_parents_lock(client):
         assert in_a_fork(lambda: (lock.held, lock.lost, lock.release())) == "(False, True, None)"
         assert [item.key for item in client.prefix("lock/").items] == [lock._queue.key]
         lock.check()
+
+
+def test_forked_child_is_another_party_of_a_barrier(client):
+    barrier = Barrier(client, "round", 1, ttl=60)
+    assert barrier.enter(T)
+
+    assert in_a_fork(lambda: barrier.leave(T)).startswith("NotHeld")
+    assert in_a_fork(lambda: (barrier.enter(T), len(client.prefix("round/").items))) == "(True, 2)"
+    assert not barrier.leave(0), "the child has not left"
 
 
 def test_forked_child_does_not_inherit_the_parents_lock_waiters(client):
