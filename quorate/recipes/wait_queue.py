@@ -19,7 +19,7 @@ from weakref import WeakValueDictionary
 
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
-from actors.errors import Compacted, LeaseExpired, NotAppliedHere, Unavailable
+from actors.errors import Compacted, LeaseExpired, Unavailable
 from actors.log import logger
 from actors.runtime import background
 from actors.runtime.forks import this_process
@@ -150,7 +150,7 @@ class WaitQueue(StoredQueue):
             while self._hold is None:
                 try:
                     if self._keepalive is None:
-                        with in_doubt_without_result(NotAppliedHere):
+                        with in_doubt_without_result():
                             await self._enter(value, requests)
                     if await self._become_holder(waiting, requests):
                         self._hold = _Hold(self.keepalive, self._token)

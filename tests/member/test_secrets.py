@@ -200,7 +200,6 @@ def test_directory_in_quotes_is_used_only_if_it_exists(tmp_path, caplog):
         until(lambda: "with the quotes" in caplog.text)
 
 
-@pytest.mark.contract("A7")
 def test_reader_lists_leases_without_a_refused_write(replicas, stack):
     for member in [replicas.start(name, secret=OLD) for name in NAMES]:
         member.wait_until_ready(T)
@@ -213,6 +212,7 @@ def test_reader_lists_leases_without_a_refused_write(replicas, stack):
     assert not [line for line in lines if "refused data from board" in line]
 
 
+@pytest.mark.contract("A7")
 def test_reader_cannot_write_through_a_member_that_forwards(replicas, stack):
     replicas.endpoints.update(n1="off", n2="off")
     for member in [replicas.start(name, secret=OLD) for name in NAMES[:2]]:

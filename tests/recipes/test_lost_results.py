@@ -63,3 +63,18 @@ def test_lock_without_a_timeout_keeps_waiting(cluster, lag, step):
 
     with Lock(cluster, "l") as lock:
         assert lock.held
+
+
+@pytest.mark.contract("H3")
+def test_store_calls_of_several_steps_do_not_claim_to_be_complete(cluster, lag):
+    cluster.put("k", "1", T)
+    for call in (lambda: cluster.cas("k", "1", "2", T, keep_lease=True), lambda: cluster.delete_prefix("k", timeout=T)):
+        lag()
+        with pytest.raises(OutcomeUnknown):
+            call()
+
+
+def test_listing_leases_does_not_fail_like_a_write(cluster, lag):
+    lag()
+
+    assert cluster.leases(T) == []

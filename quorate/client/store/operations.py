@@ -6,14 +6,14 @@ from contextlib import suppress
 from typing import Any
 
 from actors.client.deadline import Deadline
-from actors.errors import CommandRefused, LeaseExpired
+from actors.errors import CommandRefused, LeaseExpired, TookEffect
 from raft.errors import NoEffect, OutcomeUnknown, ProposalRefused
 from raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
 from raft.machines.kv import NO_LEASE
 from raft.machines.kv_commands import COUNTING_LEVEL, DELETE_RANGE, SET_QUOTA, OutOfBounds
 
 from .protocols import Store
-from .results import is_unsupported
+from .results import in_doubt_without_result, is_unsupported
 from .types import BaseLease, Item, LeaseInfo, Page, StoreUsage, lease_id
 
 LEVEL_PAUSE_S = 0.25  # between attempts to set the quota while the feature level is too low
@@ -30,7 +30,7 @@ async def read_page(calls: Store, query: bytes, timeout: float, consistency: str
     if not revision:
         # A store from release 0.1 counts revisions only after its first transaction. If it cannot commit one, the read
         # still succeeds, and a watch from that page raises `Compacted`.
-        with suppress(ProposalRefused, OutcomeUnknown):
+        with suppress(ProposalRefused, OutcomeUnknown, TookEffect):
             await calls._command(_NO_OP, deadline.left_s / 2)
             revision, items, next_key = (await calls._query(query, deadline.left_s, consistency)).value
     return Page([Item(*item) for item in items], revision, next_key)
@@ -51,7 +51,8 @@ async def cas_keeping_lease(calls: Store, key: bytes, expected: bytes, value: by
     while item is not None and (item.key, item.value) == (key, expected):
         # A key changes its lease only with a put, and ends with its lease, so the revision vouches for the lease.
         change = calls.txn().if_revision(key, item.revision).put(key, value, lease=item.lease)
-        outcome = await change.otherwise().get(key).commit(deadline.left_s)
+        with in_doubt_without_result():
+            outcome = await change.otherwise().get(key).commit(deadline.left_s)
         if outcome.succeeded:
             return True
         item = outcome.results[0]
@@ -68,7 +69,8 @@ async def delete_prefix(calls: Store, prefix: bytes, allow_empty: bool, timeout:
     total = 0
     while start is not None:
         try:
-            count, start = await delete_batch(calls, start, end, timeout)
+            with in_doubt_without_result():
+                count, start = await delete_batch(calls, start, end, timeout)
         except NoEffect as error:
             if isinstance(error, CommandRefused) and is_unsupported(error, DELETE_RANGE):
                 delete_batch = _read_and_delete_batch
@@ -140,7 +142,7 @@ async def lease_page(calls: Store, timeout: float, first: int, last: int) -> _Le
     deadline = Deadline(timeout)
     # On an idle cluster, log time is that of the last entry. If no entry can be committed, the times are upper bounds.
     if not calls._dispatcher.here().core.links.is_read_only:
-        with suppress(ProposalRefused, OutcomeUnknown):
+        with suppress(ProposalRefused, OutcomeUnknown, TookEffect):
             await calls._command(_NO_OP, timeout / 2)
     return await _read_leases(calls, query, deadline.left_s)
 

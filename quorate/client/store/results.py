@@ -22,11 +22,11 @@ def checked(result: Result) -> Result:
 
 
 @contextmanager
-def in_doubt_without_result(kind: type[TookEffect] = TookEffect) -> Iterator[None]:
+def in_doubt_without_result() -> Iterator[None]:
     """Wrap one step of a longer call. Its `TookEffect` would tell the caller that the whole call has succeeded."""
     try:
         yield
-    except kind as error:
+    except TookEffect as error:
         raise OutcomeUnknown("a step of the call was committed, but its result did not arrive") from error
 
 
