@@ -150,8 +150,7 @@ class BaseMember(Generic[M_co]):
             def report(tick): ...
 
         The function gets a `Tick`, and runs as a `while_leader` job does. Each tick runs at least once: it runs again
-        only if its process failed or lost the leadership before the end was recorded, or if it raised
-        `NeedsVersion` during a deploy. Any other exception is logged.
+        only if its process failed or lost the leadership before the end was recorded. An exception is logged.
 
         Args:
             expression: minute, hour, day of the month, month and day of the week.

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 from actors.log import logger
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.daemon.schedules import MAX_SCHEDULES, PREFIX, Progress, as_datetime
-from quorate.typed.errors import NeedsVersion
 from raft.errors import InvalidConfig, QuorateError
 
 from .leadership import BaseJobs, Job, Lost, Routine
@@ -27,7 +26,6 @@ REQUEST_S = 5.0
 GRACE_S = 5.0  # how long a tenure waits for the end of a tick that an earlier one has claimed
 POLL_S = 0.1
 RETRY_S = 0.5
-DEPLOY_RETRY_S = 1.0  # doubles without a limit, since each attempt repeats what the function did before it was refused
 LOOK_S = 1.0  # how often it looks at the wall clock, which may jump
 JUMP_MS = 5000
 CORRECTION_MS = 3 * 3_600_000  # a clock that goes back further than this was wrong before
@@ -144,7 +142,7 @@ class Schedule(Routine):
             if not lead.lost:
                 kind = Tick if isinstance(lead.lost, Lost) else AsyncTick
                 tick = kind(as_datetime(at_ms, timetable.zone), lead.token, lead.lost)
-                error = await self._call(tick, timetable.after(at_ms))
+                error = await self._jobs.attempt(self._function, tick)
                 if not lead.lost:  # otherwise it may have stopped early
                     since_ms = at_ms if planned.when == timetable.text else max(at_ms, self._wall_ms())
                     outcome = Progress(
@@ -161,19 +159,6 @@ class Schedule(Routine):
             await self._record(claim, outcome, lead, is_last=True)
             raise
         return True
-
-    async def _call(self, tick: Tick, until_ms: int) -> BaseException | None:
-        """Call the function, again while it needs a deploy to finish; return what it has raised last."""
-        delay_s = DEPLOY_RETRY_S
-        while True:
-            error = await self._jobs.attempt(self._function, tick)
-            if not isinstance(error, NeedsVersion) or self._wall_ms() + 1000 * delay_s >= until_ms:
-                return error
-            logger.warning("the schedule {} repeats its tick in {:g} s: {}", self.name, delay_s, error)
-            await self._jobs.pause(tick, delay_s)
-            if tick.lost:
-                return None  # the next tenure repeats it
-            delay_s *= 2
 
     async def _record(self, claim: Progress, outcome: Progress, lead: Any, is_last: bool = False) -> None:
         """Replace the claim. This keeps trying during the tenure, which would otherwise run the tick again."""

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import pytest
 
-from quorate import AsyncMember, InvalidConfig, NeedsVersion
+from quorate import AsyncMember, InvalidConfig
 from quorate.cli.commands.status import _report
 from quorate.daemon.schedules import Progress, as_datetime
 from quorate.member.timetables import Cron
@@ -157,25 +157,3 @@ def test_golden_progress_resumes_with_its_unfinished_tick(start):
     member.cron("0 9 * * 1-5", "Europe/Berlin", name="job")(ticks.append)
 
     assert until(lambda: ticks)[0].at.isoformat() == "2026-12-29T09:00:00+01:00"
-
-
-@pytest.mark.parametrize(
-    ("now_ms", "runs", "has_failed"),
-    [(HOUR_MS, 3, False), (2 * HOUR_MS - 1500, 2, True)],
-    ids=["the deploy ends", "the next tick is near"],
-)
-def test_tick_that_needs_a_deploy_to_finish_is_retried(start, monkeypatch, now_ms, runs, has_failed):
-    (member,), ticks = start(1), []
-    monkeypatch.setattr("actors.runtime.timers.SystemWall.wall_ms", lambda _: now_ms)
-    pause = member._jobs.pause
-    monkeypatch.setattr(member._jobs, "pause", lambda lead, _: pause(lead, 0.01))
-    member.put(KEY, Progress("every 3600 s", HOUR_MS).encode(), T)
-
-    @member.every(3600)
-    def job(tick):
-        ticks.append(tick)
-        if ticks.count(tick) < 3:  # in this tenure
-            raise NeedsVersion("report", 2, 1)
-
-    until(lambda: Progress.decode(member.get(KEY, T)).last_ms == HOUR_MS)
-    assert (ticks.count(ticks[-1]), Progress.decode(member.get(KEY, T)).has_failed) == (runs, has_failed)
