@@ -6,6 +6,7 @@ import os
 import pickle
 import random
 import re
+import string
 import tomllib
 
 import pytest
@@ -342,6 +343,9 @@ def test_symlink_swap_of_a_kubernetes_volume_is_detected(tmp_path):
     [
         ("/run/secrets/quorate_cluster_secret", "path"),
         ("/run/secrets/quorateclustersecretkey", "path"),
+        ("/Users/JohnDoe/MyApp/QuorateSecret.txt", "path"),
+        ("../MyApp/ProdEU1/QuorateClusterSecret.v2", "path"),
+        ("/tmp/tmp.X8aK2mQ9zB/quorate/secret", "path"),
         (r"C:\ProgramData\Quorate\cluster.secret", "path"),
         ("${QUORATE_CLUSTER_SHARED_SECRET}", "variable"),
         ("$QUORATE_CLUSTER_SHARED_SECRET_V2", "variable"),
@@ -366,6 +370,13 @@ def test_random_secret_is_no_mistake_even_if_it_begins_with_a_slash():
         data = b"\xfc" + rng.randbytes(size)
         texts = [OLD, data.hex(), base64.b64encode(data).decode(), base64.urlsafe_b64encode(data).decode()]
         assert not any(secret.mistake for secret in Secrets(texts))
+
+
+def test_random_secret_in_the_crypt_alphabet_is_no_path():
+    rng = random.Random(1)
+    for length in [32, 43, 64] * 100:
+        (secret,) = Secrets("".join(rng.choices("./" + string.ascii_letters + string.digits, k=length)))
+        assert not secret.mistake
 
 
 def test_readable_file_is_accepted_only_where_the_service_manager_provides_it(tmp_path, monkeypatch):

@@ -39,6 +39,9 @@ _COMMON = re.compile("passw[o0]rd|change.?me|qwertyui|12345678|abcdefgh", re.IGN
 _REPEATED = re.compile(r"(.{10}).*\1")
 _WORDS = re.compile(r"(?:(?:[A-Z]?[a-z]+|[A-Z]+)[-_.]){2,}[A-Za-z]*[0-9]{0,4}\W?")
 _BASE64 = re.compile(r"(?:base64:)?(?:(?=(?:[^A-Z]*[A-Z]){3})[A-Za-z0-9+/]+|[A-Za-z0-9+/]+==?)")  # paths lack capitals
+_CRYPT = re.compile(r"(?!\.*/?[A-Z]?[a-z]{3,}/[a-z]{2})(?=(?:[^A-Z]*[A-Z]){3})[A-Za-z0-9./]+")  # but not /tmp/tmp.X8aK
+# A change of case, or between letters and digits: at every second character of a random string, and rare in words.
+_SWITCH = re.compile(r"[a-z](?=[A-Z0-9])|[0-9](?=[A-Za-z])|[A-Z](?=[0-9]|[A-Z][a-z])")
 _MISTAKES = {
     "is in quotes": r"""(\\?["'`]).*\1|["'][\w+/=-]+|[\w+/=-]+["']""",  # a comma splits a quoted list
     "looks like a placeholder": r"<.*>|\[.*\]|(?i:.*(replace.?(me|with|this)|placeholder|your.*secret).*)",
@@ -214,7 +217,7 @@ def _parse(text: object, source: str) -> list[Secret]:
 
 
 def _mistake(text: str) -> str:
-    if _BASE64.fullmatch(text):
+    if _BASE64.fullmatch(text) or (_CRYPT.fullmatch(text) and len(_SWITCH.findall(text)) >= len(text) / 5):
         return ""
     return next((mistake for mistake, form in _MISTAKES.items() if re.fullmatch(form, text)), "")
 
