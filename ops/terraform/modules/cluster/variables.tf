@@ -88,9 +88,9 @@ variable "clients" {
   validation {
     condition = alltrue([
       for client in values(var.clients) :
-      length(client.roles) > 0 && length(setsubtract(client.roles, ["client", "admin"])) == 0
+      length(client.roles) > 0 && length(setsubtract(client.roles, ["reader", "client", "admin"])) == 0
     ])
-    error_message = "The roles of clients are client and admin."
+    error_message = "The roles of clients are reader, client and admin."
   }
 }
 

@@ -43,7 +43,7 @@ HOME = Path("/var/lib/quorate")
 DATA, SECRET_KEY, ALLOWED = HOME / "data", HOME / "secret-key", HOME / "allowed"
 CLIENT, FOUNDING = HOME / "client.env", HOME / "founding.env"
 MEMBER_ROLES = "peer,client,admin"  # who has the key of a member can change everything anyway
-CLIENT_ROLES = {"client", "admin"}
+CLIENT_ROLES = {"reader", "client", "admin"}
 PAUSE_S = 5.0
 QUORUM_TIMEOUT_S = 60.0  # outlasts an election; quorate-backup.service limits the whole backup
 LATEST = "latest.backup"  # at the root of the bucket, where nothing expires
@@ -116,7 +116,7 @@ def renew_keys(settings: Settings) -> set[str]:
         roles, _, key = (f"{MEMBER_ROLES} {value}" if kind == "members" else value).partition(" ")
         key = key.replace("_", "{")  # SSM rejects "{{", so Terraform stores it as "__"
         if not is_key(key) or key in grants or (kind != "members" and not CLIENT_ROLES.issuperset(roles.split(","))):
-            say(f"{settings.parameters}/{path} is ignored: it must have roles, client or admin, and a key of its own")
+            say(f"{settings.parameters}/{path} is ignored: it needs a role (reader, client, admin) and its own key")
             continue
         grants[key] = f"{name} {roles} {key}\n"
         if kind == "members":
