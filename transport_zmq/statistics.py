@@ -10,7 +10,6 @@ from actors.log import logger
 
 from .refusal import REMEDIES
 
-LOG_EVERY_S = 10.0  # unused here (see `EVERY_S`); kept for code that imports it
 MAX_ERRORS = 50  # error classes that are counted separately
 OTHER = "other"
 
@@ -99,20 +98,20 @@ class RefusalLog:
         """Log a refusal, or count it for a later line."""
         now_s = time.monotonic()
         key = (reason, source.rpartition(":")[0] or source)  # ignore the port, which changes with each connection
-        told = self._records.get(key)
-        if told is None or now_s - told.last_s >= AGAIN_S[0]:  # after a pause, start over
+        record = self._records.get(key)
+        if record is None or now_s - record.last_s >= AGAIN_S[0]:  # after a pause, start over
             if len(self._records) >= MAX_SENDERS:
                 del self._records[next(iter(self._records))]
-            told = self._records[key] = _SenderRecord(now_s)
-        told.last_s = now_s
-        told.count += 1
-        if now_s < max(told.due_s, self._due_s.get(reason, 0.0)):
+            record = self._records[key] = _SenderRecord(now_s)
+        record.last_s = now_s
+        record.count += 1
+        if now_s < max(record.due_s, self._due_s.get(reason, 0.0)):
             return
         self._due_s[reason] = now_s + EVERY_S
-        told.due_s = now_s + AGAIN_S[min(told.lines, len(AGAIN_S) - 1)]
-        more = f", {told.count:,} times since the last line" if told.lines else ""
-        told.lines += 1
-        told.count = 0
+        record.due_s = now_s + AGAIN_S[min(record.lines, len(AGAIN_S) - 1)]
+        more = f", {record.count:,} times since the last line" if record.lines else ""
+        record.lines += 1
+        record.count = 0
         what = f"{reason} ({detail})" if detail else reason
         remedy = f"; {REMEDIES[reason]}" if reason in REMEDIES else ""
         logger.warning("refused data from {}: {}{}{}", source, what, more, remedy)
