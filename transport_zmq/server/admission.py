@@ -10,6 +10,7 @@ from actors.supervision.node import NodeActor
 from raft.machines.session_commands import OPEN
 from raft.machines.session_table import CROWDED, Reply
 from transport_zmq.errors import PortOverloaded
+from transport_zmq.pool import Pool
 from transport_zmq.refusal import TOO_MANY_REQUESTS
 from transport_zmq.statistics import Statistics
 from transport_zmq.wire.limits import ClientLimits
@@ -18,25 +19,6 @@ from .client_session import Caller, Pending
 
 RECOUNT_S = 1.0
 OPENING_S = 5.0  # how long a session counts before it appears in the table
-
-
-class Pool:
-    """A limit for all clients together. Credentials that hold at most a sixteenth may exceed it by a quarter."""
-
-    def __init__(self, limit: int) -> None:
-        self.total = 0
-        self._limit = limit
-        self._held: dict[str, int] = {}
-
-    def has_room(self, credential: str, amount: int) -> bool:
-        is_modest = self._held.get(credential, 0) + amount <= self._limit // 16
-        return self.total + amount <= self._limit + (self._limit // 4 if is_modest else 0)
-
-    def add(self, credential: str, amount: int) -> None:
-        """Take from the pool or, with a negative amount, give back."""
-        self.total += amount
-        if held := self._held.pop(credential, 0) + amount:
-            self._held[credential] = held
 
 
 class SessionShares:

@@ -12,11 +12,11 @@ from actors.supervision.node import NodeActor
 from raft.driver.blocking_queries import StopWaiting, WaitFor
 from raft.machines.protocols import StateMachine
 from transport_zmq.errors import PortOverloaded
+from transport_zmq.pool import Pool
 from transport_zmq.refusal import TOO_MANY_REQUESTS
 from transport_zmq.statistics import Statistics
 from transport_zmq.wire.limits import ClientLimits
 
-from .admission import Pool
 from .client_session import Caller, Pending
 
 
