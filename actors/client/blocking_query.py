@@ -153,7 +153,8 @@ class Waiter:
         if not await self._loop.wait(self._replied, None if deadline is None else deadline.left_s):
             return None, None
         self._wait = None
-        return self._reply
+        reply, self._reply = self._reply, (None, None)  # it may be large, and the next query may be long in coming
+        return reply
 
     async def _begin(self, member: str, query: Any) -> None:
         if self._for_store:
