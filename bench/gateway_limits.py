@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import argparse
 import json
-import resource
+import os
+import signal
 import socket
 import subprocess
 import sys
@@ -16,7 +17,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from http.client import HTTPException, HTTPResponse
 from pathlib import Path
 from random import Random
@@ -25,12 +26,15 @@ from typing import NamedTuple
 from quorate import Machine, query
 from quorate.daemon.process import raise_open_file_limit
 from quorate.gateway.limits import Limits
+from transport_zmq.security.secret import Secrets, generate
+from transport_zmq.security.tokens import Token
 
 MIB = 1024 * 1024
-CAP_BYTES = 512 * MIB  # the Helm chart's limit
+CAP_MIB = 512  # the Helm chart's limit
 MAX_PEAK_MIB = 300
 MAX_WAIT_S = 1.0
 TIMEOUT_S = 120
+CROWD = 300  # with this crowd, bursts reach the limits on connections, streams and tokens
 LIMITS = Limits()
 
 
@@ -57,22 +61,31 @@ def request(line: str, body: bytes = b"", headers: str = "") -> bytes:
     return head.encode() + body
 
 
-def bursts(random: Random, crowd: int) -> list[list[bytes]]:
-    """Return one burst of requests for each limit, in random order."""
+def bursts(random: Random, crowd: int, secrets: Secrets) -> list[list[bytes]]:
+    """Return one burst of requests for each limit, in random order. Each request has a token."""
 
     def near(limit: int) -> int:
         return limit - random.choice((0, 1, random.randrange(limit // 20)))
+
+    def many(limit: int) -> int:
+        return near(limit) * crowd // CROWD
+
+    def signed(data: bytes, caller: int = 0, secrets: Secrets = secrets) -> bytes:
+        token = Token.create(secrets, f"caller{caller}", "client").encode()
+        return data.replace(b"\r\n", f"\r\nAuthorization: Bearer {token}\r\n".encode(), 1)
 
     def post(path: str, body: object) -> bytes:
         return request(f"POST /v1/{path}", json.dumps(body, ensure_ascii=False).encode())
 
     put = request("PUT /v1/kv/large", bytes(near(MIB)))  # as JSON, each byte becomes six
     depth, size, values = near(LIMITS.json_depth), near(LIMITS.body_bytes - 100), near(LIMITS.json_values - 2)
+    get, listing = request("GET /v1/kv/large"), request("GET /v1/kv?prefix=large")
+    long_head = request("GET /v1/health", headers=f"A: {'b' * near(LIMITS.head_bytes - 300)}\r\n")
     cheap = [
-        request("GET /v1/kv/large"),
-        request("GET /v1/kv?prefix=large"),
-        request("GET /v1/health", headers="A: b\r\n" * near(LIMITS.headers - 2)),
-        request("GET /v1/health", headers=f"A: {'b' * near(LIMITS.head_bytes - 100)}\r\n"),
+        get,
+        listing,
+        request("GET /v1/health", headers="A: b\r\n" * near(LIMITS.headers - 3)),
+        long_head,
         request("POST /v1/txn", b"[" * depth + b"]" * depth),
     ]
     costly = [
@@ -87,15 +100,28 @@ def bursts(random: Random, crowd: int) -> list[list[bytes]]:
         post("call/count", {"ids": dict.fromkeys(range(values), "ab")}),
         post("call/count", {"ids": [], "blob": "AAAA" * (size // 4)}),
     ]
-    watches = [request("GET /v1/watch/large?previous=true&duration=3")] * min(crowd, LIMITS.streams)
-    found = [[each] * crowd for each in cheap] + [[each] * max(1, crowd // 30) for each in costly] + [[*watches, put]]
+    watch = request("GET /v1/watch/large?previous=true&duration=6")
+    small_put = request("PUT /v1/kv/small", bytes(near(LIMITS.small_body_bytes)))
+    unfinished = [signed(long_head)[:-2]] * many(LIMITS.new_connections)
+    callers = range(many(LIMITS.clients - 2))  # the gateway has a client of its own, and the put needs one
+    foreign = Secrets(generate())
+    found = [
+        *([signed(each)] * crowd for each in cheap),
+        *([signed(each)] * max(1, crowd // 30) for each in costly),
+        *([signed(each)] * many(LIMITS.connections) + unfinished for each in (small_put, long_head)),
+        [signed(watch)] * many(LIMITS.streams) + [signed(put)],
+        [signed(watch, caller) for caller in callers] + [signed(put)],
+        *([signed(each, caller) for caller in callers] for each in (get, listing)),
+        [signed(small_put, each % LIMITS.new_tokens, foreign) for each in range(many(LIMITS.new_connections))],
+    ]
     random.shuffle(found)
-    return [[put], *found]
+    return [[signed(put)], *found]
 
 
 def _dial(port: int, data: bytes) -> socket.socket:
     connection = socket.create_connection(("127.0.0.1", port), TIMEOUT_S)
-    connection.sendall(data)
+    with suppress(ConnectionError):  # `_read` reports it
+        connection.sendall(data)
     return connection
 
 
@@ -119,12 +145,26 @@ def _health(port: int) -> int:
         return 0
 
 
-def _send_all(port: int, random: Random, rounds: int, crowd: int) -> Counter[int]:
+def _send(port: int, burst: list[bytes], random: Random, stack: ExitStack) -> dict[socket.socket, float | None]:
+    """Send a burst, and return the connection of each complete request with the pause of its reader."""
+    pauses: dict[socket.socket, float | None] = {}
+    for number, data in enumerate(burst, 1):
+        if number == len(burst) and burst[0].startswith(b"GET /v1/watch"):  # the change waits for all streams
+            for connection in pauses:
+                with suppress(ConnectionError):
+                    connection.recv(1, socket.MSG_PEEK)
+        connection = stack.enter_context(_dial(port, data))
+        if b"\r\n\r\n" in data:
+            pauses[connection] = random.choice((0, 0.01, None))
+    return pauses
+
+
+def _send_all(port: int, random: Random, rounds: int, crowd: int, secrets: Secrets) -> Counter[int]:
     statuses: Counter[int] = Counter()
     for _ in range(rounds):
         with ExitStack() as absent, ThreadPoolExecutor(32) as readers:
-            for burst in bursts(random, crowd):
-                pauses = {absent.enter_context(_dial(port, data)): random.choice((0, 0.01, None)) for data in burst}
+            for burst in bursts(random, crowd, secrets):
+                pauses = _send(port, burst, random, absent)
                 statuses.update(readers.map(_read, pauses, pauses.values()))
                 for connection, pause_s in pauses.items():
                     if pause_s is not None:
@@ -134,24 +174,30 @@ def _send_all(port: int, random: Random, rounds: int, crowd: int) -> Counter[int
     return statuses
 
 
-def measure(port: int, pid: int, seed: int, rounds: int, crowd: int) -> Outcome:
-    """Cap the memory of a gateway to a `Catalog`, and load it while timing small requests."""
-    resource.prlimit(pid, resource.RLIMIT_DATA, (CAP_BYTES, CAP_BYTES))
+def _peak_mib(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/status").read_text(encoding="utf-8").split("VmHWM:")[1].split()[0]) // 1024
+
+
+def measure(port: int, pid: int, secrets: Secrets, seed: int, rounds: int, crowd: int) -> Outcome:
+    """Cap the memory of a gateway to a `Catalog`, and load it while timing small requests without a token."""
+    raise_open_file_limit()
     small: Counter[int] = Counter()
     slowest_s = 0.0
     with ThreadPoolExecutor(1) as thread:
-        load = thread.submit(_send_all, port, Random(seed), rounds, crowd)
+        load = thread.submit(_send_all, port, Random(seed), rounds, crowd, secrets)
         while not load.done():
             time.sleep(0.05)
             started_s = time.monotonic()
             small[_health(port)] += 1
             slowest_s = max(slowest_s, time.monotonic() - started_s)
-    peak_kib = int(Path(f"/proc/{pid}/status").read_text(encoding="utf-8").split("VmHWM:")[1].split()[0])
-    return Outcome(peak_kib // 1024, slowest_s, load.result(), small)
+            if _peak_mib(pid) > CAP_MIB:  # as a cgroup would; a resource limit also counts the threads' unused stacks
+                os.kill(pid, signal.SIGKILL)
+                raise MemoryError(f"the gateway took more than {CAP_MIB} MiB")
+    return Outcome(_peak_mib(pid), slowest_s, load.result(), small)
 
 
 @contextmanager
-def _gateway() -> Iterator[tuple[int, int]]:
+def _gateway(secret: str) -> Iterator[tuple[int, int]]:
     with ExitStack() as stack:
         ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]
     web, peer, endpoint = (f"127.0.0.1:{port}" for port in ports)
@@ -161,7 +207,8 @@ def _gateway() -> Iterator[tuple[int, int]]:
             [*serve.split(), "--data-dir", folder, "--machine", "bench.gateway_limits:Catalog"],
             ["gateway", "--listen", web, "--endpoints", endpoint],
         ):
-            process = stack.enter_context(subprocess.Popen([sys.executable, "-m", "quorate", *arguments]))
+            command = [sys.executable, "-m", "quorate", *arguments]
+            process = stack.enter_context(subprocess.Popen(command, env={**os.environ, "QUORATE_SECRET": secret}))
             stack.callback(process.kill)
         while process.poll() is None and _health(ports[0]) != 200:
             time.sleep(0.2)
@@ -173,11 +220,11 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--rounds", type=int, default=1)
-    parser.add_argument("--crowd", type=int, default=300, help="requests in a burst; a thirtieth if they are costly")
+    parser.add_argument("--crowd", type=int, default=CROWD, help="requests in a burst; a thirtieth if they are costly")
     options = parser.parse_args()
-    raise_open_file_limit()
-    with _gateway() as (port, pid):
-        outcome = measure(port, pid, options.seed, options.rounds, options.crowd)
+    secret = generate()
+    with _gateway(secret) as (port, pid):
+        outcome = measure(port, pid, Secrets(secret), options.seed, options.rounds, options.crowd)
     print(f"statuses: {dict(outcome.statuses)}; of small requests: {dict(outcome.small_statuses)}")
     print(f"peak memory: {outcome.peak_mib} MiB (target: under {MAX_PEAK_MIB})")
     print(f"slowest small request: {outcome.slowest_s:.2f} s (target: under {MAX_WAIT_S:g})")

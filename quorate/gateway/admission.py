@@ -15,10 +15,11 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from actors.log import logger
 from quorate.daemon.host_names import HostNames, name_in
 from raft.errors import NoEffect
+from transport_zmq.pool import Pool
 
 from .clients import ClientPool
 from .limits import Limits
-from .pools import PIECE_BYTES, Memory, Pool
+from .pools import PIECE_BYTES, RESERVE, Memory
 from .problems import Problem, overloaded
 
 ADMIT = "admit"
@@ -52,8 +53,8 @@ class Admission:
         self._limits = limits
         self._requires_token = requires_token
         self._store_limits = replace(limits, json_values=limits.store_json_values)
-        self._streams = Pool(limits.streams)
-        self._memory = Memory(limits.all_body_bytes)
+        self._streams = Pool(limits.streams, RESERVE)
+        self._memory = Memory(limits.all_body_bytes, limits.resident_bytes)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         headers = dict(scope["headers"])
@@ -163,7 +164,9 @@ class Admission:
         return counting
 
     def _full(self) -> Problem:
-        return overloaded(f"the gateway holds {self._limits.all_body_bytes:,} bytes of bodies already; try again")
+        return overloaded(
+            f"the gateway holds {self._memory.total:,} bytes of bodies, and is short of memory; try again"
+        )
 
     def _check_json(self, body: bytes, limits: Limits) -> None:
         if b"\0" in body[:4]:  # Python would parse UTF-16 and UTF-32, in which the limits cannot be checked

@@ -20,10 +20,11 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResp
 from uvicorn.server import ServerState
 
 from actors.log import logger
+from transport_zmq.pool import Pool
 
 from .admission import ABORT, ADMIT
 from .limits import Limits
-from .pools import PIECE_BYTES, Pool
+from .pools import PIECE_BYTES, RESERVE
 from .problems import Problem
 
 LINGER_S = 2.0  # time for a client to read a rejection: closing with unread input would reset the connection
@@ -51,7 +52,7 @@ class Listener:
         self.tls = tls
         self._new: dict[Connection, None] = {}  # oldest first
         self._admitted: dict[Connection, bytes | None] = {}  # with the token of its first request
-        self._places = Pool(limits.connections)
+        self._slots = Pool(limits.connections, RESERVE)
 
     async def accept(self, listening: socket.socket) -> NoReturn:
         """Accept connections until cancelled."""
@@ -72,7 +73,7 @@ class Listener:
             connection.open(accepted, self.tls)
 
     async def _next(self, listening: socket.socket) -> tuple[socket.socket, object]:
-        """While there is room, accept at once: at one connection per turn of a busy loop, a burst delays all others."""
+        """While there is room, accept at once: at one connection per loop iteration, a burst delays all others."""
         if len(self._new) < self.limits.new_connections // 2:
             with suppress(BlockingIOError):
                 return listening.accept()
@@ -81,18 +82,18 @@ class Listener:
     def admit(self, connection: Connection, token: bytes | None) -> bool:
         """Record that a connection has carried an authenticated request; return False if there is no room for it."""
         if connection in self._new:
-            if not self._places.has_room(token, 1):
+            if not self._slots.has_room(token, 1):
                 return False
             del self._new[connection]
             self._admitted[connection] = token
-            self._places.add(token, 1)
+            self._slots.add(token, 1)
         return True
 
     def forget(self, connection: Connection) -> None:
         """Stop counting a connection."""
         self._new.pop(connection, None)
         if connection in self._admitted:
-            self._places.add(self._admitted.pop(connection), -1)
+            self._slots.add(self._admitted.pop(connection), -1)
 
     def expire(self) -> None:
         """End the overdue connections. Call this every `SWEEP_S`, which is cheaper than timers for each request."""
@@ -194,6 +195,8 @@ class Connection(HttpToolsProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._listener.forget(self)
         super().connection_lost(exc)
+        self.app_state = {}
+        self._forget_request()
 
     def pause_writing(self) -> None:
         self._read_due_s = self._listener.now_s + self._limits.unread_s
@@ -256,13 +259,14 @@ class Connection(HttpToolsProtocol):
         self.cycle.keep_alive &= self._keep_alive
         super().on_message_complete()
         if self.cycle.response_complete:
-            self.on_response_complete()
             if not self.cycle.keep_alive:
                 self.transport.close()
+            self.on_response_complete()
 
     def on_response_complete(self) -> None:
         if not self._is_receiving or self._is_deaf:
             self._due_s = self._listener.now_s + self._limits.idle_s
+            self._forget_request()
         if not self.transport.is_closing():
             self.flow.resume_reading()
 
@@ -275,6 +279,11 @@ class Connection(HttpToolsProtocol):
     @property
     def _is_answering(self) -> bool:
         return self._has_cycle and not self.cycle.response_complete
+
+    def _forget_request(self) -> None:
+        """Free the last request, which uvicorn keeps in a reference cycle with its connection."""
+        self.cycle = self.scope = None  # type: ignore[assignment]
+        self.url, self.headers = b"", []
 
     def _decline_upgrade(self, rest: bytes) -> None:
         """Parse the request again without its `Upgrade` header.

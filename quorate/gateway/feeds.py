@@ -1,42 +1,56 @@
 """Lets streams share their work: one query for all who wait for the same changes, and one encoding of its answer.
 
-Only the streams of one client share a query, so the members still judge each token.
+Only the streams of one client share a query, so the members still judge each token. Each client thus gets its own copy
+of a change, so only a few clients at a time ask for the same ones.
 """
 
 from __future__ import annotations
 
 import asyncio
 import json
+from contextlib import suppress
 from typing import Any
 from weakref import WeakValueDictionary
 
 from actors.client.blocking_query import Waiter
 from actors.client.deadline import Deadline
+from actors.errors import Unavailable
+from quorate.client.async_client import AsyncClient
 from quorate.client.store.as_json import as_change
 from quorate.client.store.watches import Event
 from raft.machines import kv_history
 from raft.machines.kv import COMPACTED, INVALID, Result
+
+MAX_COPIES = 8  # of one change, in flight to different clients
+CHECK_S = 1.0  # how often a client that waits for the others checks that its token is still accepted
+
+_Query = asyncio.Task[Result | None]
 
 
 class _Encoded(bytearray):
     """Server-sent events. Unlike `bytes`, this can be referenced weakly."""
 
 
-class _Queries(dict[int, asyncio.Task[Result | None]]):
-    """The pending queries for one key or prefix, by their first revision."""
+class _Queries(dict[int, _Query]):
+    """One client's pending queries for one key or prefix, by their first revision."""
+
+
+class _Starts(dict[_Query, int]):
+    """The first revisions of all clients' pending queries for one key or prefix, oldest query first."""
 
 
 _encoded: WeakValueDictionary[object, _Encoded] = WeakValueDictionary()
 _queries: WeakValueDictionary[object, _Queries] = WeakValueDictionary()
+_starts: WeakValueDictionary[object, _Starts] = WeakValueDictionary()
 
 
 class Feed:
     """Stands in for the `Waiter` of a watch, which then returns one event per answer, whose value is ready to send."""
 
-    def __init__(self, client: object, waiter: Waiter) -> None:
+    def __init__(self, client: AsyncClient, waiter: Waiter) -> None:
         self._client = client
         self._waiter = waiter
-        self._joined: tuple[int, asyncio.Task[Result | None]] | None = None
+        self._joined: tuple[int, _Query] | None = None
         self.close = waiter.close  # ends this feed's query with None, so that those who share it ask again
 
     @property
@@ -58,16 +72,27 @@ class Feed:
                 return result
         return None
 
-    def _join(self, query: bytes, key: bytes, flags: int, revision: int) -> tuple[int, asyncio.Task[Result | None]]:
+    def _join(self, query: bytes, key: bytes, flags: int, revision: int) -> tuple[int, _Query]:
         pending = _queries.setdefault((self._client, key, flags), _Queries())
         start = max((each for each in pending if each <= revision), default=revision)
         if start not in pending:
-            pending[start] = asyncio.create_task(self._ask(query, bool(flags & kv_history.PREVIOUS)))
+            starts = _starts.setdefault((asyncio.get_running_loop(), key, flags), _Starts())
+            ahead = [other for other, first in starts.items() if first <= start]
+            pending[start] = asyncio.create_task(self._ask(query, bool(flags & kv_history.PREVIOUS), ahead))
+            starts[pending[start]] = start
+            pending[start].add_done_callback(starts.pop)
             # Retrieve the exception, which asyncio would log if every stream has ended meanwhile.
             pending[start].add_done_callback(lambda task: pending.pop(start).cancelled() or task.exception())
         return start, pending[start]
 
-    async def _ask(self, query: bytes, previous: bool) -> Result | None:
+    async def _ask(self, query: bytes, previous: bool, ahead: list[_Query]) -> Result | None:
+        """Ask once few queries are `ahead`. They start no later, so whatever would answer this one also ends them."""
+        while len(ahead) >= MAX_COPIES and not self.closed:
+            await asyncio.wait([ahead[-MAX_COPIES]], timeout=CHECK_S)
+            ahead = [other for other in ahead if not other.done()]
+            with suppress(Unavailable):
+                await self._client._core.links.about(Deadline(CHECK_S))
+        del ahead  # it would keep their answers
         result: Result | None = await self._waiter.answer(query, None)
         if result is None or result.outcome in (COMPACTED, INVALID) or not result.value[1]:
             return result

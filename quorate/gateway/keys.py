@@ -16,7 +16,7 @@ from raft.machines.kv_transactions import MAX_NUMBER
 
 from .callers import Caller, caller
 from .models import LeaseId, Ttl
-from .pools import Turn
+from .pools import read_permit
 from .problems import Problem, documented, invalid
 from .routing import KeyInPath, StrictRoute, Timeout, path_bytes, timeout_of
 
@@ -130,7 +130,7 @@ async def get_key(
     client, timeout = await caller(request), await timeout_of(request)  # much faster than as dependencies
     required, excluded = _tags("If-Match", if_match), _tags("If-None-Match", if_none_match)
     end = name + b"\0" if len(name) < MAX_KEY_BYTES else after_prefix(name)
-    async with Turn(client, READS, timeout) as left_s:
+    async with read_permit(client, READS, timeout) as left_s:
         page = await client.range(name, end, limit=1, timeout=left_s)  # unlike `get`, this returns the revision
     if not page.items:
         raise _not_found()

@@ -23,6 +23,7 @@ class Limits:
         body_bytes: the size of one body; the same as a cluster's largest command.
         all_body_bytes: the size of the bodies of all requests in flight, and of all unread responses.
         small_body_bytes: bodies up to this size are exempt from that limit, so that uploads cannot crowd them out.
+        resident_bytes: the size of the process beyond which that limit shrinks. Parsing one body may add 130 MiB.
         store_json_values: replaces `json_values` except in calls. Each value may become a validation error.
         connections: the connections that have carried an authenticated request.
         new_connections: the room for other connections, besides what `connections` leaves unused.
@@ -40,6 +41,7 @@ class Limits:
     body_bytes: int = 8 * 1024 * 1024
     all_body_bytes: int = 64 * 1024 * 1024
     small_body_bytes: int = 16 * 1024
+    resident_bytes: int = 160 * 1024 * 1024
     json_depth: int = 128
     json_values: int = 500_000
     store_json_values: int = 5000

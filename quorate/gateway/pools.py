@@ -1,49 +1,49 @@
-"""What callers share: places, memory, and turns to read. A caller is a token, or None for all who send none."""
+"""What callers share: memory, and permits to read. A caller is a token, or None for all who send none."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+import math
+import mmap
+from collections.abc import AsyncIterator, Callable, Hashable
+from contextlib import ExitStack, asynccontextmanager, nullcontext
+from pathlib import Path
 from weakref import WeakValueDictionary
 
 from starlette.types import Message, Send
 
 from actors.client.deadline import Deadline
+from transport_zmq.pool import Pool
 
 from .problems import overloaded
 
 PIECE_BYTES = 64 * 1024  # a larger response is written in pieces, so that no connection buffers a copy of it
-_TURN_BYTES = 4 * PIECE_BYTES
+RESERVE = 1 / 8  # of each pool
 
-_turns: WeakValueDictionary[tuple[object, int], asyncio.Semaphore] = WeakValueDictionary()
+# One iteration of the event loop writes this much of this many large responses, so that other requests barely wait.
+_BURST_BYTES = 4 * PIECE_BYTES
+_WRITERS = 16
 
-
-class Pool:
-    """Counts what each caller holds. Beyond the limit, an eighth more is kept for callers who hold little."""
-
-    def __init__(self, limit: int) -> None:
-        self._limit = limit
-        self._total = 0
-        self._held: dict[bytes | None, int] = {}
-
-    def has_room(self, token: bytes | None, amount: int) -> bool:
-        """Return whether a caller may take this much more."""
-        excess = self._total + amount - self._limit
-        return excess <= 0 or (excess <= self._limit // 8 and self._held.get(token, 0) + amount <= self._limit // 16)
-
-    def add(self, token: bytes | None, amount: int) -> None:
-        """Count an amount, which is negative when the caller gives it back."""
-        self._total += amount
-        if held := self._held.pop(token, 0) + amount:
-            self._held[token] = held
+_permits: WeakValueDictionary[tuple[object, int], asyncio.Semaphore] = WeakValueDictionary()
 
 
 class Memory(Pool):
-    """The bytes of request bodies and unread responses. A body that several streams send counts once."""
+    """The bytes of request bodies and unread responses. A body that several streams send counts once.
 
-    def __init__(self, limit: int) -> None:
-        super().__init__(limit)
+    Args:
+        resident_bytes: connections, streams and clients take memory too. While the process is larger than this, callers
+            who hold much get only the first quarter of the limit.
+    """
+
+    def __init__(self, limit: int, resident_bytes: float = math.inf) -> None:
+        super().__init__(limit, RESERVE)
+        self._resident_bytes = resident_bytes
+        self._writers = asyncio.Semaphore(_WRITERS)
         self._unread: dict[int, tuple[bytes | None, int, set[Callable[[], None]]]] = {}  # by `id`, oldest first
+
+    def has_room(self, caller: Hashable, amount: int) -> bool:
+        is_little = self.total + amount <= self._limit // 4 or self._is_modest(caller, amount)
+        return super().has_room(caller, amount) and (is_little or process_bytes() <= self._resident_bytes)
 
     async def send(self, token: bytes | None, message: Message, send: Send, abort: Callable[[], None]) -> None:
         """Send a body that cannot be refused. To make room, cut off the oldest of the caller who holds the most."""
@@ -55,14 +55,18 @@ class Memory(Pool):
             self.add(token, len(body))
         _, _, readers = self._unread[id(body)]
         readers.add(abort)
+        is_stream = message.get("more_body", False)
+        piece = PIECE_BYTES // 2 if is_stream else PIECE_BYTES  # a thousand streams may each buffer one
         try:
-            for at in range(0, len(body), PIECE_BYTES):
+            for at in range(0, len(body), piece):
+                if at % _BURST_BYTES == 0:
+                    async with self._writers:
+                        await asyncio.sleep(0)  # `send` never waits for a fast reader
+                await send({**message, "body": b"", "more_body": True})  # waits for a slow one, without holding a piece
                 if abort not in readers:
                     break
-                has_more = at + PIECE_BYTES < len(body) or message.get("more_body", False)
-                await send({**message, "body": bytes(body[at : at + PIECE_BYTES]), "more_body": has_more})
-                if has_more and at % _TURN_BYTES == 0:
-                    await asyncio.sleep(0)  # `send` never waits for a fast reader
+                has_more = at + piece < len(body) or is_stream
+                await send({**message, "body": bytes(body[at : at + piece]), "more_body": has_more})
         finally:
             if abort in readers:
                 readers.remove(abort)
@@ -76,21 +80,31 @@ class Memory(Pool):
             readers.pop()()
 
 
-class Turn:
-    """Limits a client's reads of one kind to `count` at a time, as an answer's size is unknown until it arrives."""
+def process_bytes() -> int:
+    """Return the resident size of this process, or 0 if it is unknown."""
+    try:
+        return int(Path("/proc/self/statm").read_bytes().split()[1]) * mmap.PAGESIZE
+    except OSError:  # not Linux
+        return 0
 
-    def __init__(self, client: object, count: int, timeout: float) -> None:
-        self._turns = _turns.get((client, count)) or _turns.setdefault((client, count), asyncio.Semaphore(count))
-        self._timeout = timeout
 
-    async def __aenter__(self) -> float:
-        """Wait for the turn, and return what is left of the timeout."""
-        deadline = Deadline(self._timeout) if self._turns.locked() else None
-        try:
-            await asyncio.wait_for(self._turns.acquire(), None if deadline is None else self._timeout)
-        except TimeoutError:
-            raise overloaded("too many of this caller's reads are waiting for the cluster; try again") from None
-        return self._timeout if deadline is None else deadline.left_s
+@asynccontextmanager
+async def read_permit(client: object, count: int, timeout: float) -> AsyncIterator[float]:
+    """Limit the reads of one kind, as an answer's size is unknown until it arrives. Yields the rest of the timeout.
 
-    async def __aexit__(self, *_: object) -> None:
-        self._turns.release()
+    Args:
+        count: how many the client may have in flight. All clients together may have half as many again.
+    """
+    deadline = None
+    with ExitStack() as held:
+        for key in (client, count), (asyncio.get_running_loop(), count * 3 // 2):
+            permits = _permits.get(key) or _permits.setdefault(key, asyncio.Semaphore(key[1]))
+            if deadline is None and permits.locked():
+                deadline = Deadline(timeout)
+            try:
+                async with nullcontext() if deadline is None else asyncio.timeout(deadline.left_s):
+                    await permits.acquire()
+            except TimeoutError:
+                raise overloaded("too many reads are waiting for the cluster; try again") from None
+            held.callback(permits.release)
+        yield timeout if deadline is None else deadline.left_s

@@ -15,7 +15,7 @@ from raft.machines.kv_ranges import MAX_LIMIT, after_prefix, delete_between
 
 from .callers import Caller
 from .models import Item, Revision
-from .pools import Turn
+from .pools import read_permit
 from .routing import StrictRoute, Timeout, query_bytes
 
 LISTINGS = 8  # in flight for one caller; as JSON, a page may have 12 MiB
@@ -53,7 +53,7 @@ async def list_keys(
 ) -> KeyPage:
     """List the keys with a prefix. Each page is a linearizable read; later pages may reflect later writes."""
     first = query_bytes(request, "prefix")
-    async with Turn(client, LISTINGS, timeout) as left_s:
+    async with read_permit(client, LISTINGS, timeout) as left_s:
         page = await client.range(max(first, bytes.fromhex(cursor)), after_prefix(first), limit=limit, timeout=left_s)
     return KeyPage(
         items=[cast(Item, as_item(item, keys_only=keys_only)) for item in page.items],

@@ -1,6 +1,6 @@
 """Runs the gateway: its port, its signals and its shutdown.
 
-A request passes through `connections`, `origins` and `admission` before it reaches a route of `app`.
+A request passes through `connections` and `admission` before it reaches a route of `app`.
 """
 
 from __future__ import annotations
@@ -37,13 +37,17 @@ from .app import create_app
 from .clients import ClientPool, Connect
 from .connections import SWEEP_S, Connection, Listener
 from .limits import FILES, Limits
+from .pools import process_bytes
 
 BACKLOG = 4096
 GRACE_S = 2.0  # how long requests in flight may take after SIGTERM
 LAST_RESPONSES_S = 1.0  # then the time to report their outcomes as unknown
 TICKS_PER_SWEEP = round(10 * SWEEP_S)  # uvicorn ticks ten times a second
+TICKS_PER_COLLECTION = 20 * TICKS_PER_SWEEP
 SWITCH_S = 0.0005  # how long the loop waits, after each system call, for a thread that translates a large body
 YOUNG_OBJECTS = 20_000  # reference counting frees nearly all that a request allocates
+
+_LIBC = ctypes.CDLL(None)
 
 
 class Certificate(NamedTuple):
@@ -112,10 +116,19 @@ def run(settings: Settings) -> None:
 
 
 def _return_freed_memory() -> None:
-    """Fix two thresholds of glibc, which otherwise raises them until freed bodies stay in the process."""
-    if mallopt := getattr(ctypes.CDLL(None), "mallopt", None):
+    """Fix three limits of glibc, which otherwise raises them until freed bodies stay in the process."""
+    if mallopt := getattr(_LIBC, "mallopt", None):
         mallopt(-3, 512 * 1024)  # M_MMAP_THRESHOLD
         mallopt(-1, 8 * 1024 * 1024)  # M_TRIM_THRESHOLD
+        mallopt(-8, 1)  # M_ARENA_MAX: each arena may keep that much, and each client has threads
+
+
+def _shrink(*, collect: bool) -> None:
+    """Return unused memory. An idle process never collects garbage, and glibc returns only the end of its heap."""
+    if collect:
+        gc.collect()
+    if trim := getattr(_LIBC, "malloc_trim", None):
+        trim(0)
 
 
 def _affordable(limits: Limits) -> Limits:
@@ -171,6 +184,8 @@ class _Server(uvicorn.Server):
         if counter % TICKS_PER_SWEEP == 0:
             self._listener.expire()
             self._clients.expire()
+            if process_bytes() > self._listener.limits.resident_bytes:
+                _shrink(collect=counter % TICKS_PER_COLLECTION == 0)
             changed = [file.poll() for file in self._certificate_files]
             if any(changed) and self._settings.certificate is not None:
                 self._reload(self._settings.certificate)

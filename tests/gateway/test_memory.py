@@ -1,31 +1,44 @@
 """The gateway's memory under load, and the room that its pools keep for other callers."""
 
 import asyncio
+from contextlib import AsyncExitStack, suppress
 from functools import partial
+from unittest.mock import AsyncMock
 
 import pytest
 
 from bench import gateway_limits
-from quorate.gateway.pools import PIECE_BYTES, Memory, Pool
+from quorate.gateway import pools
+from quorate.gateway.feeds import MAX_COPIES, Feed
+from quorate.gateway.pools import PIECE_BYTES, RESERVE, Memory, read_permit
+from quorate.gateway.problems import Problem
+from raft.machines import kv_history
 from tests.gateway.served import Gateway, one_member
+from transport_zmq.pool import Pool
+from transport_zmq.security.secret import Secrets, generate
 
 pytestmark = pytest.mark.contract("G5")
 
 
 def test_requests_at_the_limits_fit_in_memory(tmp_path):
+    secret = tmp_path / "secret"
+    secret.touch(0o600)
+    secret.write_text(generate())
     with (
-        one_member(tmp_path, "--machine", "bench.gateway_limits:Catalog") as member,
-        Gateway(tmp_path, member.client_address) as gateway,
+        one_member(tmp_path, "--machine", "bench.gateway_limits:Catalog", "--secret-file", secret) as member,
+        Gateway(tmp_path, member.client_address, "--secret-file", secret) as gateway,
     ):
-        outcome = gateway_limits.measure(gateway.port, gateway.process.pid, seed=1, rounds=1, crowd=40)
+        outcome = gateway_limits.measure(
+            gateway.port, gateway.process.pid, Secrets.load(secret), seed=1, rounds=1, crowd=40
+        )
 
     assert outcome.peak_mib < gateway_limits.MAX_PEAK_MIB
     assert set(outcome.small_statuses) == {200}
-    assert {200, 204, 422} <= set(outcome.statuses) <= {0, 200, 204, 400, 409, 413, 422, 503}
+    assert {200, 204, 401, 422} <= set(outcome.statuses) <= {0, 200, 204, 400, 401, 409, 413, 422, 503}
 
 
 def test_pool_that_one_caller_has_filled_has_room_for_others():
-    pool, taken = Pool(160), dict.fromkeys([b"a", b"b", b"c", b"d"], 0)
+    pool, taken = Pool(160, RESERVE), dict.fromkeys([b"a", b"b", b"c", b"d"], 0)
     for token in taken:
         while pool.has_room(token, 1):
             pool.add(token, 1)
@@ -51,3 +64,46 @@ def test_shared_body_counts_once_and_the_caller_who_holds_the_most_is_cut_off():
 
     assert sorted(cut) == [1, 2]
     assert memory.has_room(None, 3 * PIECE_BYTES)
+
+
+@pytest.mark.parametrize(("resident", "expected"), [(1000, [160, 10]), (1001, [40, 10])])
+def test_large_process_has_less_room_for_callers_who_hold_much(monkeypatch, resident, expected):
+    monkeypatch.setattr(pools, "process_bytes", lambda: resident)
+    memory, taken = Memory(160, resident_bytes=1000), [0, 0]
+    for caller in (0, 1):
+        while memory.has_room(caller, 1):
+            memory.add(caller, 1)
+            taken[caller] += 1
+
+    assert taken == expected
+
+
+def test_reads_are_limited_for_each_client_and_for_all():
+    async def main():
+        admitted = ""
+        async with AsyncExitStack() as stack:
+            for client in "aaabbc":
+                with suppress(Problem):
+                    await stack.enter_async_context(read_permit(client, 2, 0))
+                    admitted += client
+        return admitted
+
+    assert asyncio.run(main()) == "aab"
+
+
+def test_few_clients_ask_for_the_same_changes_but_one_that_lags_does_not_wait():
+    asked, feeds = [], []
+
+    async def answer(query, timeout):
+        asked.append(kv_history.decode(query)[2])
+        await asyncio.Future()
+
+    async def main():
+        for revision in [7] * 3 * MAX_COPIES + [8, 6]:
+            feed = Feed(AsyncMock(), AsyncMock(closed=False, answer=answer))
+            feeds.append(feed)
+            await feed.answer(kv_history.changes(b"key", False, revision), 0)
+
+    asyncio.run(main())
+
+    assert asked == [7] * MAX_COPIES + [6]

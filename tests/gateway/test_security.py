@@ -4,7 +4,7 @@ import asyncio
 import signal
 import ssl
 import subprocess
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from unittest.mock import Mock
 
@@ -14,6 +14,7 @@ import pytest
 from quorate import AsyncClient, Client, KeyFileError, NotAdmitted, Unauthorized
 from quorate.gateway.admission import ADMIT, Admission
 from quorate.gateway.clients import ClientPool
+from quorate.gateway.feeds import MAX_COPIES
 from quorate.gateway.limits import Limits
 from quorate.gateway.problems import Problem
 from quorate.gateway.server import Certificate
@@ -178,6 +179,24 @@ def test_revocation_ends_streams_and_requests_until_the_token_is_reinstated(http
 
     admin.reinstate_token(name, T)
     until(lambda: https.get(f"/v1/kv/{name}").status_code == 404, "the token works again", T)
+
+
+def test_many_tokens_that_watch_one_key_get_every_change_unless_revoked(tmp_path, secured, admin, name):
+    def wait_for(lines, text):
+        assert any(text in line for line in lines)
+
+    with Gateway(tmp_path, secured, "--require-token") as gateway, connect(gateway.url) as http, ExitStack() as stack:
+        streams = []
+        for number in range(2 * MAX_COPIES + 2):
+            stream = http.stream("GET", f"/v1/watch/{name}", headers=bearer(token(f"{name}-{number}")))
+            streams.append(stack.enter_context(stream).iter_lines())
+
+        admin.revoke_token(f"{name}-{number}", T)
+        wait_for(streams.pop(), "problem:unauthenticated")
+        for value in ("first", "second"):
+            http.put(f"/v1/kv/{name}", content=value, headers=bearer(token("web"))).raise_for_status()
+            for lines in streams:
+                wait_for(lines, value)
 
 
 def test_own_token_serves_only_requests_that_bring_none(tmp_path, secured):
