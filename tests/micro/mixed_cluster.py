@@ -46,7 +46,8 @@ class Board:
         before = len(self.logged)
         self._process.stdin.write(f"{what}\n")
         self._process.stdin.flush()
-        return until(lambda: self.logged[before:].partition("\n")[0], what)
+        until(lambda: "\n" in self.logged[before:], what)  # MicroPython writes a line in pieces
+        return self.logged[before:].partition("\n")[0]
 
     @property
     def logged(self):
