@@ -8,6 +8,7 @@ from click.testing import CliRunner
 from quorate import Client, QuorateError, Unavailable
 from quorate.cli.main import cli
 from tests.daemon.commands import run
+from tests.member.members import origin_has
 from tests.support.daemon_cluster import Daemons
 from tests.support.daemons import FAST
 from tests.support.waiting import T, until
@@ -84,6 +85,7 @@ def test_clients_of_a_daemon_that_yields_get_the_remedy_and_it_works(tmp_path, c
     daemons.ready("n1")
     with Client(first.client_address) as client:
         client.put("k", "real", T)
+    origin_has("cluster", first.data)
     daemons.stop("n1")
     daemons.start("n2", "n3")
     daemons.ready("n2", "n3")

@@ -7,8 +7,11 @@ import pytest
 
 from actors.runtime import background
 from quorate import Member
+from raft.leader import Leader
+from raft.members.eligibility import Eligibility
 from tests.member.ledger import CALLS, HOOKS
 from tests.member.members import create, running
+from tests.member.roles import FOREVER_MS
 from tests.support.logs import captured_log
 
 QUICKER = {"election_timeout_ms": 200, "heartbeat_interval_ms": 40, "stop_timeout_ms": 200}
@@ -58,6 +61,13 @@ def launch(tmp_path, no_errors_in_the_background):
 
     with ExitStack() as stack:
         yield launch
+
+
+@pytest.fixture
+def steady_leader(monkeypatch):
+    """No leader steps down because the test machine stalls. A majority without it can still elect another."""
+    monkeypatch.setattr(Leader, "grace_ms", FOREVER_MS)
+    monkeypatch.setattr(Eligibility, "disk_is_stalled", lambda self, now: False)
 
 
 @pytest.fixture

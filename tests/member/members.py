@@ -1,5 +1,6 @@
 """Embedded members on free loopback ports, with short timeouts."""
 
+import json
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 
 from actors.runtime import background
@@ -105,6 +106,12 @@ def says(member, text):
 def line_with(logged, text):
     """Wait until a text is logged, and return its line."""
     return until(lambda: next((line for line in logged if text in line), None), lambda: f"{text}: {logged[-20:]}")
+
+
+def origin_has(field, *directories):
+    """Wait until a field is set in the file `origin` of data directories. Members write it in the background."""
+    files = [directory / "origin" for directory in directories]
+    until(lambda: all(file.exists() and json.loads(file.read_bytes())[field] for file in files), f"is {field} stored")
 
 
 def leader_of(members):

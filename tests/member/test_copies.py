@@ -6,7 +6,6 @@ import pytest
 
 from actors.address_book import AddressBook
 from quorate.daemon.membership.joining import Joining
-from raft.leader import Leader
 from tests.member.members import T, bound, configuration_of, free_peers, peers_of, ready, says
 from tests.support.waiting import until
 
@@ -16,12 +15,11 @@ REFUSED = "move the member's data directory aside"
 
 
 @pytest.fixture
-def story(launch, tmp_path, monkeypatch):
+def story(launch, tmp_path, steady_leader):
     """Three members, of which n3 has acknowledged more than its `copy` holds; and peers in which n3 is elsewhere.
 
     Only the leader that got an acknowledgement can miss it, so n1 leads throughout.
     """
-    monkeypatch.setattr(Leader, "grace_ms", 600_000)
     peers = free_peers(4)
     elsewhere = peers.pop("n4")
     first = ready(launch("n1", {"n1": peers["n1"]}))
@@ -32,8 +30,10 @@ def story(launch, tmp_path, monkeypatch):
     third.start()
     second.close()
     first.put("k", "acknowledged by n3", timeout=T)
-    second.start()
-    ready(second, third)
+    third.close()  # n2 would vote for it, until it has heard from n1
+    for member in (second, third):
+        member.start()
+        ready(member)
     return first, second, third, {**peers, "n3": elsewhere}
 
 

@@ -15,8 +15,10 @@ from tests.member.members import (
     leader_of,
     line_with,
     ready,
+    runtime_of,
     says,
 )
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.contract("M20")
 
@@ -82,6 +84,7 @@ def test_member_that_removes_itself_learns_the_outcome(start, who):
     leader = leader_of(members)
     member = next(member for member in members if (member is leader) == (who == "leader"))
     members.remove(member)
+    until(lambda: runtime_of(member).membership.joining._was_member)  # or it takes the removal for an earlier one
 
     member.cluster.remove_member(member.name, timeout=T)
 
@@ -89,6 +92,7 @@ def test_member_that_removes_itself_learns_the_outcome(start, who):
     says(member, "it was removed from the cluster; it joins again by itself, at the latest when it is restarted")
 
 
+@pytest.mark.usefixtures("steady_leader")  # each leader measures an absence from its own election
 def test_absent_voter_is_removed_only_once_replaced_and_joins_again_when_it_returns(launch, logged):
     peers, settings = free_peers(4), {"join": "auto", "remove_absent_after_ms": 800}
     own = peers.pop("n4")

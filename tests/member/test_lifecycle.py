@@ -86,11 +86,12 @@ def test_closed_member_refuses_calls_and_can_start_again(tmp_path):
         assert calls.get("dark", timeout=T) is True
 
 
-def test_member_without_a_machine_has_the_store_and_the_recipes(start):
+def test_member_without_a_machine_has_the_store_and_the_recipes(start, monkeypatch):
+    monkeypatch.setattr("quorate.recipes.timeouts.TRY_S", T)
     members = start(3)
     with ThreadPoolExecutor(3) as pool:
         list(pool.map(lambda member: Counter(member, "visits").add(1, timeout=T), members))
-    with Lock(members[0], "report"):
+    with Lock(members[0], "report", ttl=600):
         assert not Lock(members[1], "report").acquire(timeout=0)
 
     assert Counter(members[2], "visits").value(timeout=T) == 3

@@ -7,7 +7,7 @@ import pytest
 
 from actors.runtime import background
 from quorate.daemon.membership.joining import Joining
-from tests.member.members import T, bound, configuration_of, free_peers, ready, runtime_of, says
+from tests.member.members import T, bound, configuration_of, free_peers, origin_has, ready, runtime_of, says
 from tests.support.waiting import until
 from transport_zmq.wire.reports import UNKNOWN_AGE_MS
 
@@ -26,7 +26,7 @@ def test_content_is_stable(launch, tmp_path, monkeypatch):
     monkeypatch.setattr(Joining, "_record", read_back)
     first = ready(launch("n1", {"n1": peers["n1"]}, join="auto"))
     disks = bound(ready(launch("n2", peers, join="auto")), *peers)
-    until(lambda: all((tmp_path / name / "origin").exists() for name in peers))
+    origin_has("cluster", *(tmp_path / name for name in peers))
 
     assert (tmp_path / "n1" / "joining").read_text() == f"bootstrap {disks['n1']:x} (('n1',), ())"
     assert until(lambda: steps[2:]) == ["joined"] and steps[:2] == [f"add {disks['n2']:x}", f"promote {disks['n2']:x}"]

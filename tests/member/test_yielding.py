@@ -7,11 +7,12 @@ import pytest
 from actors.runtime import background
 from quorate import QuorateError, Unavailable, recover, restore
 from quorate.daemon.membership import yielding
-from tests.member.members import T, bound, free_peers, leader_of, line_with, ready, runtime_of, says
+from tests.member.members import T, bound, free_peers, leader_of, line_with, origin_has, ready, runtime_of, says
 from tests.support.waiting import until
 from transport_zmq.security.secret import generate
 
-pytestmark = pytest.mark.contract("M19")
+# A member that votes again before it learns the id of its cluster does not know that it took part in the bootstrap.
+pytestmark = [pytest.mark.contract("M19"), pytest.mark.usefixtures("steady_leader")]
 
 YIELDS = "this cluster was bootstrapped by accident, and has stopped serving"
 BOTH_SERVE = "Both keep serving"
@@ -22,6 +23,7 @@ def scaled_up(launch, **settings):
     peers = free_peers(3)
     alone = ready(launch("n1", {"n1": peers["n1"]}, **settings))
     alone.put("k", "real", timeout=T)
+    origin_has("cluster", runtime_of(alone).settings.data_dir)
     alone.close()
     new = [launch(name, peers, **settings) for name in ("n2", "n3")]
     ready(*new).put("k", "accident", timeout=T)
@@ -36,6 +38,7 @@ def grown(launch, tmp_path):
     members[0].put("k", "real", timeout=T)
     for member in members:
         bound(member, *peers)
+    origin_has("cluster", *(tmp_path / name for name in peers))
     for member in reversed(members):
         member.close()
     shutil.rmtree(tmp_path / "n1")
@@ -55,7 +58,8 @@ def assert_refuses_everything(member):
     assert not member.ready
 
 
-def test_young_cluster_yields_to_its_initial_member_until_that_is_removed(launch, tmp_path, logged):
+def test_young_cluster_yields_to_its_initial_member_until_that_is_removed(launch, tmp_path, logged, monkeypatch):
+    monkeypatch.setattr(yielding, "RELOG_S", 1)  # after a stall, n1 logs the meeting before it knows the outcome
     peers, *new = scaled_up(launch, secret=(secret := generate()))
     leads = []
     for member in new:
@@ -74,6 +78,7 @@ def test_young_cluster_yields_to_its_initial_member_until_that_is_removed(launch
     assert ready(real).cas("k", "real", "still real", timeout=T)
     new[0].cluster.backup(tmp_path / "backup", timeout=T)
 
+    origin_has("reason", tmp_path / "n2", tmp_path / "n3")
     for member in (real, *new):
         member.close()
     for member in new:
@@ -116,6 +121,7 @@ def test_displaced_minority_yields_while_the_real_cluster_runs(launch, tmp_path,
         assert_refuses_everything(accident)
         assert ready(*real).cas("k", "real", "still real", timeout=T)
 
+        origin_has("reason", tmp_path / "n1")
         for member in (*real, accident):
             member.close()
         accident.start()
