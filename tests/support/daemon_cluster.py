@@ -2,8 +2,11 @@
 
 import shutil
 import signal
+from contextlib import suppress
 
+from quorate import Client, OutcomeUnknown, TransferFailed, TransferRefused
 from tests.support.daemons import Daemon, free_ports, leader_of, ready
+from tests.support.waiting import T, until
 
 IDS = ("n1", "n2", "n3")
 
@@ -107,6 +110,10 @@ class Daemons:
     def leader(self):
         return leader_of(self.members.values())
 
+    def hand_over(self, id):
+        with Client(self.endpoints) as client:
+            hand_over(client, self.members.values(), self.members[id])
+
     def knows_addresses(self):
         """Whether every member has the current addresses of all."""
         current = {id: member.address for id, member in self.members.items()}
@@ -115,6 +122,19 @@ class Daemons:
     def log(self, id):
         """What a member has logged since its last start."""
         return self.members[id].log.read_bytes()[self._log_offsets[id] :].decode()
+
+
+def hand_over(client, daemons, target):
+    """Make one of the daemons the leader. On a busy machine, a transfer can time out or meet an election."""
+
+    def leads():
+        if leader_of(daemons) is target:
+            return True
+        with suppress(TransferRefused, TransferFailed, OutcomeUnknown):
+            client.cluster.transfer_leadership(target.id, T)
+        return False
+
+    until(leads, f"does {target.id} lead")
 
 
 def trio(folder, options=()):

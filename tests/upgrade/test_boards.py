@@ -7,9 +7,9 @@ import pytest
 
 from tests.micro.mixed_cluster import Board, Writer, addresses, create, mesh_of_three, servers
 from tests.support.boards import interpreter  # noqa: F401
-from tests.support.daemons import CHECKOUT, Daemon, free_ports, quorate
+from tests.support.daemons import CHECKOUT, Daemon, free_ports, quorate, ready
 from tests.support.operated import QUICK
-from tests.support.waiting import until
+from tests.support.waiting import T, until
 from tests.upgrade.programs import LATEST, PREVIOUS
 
 
@@ -21,12 +21,13 @@ def test_previous_release_skips_a_board_and_reports_it(released, interpreter, tm
     daemons = servers(tmp_path, ports, peers, "--witnesses", "b", "--feature-level", "1")
     old, new = [closing(daemon).start() for daemon in daemons]
     closing(Board(tmp_path / "mesh" / "b", interpreter)).start()
+    ready(old, new)
     writer = closing(Writer([old, new]))
     writer.write()
 
     # Boards come with the new program, so nobody can add one while an older program may lead.
     asked = ("--address", "udp://127.0.0.1:1", "--incarnation", "1", "--endpoints", new.client_address)
-    refused = quorate("member", "add", "c", "--witness", *asked, stderr=subprocess.PIPE)
+    refused = quorate("member", "add", "c", "--witness", *asked, "--timeout", T, stderr=subprocess.PIPE)
     assert re.search("older (releases|programs) cannot reach", refused.communicate()[1])  # either may be the leader
 
     # One server goes back.
@@ -80,7 +81,7 @@ def test_mesh_upgrades_board_by_board_under_writes(previous_modules, interpreter
         until(lambda: "the map is full" in boards[number % 3].ask("await put('filler', 'x' * 480)"))  # noqa: B023
     write(boards[0], "pump", "off")
     until(lambda: "the map is full" in boards[0].ask("await put('pump', 'x' * 300)"))
-    assert any(path.name[0].isdigit() for path in (boards[0].folder / "data").iterdir()) == has_snapshot
+    until(lambda: any(path.name[0].isdigit() for path in (boards[0].folder / "data").iterdir()) == has_snapshot)
 
     for number, board in enumerate(boards):
         if number:
@@ -101,7 +102,7 @@ def test_mesh_upgrades_board_by_board_under_writes(previous_modules, interpreter
     for board in boards:
         eventually(board, "await get()", repr(sorted(stored)))
         assert board.ask("[local.get(key) for key in local.get()]") == repr([stored[key] for key in sorted(stored)])
-        assert board.ask("status()['map_bytes'], status()['problem']") == "(1000, None)"
+        eventually(board, "status()['map_bytes'], status()['problem']", "(1000, None)")
 
 
 @pytest.mark.contract("M10")

@@ -32,7 +32,7 @@ def start_n3_with_the_release_and_upgrade_it(cluster, release, keys):
     cluster.start("n3")
     until(lambda: "another wire version" in cluster.log("n3"), lambda: cluster.log("n3"))
     if release != programs.released(programs.FIRST):  # which names no remedy
-        assert "upgrade the" in cluster.log("n3")
+        until(lambda: "upgrade the" in cluster.log("n3"), lambda: cluster.log("n3"))
     advice = f"supports feature level {FEATURE_LEVEL}, so upgrade it"
     until(lambda: any(advice in cluster.log(id) for id in MAJORITY), "has the leader said what n3 needs")
     until(lambda: "campaign begun" in cluster.log("n3"), "has n3 asked for votes")
@@ -54,7 +54,7 @@ def test_release_that_starts_late_is_told_to_upgrade_and_then_joins(release, tmp
     cluster = closing(Daemons(tmp_path))
     cluster.start(*MAJORITY)
     cluster.ready(*MAJORITY)
-    assert levels(cluster, *MAJORITY) == {FEATURE_LEVEL}
+    until(lambda: levels(cluster, *MAJORITY) == {FEATURE_LEVEL}, "has the level risen")
     put(cluster, "first")
 
     start_n3_with_the_release_and_upgrade_it(cluster, release, [b"first"])

@@ -3,7 +3,6 @@
 import pytest
 
 from tests.support.daemon_cluster import IDS, trio
-from tests.support.daemons import leader_of
 from tests.support.operated import DISK_LOST, QUICK, Cluster, quorate
 from tests.support.waiting import until
 from tests.upgrade.programs import PREVIOUS_LEVEL, TODAYS
@@ -18,13 +17,6 @@ class HeldDown(Cluster):
         return super().member(id, ports, peers, *options, "--feature-level", PREVIOUS_LEVEL)
 
 
-def hand_over(cluster, id):
-    members = [member for member in cluster.members.values() if member.runs]
-    if until(lambda: leader_of(members), "a leader").id != id:
-        cluster.command("transfer", id)
-    until(lambda: leader_of(members) is cluster.members[id], f"the leadership of {id}")
-
-
 @pytest.mark.contract("M6", "M10", "M11", "L3")
 @MIXES
 def test_mixed_version_cluster_replaces_moves_removes_and_upgrades_members(old, previous, tmp_path, closing):
@@ -35,7 +27,7 @@ def test_mixed_version_cluster_replaces_moves_removes_and_upgrades_members(old, 
     cluster.ready()
 
     for leader, replaced in (("n1", "n2"), ("n2", "n1")):
-        hand_over(cluster, leader)
+        cluster.hand_over(leader)
         cluster.lose_disk(replaced)
         cluster.start(replaced)
         cluster.why_not(replaced, DISK_LOST, "refused")
@@ -43,7 +35,7 @@ def test_mixed_version_cluster_replaces_moves_removes_and_upgrades_members(old, 
         cluster.ready()
 
     for id in IDS:  # the other two elect one of them, whichever release they run
-        hand_over(cluster, id)
+        cluster.hand_over(id)
         cluster.kill(id)
         cluster.write()
         cluster.start(id)

@@ -34,7 +34,7 @@ def test_mixed_version_members_reconnect_after_all_have_moved(released, tmp_path
     start(after, [TODAYS, released, released], serving=1)
 
     # What it remembers does not bother the released program.
-    assert (after[0].data / "addresses").exists()
+    until((after[0].data / "addresses").exists)
     after[0].kill()
     released.run("wal", "verify", after[0].data)
     after[0].start(**released.launch)
@@ -67,9 +67,7 @@ def test_members_move_in_a_cluster_with_the_previous_release(previous, upgraded,
 
     # A leader of either release commits the move of a member of the other one.
     for leader, mover in (("n1", "n3"), ("n3", "n1")):
-        if until(cluster.leader).id != leader:
-            with Client(cluster.endpoints) as client:
-                client.transfer(leader, 30)
+        cluster.hand_over(leader)
         move(mover)
     move("n1", "n2", "n3")
 

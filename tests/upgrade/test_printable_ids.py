@@ -26,13 +26,13 @@ def test_member_with_unprintable_id_survives_an_upgrade_and_can_be_removed(relea
         daemon.start(**TODAYS.launch)
         until(lambda daemon=daemon: daemon.is_ready or not daemon.runs)
         TODAYS.run("put", "by", daemon.id, *at)
-        assert SHOWN in daemon.logged[told_before:]
+        until(lambda daemon=daemon, start=told_before: SHOWN in daemon.logged[start:])
         assert "\x1b" not in daemon.logged[told_before:]
 
     listed, _ = on_terminal("member", "list", *at)
     assert "\x1b" not in listed
     assert SHOWN in listed
     assert on_terminal("member", "remove", SHOWN, *at) == (f"{SHOWN} is removed\n", 0)
-    assert daemons[0].status["configuration"]["learners"] == []
+    until(lambda: daemons[0].status["configuration"]["learners"] == [])
     refused = ("member", "add", EVIL, "--address", "h:1", "--incarnation", "7", "--learner", *at)
     assert "contains a control character" in on_terminal(*refused)[0]

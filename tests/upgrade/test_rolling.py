@@ -16,6 +16,7 @@ from transport_sim.histories import KV, check, read_history
 from transport_zmq.refusal import VERSION
 
 OPTIONS = ("--log-format", "json", "--snapshot-entries", "100", "--snapshot-tail-entries", "10")
+STEADY = ("--election-timeout-ms", "4000")  # the test chooses the leaders, and a stall must not depose them
 CLIENTS = Path(__file__).with_name("clients.py")
 CHECK_S = 120.0
 
@@ -53,7 +54,7 @@ class Cluster(Daemons):
     """Members of two programs, and clients of both."""
 
     def __init__(self, folder, closing, released, keys):
-        super().__init__(folder, lambda id: (*OPTIONS, *keys.of_member(id)), dict.fromkeys(IDS, released))
+        super().__init__(folder, lambda id: (*OPTIONS, *STEADY, *keys.of_member(id)), dict.fromkeys(IDS, released))
         closing(self)
         self.initial_members = list(self.members.values())
         self._closing = closing
@@ -95,7 +96,7 @@ class Cluster(Daemons):
             joining: its program.
         """
         program = self.programs[leader.id]
-        if leader_of(self.initial_members) is not leader:
+        if until(lambda: leader_of(self.initial_members)) is not leader:
             self.command(joining, "transfer", leader.id)
         until(lambda: leader_of(self.initial_members) is leader, f"does {leader.id} lead")
         first = {member.id: member.status["first_index"] for member in self.initial_members}
@@ -130,7 +131,7 @@ def test_cluster_keeps_serving_during_a_rolling_upgrade(commit, keys, tmp_path, 
     released = programs.released(commit)
     cluster = Cluster(tmp_path, closing, released, keys)
     cluster.go_on()
-    last = leader_of(cluster.initial_members)
+    last = until(cluster.leader)
     first, second = (member for member in cluster.initial_members if member is not last)
 
     # One member has today's program, has the released one again, and then today's for good.
@@ -146,7 +147,7 @@ def test_cluster_keeps_serving_during_a_rolling_upgrade(commit, keys, tmp_path, 
     until(
         lambda: {member.status["feature_level"] for member in cluster.initial_members} == {FEATURE_LEVEL}, "the level"
     )
-    assert leader_of(cluster.initial_members).status["upgrade_waits_for"] == []
+    assert until(cluster.leader).status["upgrade_waits_for"] == []
     cluster.connect(released, 300)
     cluster.go_on()
 

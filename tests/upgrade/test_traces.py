@@ -7,9 +7,8 @@ from actors.tracing.client import ClientTracing
 from quorate.client.client import Client
 from tests.daemon.load import refused_messages
 from tests.support.collector import SOON, Collector
-from tests.support.daemon_cluster import trio
-from tests.support.daemons import leader_of
-from tests.support.waiting import until
+from tests.support.daemon_cluster import hand_over, trio
+from tests.support.waiting import T, until
 from tests.upgrade.programs import TODAYS
 from transport_zmq.refusal import HANDSHAKE
 
@@ -30,22 +29,24 @@ def test_previous_release_rejects_no_message_from_tracing_members(released, tmp_
     tracing = ClientTracing(TracerProvider().get_tracer("test"), sampling=1)
     client = closing(Client([daemon.client_address for daemon in daemons], tracing=tracing))
 
-    def put():
-        client.put("greeting", "hello")
+    def put(leader):
+        hand_over(client, daemons, leader)  # each time, since a stall can move the leadership
+        client.put("greeting", "hello", T)
         return {(span.member, span.name) for span in collector.spans}
 
     for leader in (*new, old):
-        if leader_of(daemons) is not leader:
-            client.transfer(leader.id)
-        until(lambda leader=leader: leader_of(daemons) is leader, f"does {leader.id} lead")
+        hand_over(client, daemons, leader)
         collector.spans.clear()
         if leader is old:
             for _ in range(20):
-                put()
+                put(old)
             continue
         (follower,) = (daemon for daemon in new if daemon is not leader)
         wanted = {(leader.id, "propose"), (follower.id, "replicate")}
-        until(lambda wanted=wanted: put() >= wanted, f"does {follower.id} know the traces of {leader.id}")
+        until(
+            lambda leader=leader, wanted=wanted: put(leader) >= wanted,
+            f"does {follower.id} know the traces of {leader.id}",
+        )
 
     assert [refused_messages(daemon) for daemon in daemons] == [{}, {}, {}]
     assert not [line for line in old.logged.splitlines() if "refused" in line and HANDSHAKE not in line]

@@ -46,7 +46,7 @@ def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, typed_relea
     for member in members:
         start(member, typed_release)
     write(typed_release, TODAYS)
-    typed_release.run("backup", tmp_path / "backup", "--endpoints", endpoints)
+    typed_release.run("backup", tmp_path / "backup", "--endpoints", endpoints, "--timeout", T)
     roll(TODAYS, typed_release, TODAYS)
     until(lambda: {member.status["feature_level"] for member in members} == {FEATURE_LEVEL}, "the level")
     write(typed_release)
