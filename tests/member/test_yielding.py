@@ -135,7 +135,9 @@ def test_displaced_minority_yields_while_the_real_cluster_runs(launch, tmp_path,
 
 def test_displaced_member_replaces_its_lost_disk_by_the_printed_remedy(launch, tmp_path):
     peers, accident, *real = grown(launch, tmp_path)
-    for member in (accident, *real):
+    accident.start()
+    ready(accident)  # it would not bootstrap once the others have refused it
+    for member in real:
         member.start()
     says(accident, "start them with QUORATE_JOIN=auto and peers that include its members")
 
