@@ -27,6 +27,7 @@ def create_app(client: AsyncClient | None, *, timeout: float = 5.0, requires_tok
     )
     app.state.client = client
     app.state.timeout = timeout
+    app.state.is_short_of_memory = False
     app.state.descriptions = calls.Descriptions()
     app.state.requires_token = requires_token
     # Routes are tried in this order, so the busiest come first.

@@ -130,7 +130,7 @@ async def get_key(
     client, timeout = await caller(request), await timeout_of(request)  # much faster than as dependencies
     required, excluded = _tags("If-Match", if_match), _tags("If-None-Match", if_none_match)
     end = name + b"\0" if len(name) < MAX_KEY_BYTES else after_prefix(name)
-    async with read_permit(client, READS, timeout) as left_s:
+    async with read_permit(client, READS, timeout, request.app.state.is_short_of_memory) as left_s:
         page = await client.range(name, end, limit=1, timeout=left_s)  # unlike `get`, this returns the revision
     if not page.items:
         raise _not_found()

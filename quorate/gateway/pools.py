@@ -89,15 +89,20 @@ def process_bytes() -> int:
 
 
 @asynccontextmanager
-async def read_permit(client: object, count: int, timeout: float) -> AsyncIterator[float]:
+async def read_permit(client: object, count: int, timeout: float, is_short_of_memory: bool) -> AsyncIterator[float]:
     """Limit the reads of one kind, as an answer's size is unknown until it arrives. Yields the rest of the timeout.
 
     Args:
         count: how many the client may have in flight. All clients together may have half as many again.
+        is_short_of_memory: whether all together may have only half as many.
     """
+    loop = asyncio.get_running_loop()
+    keys: list[tuple[object, int]] = [(client, count), (loop, count * 3 // 2)]
+    if is_short_of_memory:
+        keys.append((loop, count // 2))
     deadline = None
     with ExitStack() as held:
-        for key in (client, count), (asyncio.get_running_loop(), count * 3 // 2):
+        for key in keys:
             permits = _permits.get(key) or _permits.setdefault(key, asyncio.Semaphore(key[1]))
             if deadline is None and permits.locked():
                 deadline = Deadline(timeout)

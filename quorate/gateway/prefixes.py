@@ -53,7 +53,7 @@ async def list_keys(
 ) -> KeyPage:
     """List the keys with a prefix. Each page is a linearizable read; later pages may reflect later writes."""
     first = query_bytes(request, "prefix")
-    async with read_permit(client, LISTINGS, timeout) as left_s:
+    async with read_permit(client, LISTINGS, timeout, request.app.state.is_short_of_memory) as left_s:
         page = await client.range(max(first, bytes.fromhex(cursor)), after_prefix(first), limit=limit, timeout=left_s)
     return KeyPage(
         items=[cast(Item, as_item(item, keys_only=keys_only)) for item in page.items],

@@ -151,6 +151,7 @@ class _Server(uvicorn.Server):
         self._settings = settings
         self._clients = ClientPool(settings.connect, limits, settings.timeout_s)
         routes = create_app(None, timeout=settings.timeout_s, requires_token=settings.requires_token)
+        self._app_state = routes.state
         admission = Admission(routes, self._clients, limits, requires_token=settings.requires_token)
         config = uvicorn.Config(
             OriginGuard(admission, [*settings.hosts, settings.listen.host], settings.origins),
@@ -184,7 +185,8 @@ class _Server(uvicorn.Server):
         if counter % TICKS_PER_SWEEP == 0:
             self._listener.expire()
             self._clients.expire()
-            if process_bytes() > self._listener.limits.resident_bytes:
+            self._app_state.is_short_of_memory = process_bytes() > self._listener.limits.resident_bytes
+            if self._app_state.is_short_of_memory:
                 _shrink(collect=counter % TICKS_PER_COLLECTION == 0)
             changed = [file.poll() for file in self._certificate_files]
             if any(changed) and self._settings.certificate is not None:

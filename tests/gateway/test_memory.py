@@ -78,17 +78,18 @@ def test_large_process_has_less_room_for_callers_who_hold_much(monkeypatch, resi
     assert taken == expected
 
 
-def test_reads_are_limited_for_each_client_and_for_all():
+@pytest.mark.parametrize(("is_short_of_memory", "expected"), [(False, "aab"), (True, "a")])
+def test_reads_are_limited_for_each_client_and_for_all(is_short_of_memory, expected):
     async def main():
         admitted = ""
         async with AsyncExitStack() as stack:
             for client in "aaabbc":
                 with suppress(Problem):
-                    await stack.enter_async_context(read_permit(client, 2, 0))
+                    await stack.enter_async_context(read_permit(client, 2, 0, is_short_of_memory))
                     admitted += client
         return admitted
 
-    assert asyncio.run(main()) == "aab"
+    assert asyncio.run(main()) == expected
 
 
 def test_few_clients_ask_for_the_same_changes_but_one_that_lags_does_not_wait():
