@@ -8,7 +8,7 @@ from __future__ import annotations
 import dis
 import hashlib
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from datetime import date, timedelta
 from decimal import Decimal
@@ -82,21 +82,28 @@ def _names(method: CodeType) -> Iterator[str]:
 def fingerprint(*things: object) -> bytes:
     """Return a hash of some classes' code, and of the functions, classes and constants that this code refers to."""
     digest = hashlib.blake2b(digest_size=8)
-    seen: dict[int, Any] = {}  # holds each object, so that its id is not reused
-    pending: list[Any] = list(things)
-
-    def pieces() -> Iterator[object]:
-        while pending:
-            value = pending.pop()
-            if isinstance(value, _CONSTANTS):
-                yield hex(value) if type(value) is int else value  # `repr` rejects huge ints
-            elif id(value) not in seen:
-                seen[id(value)] = value
-                pending.extend(_referents(value))
-
-    for piece in islice(pieces(), MAX_PIECES):
+    for piece in islice(_pieces(things), MAX_PIECES):
         digest.update(ascii(piece).encode())
     return digest.digest()
+
+
+def mentions(cls: type, names: Collection[str]) -> bool:
+    """Whether any of the names occurs in a class's methods, or in code to which they may pass the machine."""
+    own = {name for each in names_by_method(cls).values() for name in each}
+    beyond = islice(_pieces([cls]), MAX_PIECES) if ANYTHING in own else ()
+    return any(each in names for each in (*own, *beyond) if isinstance(each, str))
+
+
+def _pieces(things: Collection[object]) -> Iterator[object]:
+    seen: dict[int, Any] = {}  # holds each object, so that its id is not reused
+    pending: list[Any] = list(things)
+    while pending:
+        value = pending.pop()
+        if isinstance(value, _CONSTANTS):
+            yield hex(value) if type(value) is int else value  # `repr` rejects huge ints
+        elif id(value) not in seen:
+            seen[id(value)] = value
+            pending.extend(_referents(value))
 
 
 def _referents(value: Any) -> Iterator[Any]:

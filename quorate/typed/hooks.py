@@ -12,7 +12,7 @@ from typing import Any
 from raft.errors import EntryTooLarge
 from raft.members.checksum_comparison import STATE
 
-from .bytecode import fingerprint, names_by_method
+from .bytecode import fingerprint, mentions
 from .checksums import by_field, difference, state_table
 from .encoding import LEVEL, Unacceptable
 from .errors import WrongState
@@ -48,7 +48,7 @@ class Hooks:
     @property
     def uses_clock(self) -> bool:
         """Whether a method may call `now`, `uuid` or `random`."""
-        return any(names.intersection(HELPERS) for names in names_by_method(self._machine._typed.machine).values())
+        return mentions(self._machine._typed.machine, HELPERS)
 
     def set_clock(self, entry: tuple[bytes, int]) -> None:
         """Apply a `CLOCK` entry, given as its payload and its log time."""

@@ -52,6 +52,8 @@ class WallTime:
         return (int.from_bytes(self._draw()[:7]) >> 3) / (1 << 53)
 
     def _draw(self) -> bytes:
+        if not self._seed:  # snapshots have omitted `entries` so far, so members may differ in it
+            self._seed, self.entries = b"unseeded", 0
         entry = self.entries  # counted by entry, so that a class that draws more disturbs no later value
         self._draws = entry, 1 + (self._draws[1] if self._draws[0] == entry else 0)
         return hashlib.blake2b(b"%b %d %d" % (self._seed, *self._draws), digest_size=16).digest()

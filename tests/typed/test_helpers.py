@@ -66,3 +66,29 @@ def test_restored_machine_draws_the_same_values():
         each.pass_time(2000)
 
     assert restored.uuid() == machine.uuid()
+
+
+def draw_for(machine):
+    return machine.random()
+
+
+class Delegating(Machine):
+    @command
+    def draw(self) -> float:
+        return draw_for(self)
+
+
+def test_clock_is_needed_if_only_a_free_function_uses_it():
+    assert Delegating().__quorate__.uses_clock
+
+
+def test_restored_replica_draws_the_same_values_without_a_clock_entry():
+    first, second = Delegating(), Delegating()
+    call = first._typed.calls["draw"].encode((), {})
+    for now_ms in (1, 2, 3):
+        first.pass_time(now_ms)
+        second.restore(first.snapshot())
+        for machine in (first, second):
+            machine.pass_time(now_ms)
+
+        assert first.apply(call) == second.apply(call)
