@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator
 
 from .packing import unpacker
 from .schema import COMMANDS, FIELDS, OPTIONAL, RESULT, VARYING, Extraction, Key, Part, Schema, difference, label
+from .unions import Unions
 
 _OLDEST = "first deploy a higher version, and then do that in a release whose oldest is that version"
 
@@ -41,7 +42,7 @@ class Compatibility:
             for before, after in found.owners
             if before == owner
         }
-        self.problems = [*self._removals(), *self._changes(), *self._additions()]
+        self.problems = [*self._removals(), *self._changes(), *self._additions(), *self._ambiguities()]
         alarms_differ = schema.parts[FIELDS].keys() != own.schema.parts[FIELDS].keys()
         self.is_exact = (schema.version, schema.oldest) == (own.schema.version, own.schema.oldest) and not (
             self.pending or self.missing or self.defaults or found.changed or alarms_differ
@@ -61,6 +62,22 @@ class Compatibility:
         """Whether `Was` applies to a part. The alternatives of an enum, a `Literal` or a union are stored by name."""
         return not key[0].startswith("(") and (self._old(key).type[:1].isalpha() or self._old(key).type[:1] == "{")
 
+    def _edited_alternative(self, key: Key) -> str:
+        """Return the new alternative, if any, that differs from a missing one only inside its brackets."""
+        head = key[1].partition("[")[0] + "["
+        added = [name for owner, name in self._found.added if (key[0], owner) in self._found.owners]
+        return min([name for name in added if name.startswith(head)], default="")
+
+    def _ambiguities(self) -> Iterator[str]:
+        # A removal counts too: once it takes effect, the part is pending on the members that still have it.
+        gone = self._found.missing.difference(self._unused)
+        removed = {(after, name) for owner, name in gone for before, after in self._found.owners if before == owner}
+        for key, one, other in sorted(set(Unions(self._own, self.pending | removed).ambiguous())):
+            yield (
+                f"{label(key)} cannot be added or removed, because a value may fit both {one} and {other} in a union; "
+                f"keep {one} as it was, and add a new alternative beside it, such as a dataclass"
+            )
+
     def _removals(self) -> Iterator[str]:
         kept = {old for old, _ in self.same}
         for key in sorted(self._found.missing):
@@ -69,6 +86,11 @@ class Compatibility:
                 yield f"{label(key)} is missing in only some of the places that had it; remove it everywhere at once"
             elif key in self._unused:
                 continue
+            elif not self._is_declared(key) and (edited := self._edited_alternative(key)):
+                yield (
+                    f"{name} in the union {owner} is now {edited}, but an alternative is stored by name; "
+                    "keep the old one, and add the new one beside it"
+                )
             elif not self._is_declared(key):
                 was = f'@command(was="{name}")' if owner == COMMANDS else f'Annotated[..., Was("{name}")]'
                 rename = f", declare a new name with {was}" if self._can_rename(key) else ""

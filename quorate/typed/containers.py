@@ -302,6 +302,8 @@ class OneOf(Kind):
                 pass
         problem = Misfit(self.text, value)
         for name, kind in (self._canonical if encoding.version else self._as_written).items():
+            if encoding.is_strict and name in self.pending:
+                continue  # older classes may convert the value to an alternative in force
             try:
                 return [name, kind.encode(value, encoding)]
             except Unacceptable as unacceptable:

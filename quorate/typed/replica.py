@@ -19,7 +19,7 @@ from raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
 from . import answers, snapshots
 from .alarms import TYPED, Alarm, Alarms, call_of, check_meaning, encode_again, encode_call, method_of, signatures
 from .checksums import Checksums
-from .containers import PLAIN
+from .containers import PLAIN, OneOf
 from .determinism import Watchdog
 from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
 from .errors import Refused, WrongState
@@ -209,8 +209,8 @@ class Replica:
     def _activate(self, machine: Replicated, activated: set[Key], after: SchemaInForce) -> None:
         """Reset the fields that come into force: only members that had them early have written them."""
         kinds = machine._typed.extraction.kinds
-        if any(isinstance(kinds.get(owner, [None])[0], Named) for owner, _ in activated):
-            try:  # the snapshot omits the new fields of records, so restoring it resets them
+        if any(isinstance(kinds.get(owner, [None])[0], Named | OneOf) for owner, _ in activated):
+            try:  # a restore resets the new fields of records, and gives values the types of the old alternatives
                 _set_fields(machine, self._read(machine, list(self.snapshot(machine)), after)[0].values)
             except WrongState as error:
                 logger.error("new fields keep the values that were written early, so replicas may diverge: {}", error)
