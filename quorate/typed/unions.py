@@ -90,4 +90,4 @@ def _classes(kind: Kind) -> set[type]:
             return {*PLAIN, *kind.classes}
         case Row():
             return {tuple}
-    return set(kind.types or getattr(kind, "classes", ()) or [getattr(kind, "cls", object)])
+    return set(kind.types or getattr(kind, "classes", None) or [getattr(kind, "cls", object)])
