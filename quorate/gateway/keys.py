@@ -14,11 +14,11 @@ from raft.machines.kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES
 from raft.machines.kv_ranges import after_prefix
 from raft.machines.kv_transactions import MAX_NUMBER
 
-from .callers import Caller, caller
+from .callers import caller
 from .models import LeaseId, Ttl
 from .pools import read_permit
 from .problems import Problem, documented, invalid
-from .routing import KeyInPath, StrictRoute, Timeout, path_bytes, timeout_of
+from .routing import KeyInPath, StrictRoute, path_bytes, timeout_of
 
 PATH = "/v1/kv/{key:rest}"
 MEDIA_TYPE = "application/octet-stream"
@@ -65,31 +65,9 @@ IfNoneMatch = Annotated[
     ),
 ]
 
-router = APIRouter(route_class=StrictRoute, tags=["keys"], default_response_class=Response)
 
-
-async def put_key(
-    request: Request,
-    client: Caller,
-    key: KeyInPath,
-    ttl: Annotated[Ttl | None, Query(description="Delete the key after this many seconds.")] = None,
-    lease: Annotated[LeaseId | None, Query(description="Delete the key with this lease. Not with `ttl`.")] = None,
-    if_match: IfMatch = None,
-    if_none_match: IfNoneMatch = None,
-) -> Response:
-    """Store the body under a key, whatever its content type. Without `ttl` or `lease`, the key no longer expires."""
-    name, value = path_bytes(request), await request.body()
-    if len(value) > MAX_VALUE_BYTES:
-        raise Problem(413, "too-large", f"the value is {len(value)} bytes; it must be at most {MAX_VALUE_BYTES}")
-    write = _conditional(client.txn(), name, if_match, if_none_match).put(name, value, lease=lease or 0, ttl=ttl)
-    outcome = await write.commit(await timeout_of(request))
-    if not outcome.succeeded:
-        raise _precondition_failed()
-    return Response(status_code=204, headers={"ETag": f'"{outcome.revision}"'})
-
-
-class _PlainPut(APIRoute):
-    """Calls `put_key` directly if a request has no options. FastAPI spends most of its time on finding them absent."""
+class _Shortcut(APIRoute):
+    """Calls the endpoint directly if a request has no options. FastAPI spends most of its time finding them absent."""
 
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
         handle = super().get_route_handler()
@@ -97,24 +75,42 @@ class _PlainPut(APIRoute):
         async def shortcut(request: Request) -> Response:
             if request.scope["query_string"] or any(name.startswith(b"if-") for name, _ in request.scope["headers"]):
                 return await handle(request)
-            return await put_key(request, await caller(request), request.path_params["key"])
+            response: Response = await self.endpoint(request, request.path_params["key"])
+            return response
 
         return shortcut
 
 
-class _PutRoute(StrictRoute, _PlainPut):
-    """Runs the checks of `StrictRoute` before the shortcut."""
+class _KeyRoute(StrictRoute, _Shortcut):
+    """Runs the checks of `StrictRoute` before the shortcut. Its endpoints can have no dependencies."""
 
 
-router.add_api_route(
+router = APIRouter(route_class=_KeyRoute, tags=["keys"], default_response_class=Response)
+
+
+@router.put(
     PATH,
-    put_key,
-    methods=["PUT"],
-    route_class_override=_PutRoute,
     status_code=204,
     responses={204: {"description": "The value is stored.", "headers": _ETAG}, **documented(404, 412)},
     openapi_extra={"requestBody": {"description": f"Up to {MAX_VALUE_BYTES} bytes.", "content": _VALUE}},
 )
+async def put_key(
+    request: Request,
+    key: KeyInPath,
+    ttl: Annotated[Ttl | None, Query(description="Delete the key after this many seconds.")] = None,
+    lease: Annotated[LeaseId | None, Query(description="Delete the key with this lease. Not with `ttl`.")] = None,
+    if_match: IfMatch = None,
+    if_none_match: IfNoneMatch = None,
+) -> Response:
+    """Store the body under a key, whatever its content type. Without `ttl` or `lease`, the key no longer expires."""
+    client, name, value = await caller(request), path_bytes(request), await request.body()
+    if len(value) > MAX_VALUE_BYTES:
+        raise Problem(413, "too-large", f"the value is {len(value)} bytes; it must be at most {MAX_VALUE_BYTES}")
+    write = _conditional(client.txn(), name, if_match, if_none_match).put(name, value, lease=lease or 0, ttl=ttl)
+    outcome = await write.commit(await timeout_of(request))
+    if not outcome.succeeded:
+        raise _precondition_failed()
+    return Response(status_code=204, headers={"ETag": f'"{outcome.revision}"'})
 
 
 @router.head(PATH, name="head_key", responses=_READ_RESPONSES, description="Return the headers of a key's value.")
@@ -127,7 +123,7 @@ async def get_key(
 ) -> Response:
     """Return the value of a key. The read is linearizable."""
     name = path_bytes(request)
-    client, timeout = await caller(request), await timeout_of(request)  # much faster than as dependencies
+    client, timeout = await caller(request), await timeout_of(request)
     required, excluded = _tags("If-Match", if_match), _tags("If-None-Match", if_none_match)
     end = name + b"\0" if len(name) < MAX_KEY_BYTES else after_prefix(name)
     async with read_permit(client, READS, timeout, request.app.state.is_short_of_memory) as left_s:
@@ -149,19 +145,19 @@ async def get_key(
 @router.delete(PATH, status_code=204, response_description="The key is deleted.", responses=documented(404, 412))
 async def delete_key(
     request: Request,
-    client: Caller,
-    timeout: Timeout,
     key: KeyInPath,
     if_match: IfMatch = None,
     if_none_match: IfNoneMatch = None,
-) -> None:
+) -> Response:
     """Delete a key."""
+    client, timeout = await caller(request), await timeout_of(request)
     name = path_bytes(request)
     outcome = await _conditional(client.txn(), name, if_match, if_none_match).delete(name).commit(timeout)
     if not outcome.succeeded:
         raise _precondition_failed()
     if not outcome.results[0]:
         raise _not_found()
+    return Response(status_code=204)
 
 
 def _tags(header: str, value: str | None) -> set[str]:
