@@ -1,6 +1,6 @@
 """A typed machine's own entries, its snapshot and its `results` file, as of feature level 6.
 
-To write the files again while that level is unreleased: python -m tests.golden.test_level_6
+`python -m tests.golden.test_level_6` wrote the files for 0.3.0. They must never change.
 """
 
 import shutil
@@ -115,6 +115,6 @@ if __name__ == "__main__":
         member.calls.open(1 << 40)
         # As after a crash, but without the space that the log has reserved.
         shutil.rmtree(FOLDER / "member", ignore_errors=True)
-        reserved = shutil.ignore_patterns("spare", "ballast", "lock")
+        reserved = shutil.ignore_patterns("spare", "ballast", "lock", "socket")
         for file in shutil.copytree(Path(folder) / "n1", FOLDER / "member", ignore=reserved).glob("*.wal"):
             file.write_bytes(file.read_bytes().rstrip(b"\0") + bytes(4096))
