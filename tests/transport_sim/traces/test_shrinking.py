@@ -104,13 +104,14 @@ def test_the_shrunk_run_is_recorded_and_replays(failing, tmp_path):
     folder, path = failing
     small = tmp_path / "small.ndjson"
 
-    ran = mutated.quorate(folder, "sim", "shrink", path, "-o", small, "--json")
+    ran = mutated.quorate(folder, "sim", "shrink", path, "-o", small, "--seconds", "3600", "--json")
 
     assert ran.returncode == 0, ran.stderr
     assert "E1 is still broken" in ran.stderr
     assert len(ran.stdout.splitlines()) == 1
     told = mutated.told(ran)
     assert (told["promise"], told["complete"], told["output"]) == ("E1", True, str(small))
+    assert told["runs"] < 4 * told["faults_and_commands"]["before"], "runs bound the work, on any machine"
     assert told["faults_and_commands"]["after"] < told["faults_and_commands"]["before"] / 5
     with opened(small) as trace:
         events = list(trace.events())
