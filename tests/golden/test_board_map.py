@@ -1,6 +1,6 @@
 """The commands and the snapshot of a mesh's map, as of feature level 5.
 
-To write the files again while that level is unreleased: python -m tests.golden.test_board_map
+`python -m tests.golden.test_board_map` wrote the files for 0.2.0. They must never change.
 """
 
 from pathlib import Path

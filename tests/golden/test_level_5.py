@@ -1,6 +1,6 @@
 """The key-value store's commands and snapshot format 2, as of feature level 5.
 
-To write the files again while that level is unreleased: python -m tests.golden.test_level_5
+`python -m tests.golden.test_level_5` wrote the files for 0.2.0. They must never change.
 """
 
 import pytest

@@ -1,6 +1,6 @@
 """The entries, queries and snapshot section of the store beside a state machine, as of feature level 5.
 
-To write the files again while that level is unreleased: python -m tests.golden.test_side_store
+`python -m tests.golden.test_side_store` wrote the files for 0.2.0. They must never change.
 """
 
 import pytest
