@@ -531,11 +531,13 @@ class KeyValue:
         # chunks.
         if begin == kv_snapshot.MARK[:2]:
             quota_bytes, leases, history, runs = kv_snapshot.decode_runs(chunks)
+            # Summaries let a watch start before the oldest retained change.
+            oldest = min([history.first] + [summary.first for summary in history.summaries])
             for keys, held in runs:
                 order.add_next(keys)
                 values.update(zip(keys, held))
                 key_bytes += (KEY_OVERHEAD_BYTES - 8) * len(keys) + sum(map(len, keys)) + sum(map(len, held))
-                if history.first == FIRST_REVISION + 1 and not has_uncounted:
+                if oldest == FIRST_REVISION + 1 and not has_uncounted:
                     has_uncounted = any(value.endswith(FIRST_SUFFIX) for value in held)
             self.revision = history.next - 1
         else:

@@ -737,3 +737,19 @@ def test_store_restored_without_revisions_knows_that_a_watch_would_miss_changes(
     restored.restore(original.snapshot())
 
     assert restored.has_uncounted_changes
+
+
+@pytest.mark.contract("C7")
+@pytest.mark.parametrize("changes", [1, kv_history.MAX_CHANGES + 1], ids=["whole history", "summarized history"])
+def test_restored_store_refuses_a_watch_that_would_miss_an_uncounted_write(changes):
+    original, restored = KeyValue(), KeyValue()
+    original.apply(put(b"early", b"value"))
+    original.apply(BEGIN)
+    original.__quorate_level__(5)
+    for _ in range(changes):
+        original.apply(put(b"other", b"value"))
+
+    restored.restore(original.snapshot())
+
+    for store in (original, restored):
+        assert store.watcher(kv_history.changes(b"early", False, 1))() == Result(COMPACTED, store.history.first)
