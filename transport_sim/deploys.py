@@ -193,7 +193,7 @@ class Deploys:
         """Whether a member is right to refuse its class, to judge by the committed log."""
         machine, reference = host.machine.inner, self._cluster.setting.application.reference
         if host.replay is not None:
-            self._cluster.checker.stopped(host)  # the reference replica applies what this batch has committed
+            self._cluster.world.checker.stopped(host)  # the reference replica applies what this batch has committed
         if isinstance(error, ReplayDiffers):
             return _has_rewritten_history(host)
         if machine.version < reference.version_in_force or isinstance(machine, Undeclared):

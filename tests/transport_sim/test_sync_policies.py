@@ -13,9 +13,11 @@ from raft.machines.kv import KeyValue
 from raft.messages import AppendAccepted, AppendRejected, PreVoteRequest
 from raft.ready import Write
 from tests.support.scenario import Scenario
+from tests.support.seeds import first_run
 from transport_sim import Simulation
 from transport_sim.aftermath import Aftermath
 from transport_sim.checks.step import Step
+from transport_sim.deploys import Deploys
 from transport_sim.faults.kinds import KINDS
 from transport_sim.replay.replaying import Recipe
 from transport_sim.setting import FORGETTING, INTERVALS, _draw_policy
@@ -140,6 +142,20 @@ def test_member_stops_if_its_snapshot_contains_a_lost_write():
 
         assert aftermath.stranded == {"n1"}
         assert cluster.node(cluster.leader()).log.last_index < cluster.node("n1").log.base_index
+
+
+@pytest.mark.long
+def test_member_may_refuse_an_edited_class_after_a_committed_write_was_lost(monkeypatch):
+    forked, may_refuse = [], Deploys._may_refuse
+
+    def record(deploys, host, error):
+        forked.append(deploys._cluster.faults["lost-commit"])
+        return may_refuse(deploys, host, error)
+
+    monkeypatch.setattr(Deploys, "_may_refuse", record)
+
+    # About one run in a thousand gets here, which is too rare to search for.
+    first_run(lambda seed: Simulation(seed, nodes=3, seconds=6), lambda _: any(forked), seeds=[1250308])
 
 
 def test_deposed_leader_may_commit_an_entry_already_lost_to_a_power_loss():
