@@ -348,6 +348,25 @@ def test_member_leaves_within_an_election_timeout(life, is_leader):
 
 
 @pytest.mark.contract("M20")
+@pytest.mark.parametrize("is_leader", [False, True], ids=["follower", "leader"])
+@pytest.mark.parametrize("returns", [False, True], ids=["stays away", "returns"])
+def test_leaving_member_waits_for_a_voter_that_the_rest_would_need(life, is_leader, returns):
+    start(life, THREE)
+    absent, follower, leader = sorted(THREE, key=lambda id: life.node(id).leading is not None)
+    life.stop(absent)
+
+    outcome = life.leave(leader if is_leader else follower)
+    life.run(4 * E)
+    assert not outcome
+    if returns:
+        life.restart(absent)
+    life.run(6 * E)
+
+    (error,) = outcome
+    assert error is None if returns else isinstance(error, InvalidChange) and error.member == absent
+
+
+@pytest.mark.contract("M20")
 @pytest.mark.parametrize(("ids", "error"), [(["n1"], LastVoter), (THREE, OutcomeUnknown)], ids=["last", "no majority"])
 def test_member_that_cannot_leave_says_so(life, ids, error):
     start(life, ids)

@@ -101,15 +101,19 @@ class Joining:
                 await self._loop.sleep(2 * RETRY_S)
                 actor.ask_if_removed()
 
+        removal = Change(name, REMOVED, incarnation=actor.incarnation)
+        roll_call_s = self._timeout_s + ANSWER_S  # for the leader to report silent voters (contract M17)
         self._is_leaving, stop_asking = True, self._loop.spawn(ask_if_removed)
         try:
             while not actor.is_removed:
                 if not deadline.left_s:
                     raise OutcomeUnknown(f"{name} saw no leader confirm its removal within {deadline.timeout_s:g} s")
-                error = await self._ask(actor.leader or name, Change(name, REMOVED, incarnation=actor.incarnation))
+                wait_s = max(ANSWER_S, min(roll_call_s, deadline.left_s))
+                error = await self._ask(actor.leader or name, removal, wait_s)
                 if error is None:
                     break
-                if _is_refusal(error):
+                needs_other = isinstance(error, InvalidChange) and error.member != name  # which may be restarting
+                if _is_refusal(error) and not (needs_other and deadline.left_s > roll_call_s):
                     raise error
                 await self._loop.sleep(4 * RETRY_S)
         except BaseException:
@@ -294,12 +298,12 @@ class Joining:
                 await self._pause(error)
         return False
 
-    async def _ask(self, member: str, change: Change) -> Exception | None:
+    async def _ask(self, member: str, change: Change, wait_s: float = ANSWER_S) -> Exception | None:
         """Request a change from a member, and return its error, if any."""
         future = self._loop.future()
         self._parts.forwarding.connection(member).ask(ChangeMembership([change], future.answer))
         try:
-            await self._loop.outcome(future, ANSWER_S)
+            await self._loop.outcome(future, wait_s)
         except (QuorateError, TimedOut) as error:
             if self._step is not None:
                 self._note(member, error)
