@@ -159,11 +159,11 @@ def _send(port: int, burst: list[bytes], random: Random, stack: ExitStack) -> di
     return pauses
 
 
-def _send_all(port: int, random: Random, rounds: int, crowd: int, secrets: Secrets) -> Counter[int]:
+def _send_all(port: int, random: Random, rounds: list[list[list[bytes]]]) -> Counter[int]:
     statuses: Counter[int] = Counter()
-    for _ in range(rounds):
+    for round in rounds:
         with ExitStack() as absent, ThreadPoolExecutor(32) as readers:
-            for burst in bursts(random, crowd, secrets):
+            for burst in round:
                 pauses = _send(port, burst, random, absent)
                 statuses.update(readers.map(_read, pauses, pauses.values()))
                 for connection, pause_s in pauses.items():
@@ -183,8 +183,10 @@ def measure(port: int, pid: int, secrets: Secrets, seed: int, rounds: int, crowd
     raise_open_file_limit()
     small: Counter[int] = Counter()
     slowest_s = 0.0
+    random = Random(seed)
+    planned = [bursts(random, crowd, secrets) for _ in range(rounds)]  # later, this would stall the thread that times
     with ThreadPoolExecutor(1) as thread:
-        load = thread.submit(_send_all, port, Random(seed), rounds, crowd, secrets)
+        load = thread.submit(_send_all, port, random, planned)
         while not load.done():
             time.sleep(0.05)
             started_s = time.monotonic()
