@@ -23,6 +23,7 @@ from actors.log import logger
 from transport_zmq.pool import Pool
 
 from .admission import ABORT, ADMIT
+from .backlog import Backlog
 from .limits import Limits
 from .pools import PIECE_BYTES, RESERVE
 from .problems import Problem
@@ -30,6 +31,7 @@ from .problems import Problem
 LINGER_S = 2.0  # time for a client to read a rejection: closing with unread input would reset the connection
 SWEEP_S = 0.5
 RETRY_S = 0.1  # pause after `accept` has failed
+BATCH = 16  # connections to open in one iteration of the loop, unless more callers are waiting
 
 _PROBLEMS = {400: "malformed-request", 408: "request-timeout", 431: "headers-too-large"}
 
@@ -50,34 +52,40 @@ class Listener:
         self._config = config
         self._state = state
         self.tls = tls
+        self._backlog = Backlog()
         self._new: dict[Connection, None] = {}  # oldest first
         self._admitted: dict[Connection, bytes | None] = {}  # with the token of its first request
         self._slots = Pool(limits.connections, RESERVE)
 
     async def accept(self, listening: socket.socket) -> NoReturn:
         """Accept connections until cancelled."""
+        backlog = self._backlog
         while True:
             try:
-                accepted, _ = await self._next(listening)
+                if not backlog:
+                    backlog.add(*await asyncio.get_running_loop().sock_accept(listening))
+                with suppress(BlockingIOError):
+                    while len(backlog) < self._room + self.limits.queued_connections:
+                        backlog.add(*listening.accept())
             except OSError as error:
                 logger.warning("cannot accept a connection: {}", error.strerror)
                 await asyncio.sleep(RETRY_S)
-                continue
-            if (
-                self._new
-                and len(self._new) + len(self._admitted) >= self.limits.connections + self.limits.new_connections
-            ):
-                next(iter(self._new)).abort()
-            connection = Connection(self, self._config, self._state)
-            self._new[connection] = None
-            connection.open(accepted, self.tls)
+            batch = max(BATCH, min(backlog.callers, self.limits.clients))
+            # Displace only one at a time, so that new connections have time to authenticate.
+            for _ in range(min(batch, len(backlog), max(1, self._room))):
+                self._open(backlog.pop())
+            await asyncio.sleep(0)
 
-    async def _next(self, listening: socket.socket) -> tuple[socket.socket, object]:
-        """While there is room, accept at once: at one connection per loop iteration, a burst delays all others."""
-        if len(self._new) < self.limits.new_connections // 2:
-            with suppress(BlockingIOError):
-                return listening.accept()
-        return await asyncio.get_running_loop().sock_accept(listening)
+    @property
+    def _room(self) -> int:
+        return self.limits.connections + self.limits.new_connections - len(self._new) - len(self._admitted)
+
+    def _open(self, accepted: socket.socket) -> None:
+        if self._new and self._room <= 0:
+            next(iter(self._new)).abort()
+        connection = Connection(self, self._config, self._state)
+        self._new[connection] = None
+        connection.open(accepted, self.tls)
 
     def admit(self, connection: Connection, token: bytes | None) -> bool:
         """Record that a connection has carried an authenticated request; return False if there is no room for it."""
@@ -103,6 +111,8 @@ class Listener:
 
     def shutdown(self) -> None:
         """Close each connection as soon as it has no request to finish."""
+        while self._backlog:
+            self._backlog.pop().close()
         for connection in (*self._new, *self._admitted):
             connection.shutdown()
 

@@ -27,6 +27,7 @@ class Limits:
         store_json_values: replaces `json_values` except in calls. Each value may become a validation error.
         connections: the connections that have carried an authenticated request.
         new_connections: the room for other connections, besides what `connections` leaves unused.
+        queued_connections: the room in `Backlog`, besides what those two leave unused. It takes only spare descriptors.
         streams: the open watches.
         clients: the clients of the cluster. Each token needs one, and so does each group of its streams.
         new_tokens: the tokens that the cluster is checking at one time, in each lane of `ClientPool`.
@@ -47,6 +48,7 @@ class Limits:
     store_json_values: int = 5000
     connections: int = 4096
     new_connections: int = 1024
+    queued_connections: int = 4096
     streams: int = 1000
     clients: int = 256
     new_tokens: int = 16
@@ -59,9 +61,10 @@ class Limits:
     def within(self, files: int) -> Self:
         """Return limits that need no more than this many file descriptors. ZeroMQ may abort if they run out."""
         if files >= FILES:
-            return self
+            return replace(self, queued_connections=min(self.queued_connections, files - FILES))
         names = ("connections", "new_connections", "streams", "clients", "new_tokens")
-        return replace(self, **{name: max(2, getattr(self, name) * files // FILES) for name in names})
+        lowered = {name: max(2, getattr(self, name) * files // FILES) for name in names}
+        return replace(self, queued_connections=0, **lowered)
 
     def json_excess(self, body: bytes) -> str | None:
         """Return which limit a JSON text in UTF-8 exceeds, or None. Unlike parsing, this builds no objects."""

@@ -88,6 +88,12 @@ def process_bytes() -> int:
         return 0
 
 
+async def take_turn() -> None:
+    """Return to one task per iteration of the event loop, so that other requests advance between their long steps."""
+    async with _permits.setdefault(((asyncio.get_running_loop(), "turn"), 1), asyncio.Semaphore()):
+        await asyncio.sleep(0)
+
+
 @asynccontextmanager
 async def read_permit(client: object, count: int, timeout: float, is_short_of_memory: bool) -> AsyncIterator[float]:
     """Limit the reads of one kind, as an answer's size is unknown until it arrives. Yields the rest of the timeout.

@@ -15,7 +15,7 @@ from raft.machines.kv_ranges import MAX_LIMIT, after_prefix, delete_between
 
 from .callers import Caller
 from .models import Item, Revision
-from .pools import read_permit
+from .pools import PIECE_BYTES, read_permit, take_turn
 from .routing import StrictRoute, Timeout, query_bytes
 
 LISTINGS = 8  # in flight for one caller; as JSON, a page may have 12 MiB
@@ -55,6 +55,8 @@ async def list_keys(
     first = query_bytes(request, "prefix")
     async with read_permit(client, LISTINGS, timeout, request.app.state.is_short_of_memory) as left_s:
         page = await client.range(max(first, bytes.fromhex(cursor)), after_prefix(first), limit=limit, timeout=left_s)
+        if sum(len(item.key) + len(item.value) for item in page.items) > PIECE_BYTES:
+            await take_turn()  # encoding the page may take tens of milliseconds
     return KeyPage(
         items=[cast(Item, as_item(item, keys_only=keys_only)) for item in page.items],
         revision=page.revision,

@@ -136,7 +136,7 @@ def _affordable(limits: Limits) -> Limits:
     raise_open_file_limit()
     files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     lowered = limits if files == resource.RLIM_INFINITY else limits.within(files)
-    if lowered != limits:
+    if lowered.connections < limits.connections:
         logger.warning(
             "only {} files may be open, which allows {} connections and {} streams; raise `ulimit -Hn` to {}",
             *(files, lowered.connections, lowered.streams, FILES),

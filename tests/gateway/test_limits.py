@@ -11,7 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.gateway.limits import Limits
+from quorate.gateway.backlog import PEEK_BYTES, Backlog
+from quorate.gateway.limits import FILES, Limits
 from tests.gateway.served import Gateway, T, connect, problem
 from tests.gateway.wire import dial, head, read_response, read_to_end
 from tests.support.daemons import CHECKOUT
@@ -234,6 +235,43 @@ def test_connections_are_limited_and_silent_ones_go_first(tmp_path, endpoints):
         assert read_response(first).is_success
         first.close()
         until(lambda: exchange(gateway, health).is_success, "a closed connection makes room", T)
+
+
+@pytest.mark.parametrize(
+    ("headers", "value"), [(["Authorization: Bearer other"], b""), ([], bytes(PEEK_BYTES))], ids=["token", "size"]
+)
+def test_backlog_lets_another_caller_overtake_a_burst(headers, value):
+    requests = [head("PUT", f"/{number}", *headers) + value for number in range(3)] + [head("GET", "/")]
+    backlog = Backlog()
+    with ExitStack() as stack:
+        for request in requests:
+            ours, theirs = map(stack.enter_context, socket.socketpair())
+            theirs.sendall(request)
+            backlog.add(ours, ("127.0.0.1", theirs.fileno()))
+
+        assert [backlog.pop().recv(MIB) for _ in requests] == [requests[at] for at in (0, 3, 1, 2)]
+    assert (len(backlog), backlog.callers) == (0, 0)
+
+
+def test_small_write_overtakes_a_burst_that_arrived_before_it(process, name):
+    def put(key, size):
+        return head("PUT", f"/v1/kv/{name}/{key}", f"Content-Length: {size}") + bytes(size)
+
+    with ExitStack() as stack:
+        process.process.send_signal(signal.SIGSTOP)
+        try:
+            requests = [put("large", PEEK_BYTES)] * 100 + [put("small", 1)]
+            connections = [stack.enter_context(dial(process, request)) for request in requests]
+        finally:
+            process.process.send_signal(signal.SIGCONT)
+        *burst, small = (int(read_response(each).headers["etag"].strip('"')) for each in connections)
+
+    assert small < sorted(burst)[50]
+
+
+@pytest.mark.parametrize(("files", "queued"), [(1024, 0), (FILES, 0), (FILES + 7, 7), (10 * FILES, 4096)])
+def test_backlog_takes_only_spare_descriptors(files, queued):
+    assert LIMITS.within(files).queued_connections == queued
 
 
 def test_slow_and_idle_connections_are_closed(tmp_path, endpoints, client, name):

@@ -10,7 +10,7 @@ import pytest
 from bench import gateway_limits
 from quorate.gateway import pools
 from quorate.gateway.feeds import MAX_COPIES, Feed
-from quorate.gateway.pools import PIECE_BYTES, RESERVE, Memory, read_permit
+from quorate.gateway.pools import PIECE_BYTES, RESERVE, Memory, read_permit, take_turn
 from quorate.gateway.problems import Problem
 from raft.machines import kv_history
 from tests.gateway.served import Gateway, one_member
@@ -90,6 +90,22 @@ def test_reads_are_limited_for_each_client_and_for_all(is_short_of_memory, expec
         return admitted
 
     assert asyncio.run(main()) == expected
+
+
+def test_other_work_runs_between_the_tasks_that_take_turns():
+    order = []
+
+    async def encode():
+        await take_turn()
+        order.append("page")
+        asyncio.get_running_loop().call_soon(order.append, "other")
+
+    async def main():
+        await asyncio.gather(encode(), encode(), encode())
+
+    asyncio.run(main())
+
+    assert order == ["page", "other"] * 3
 
 
 def test_few_clients_ask_for_the_same_changes_but_one_that_lags_does_not_wait():
