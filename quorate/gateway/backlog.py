@@ -18,15 +18,17 @@ _AUTHORIZATION = re.compile(rb"\nauthorization:[^\r]*", re.IGNORECASE)
 class Backlog:
     """Accepted sockets, with one queue for each caller. Their input stays in the kernel.
 
-    A caller is an address and the token that it claims, which TLS hides. The claim decides nothing but the order.
+    A caller is an address and the token that it claims, which TLS hides. Anyone can make up claims, so every other turn
+    goes to the oldest socket: none waits more than twice as long as it would in order of arrival.
     """
 
     def __init__(self) -> None:
         self._queues: OrderedDict[int, deque[socket.socket]] = OrderedDict()
-        self._count = 0
+        self._arrived: OrderedDict[socket.socket, int] = OrderedDict()  # with the caller
+        self._is_turn_of_oldest = False
 
     def __len__(self) -> int:
-        return self._count
+        return len(self._arrived)
 
     @property
     def callers(self) -> int:
@@ -42,12 +44,15 @@ class Backlog:
         claim = _AUTHORIZATION.search(start)
         caller = hash((address[0], claim and claim[0], len(start) == PEEK_BYTES))  # keeps none of the input
         self._queues.setdefault(caller, deque()).append(accepted)
-        self._count += 1
+        self._arrived[accepted] = caller
 
     def pop(self) -> socket.socket:
         """Remove and return the oldest socket of the caller whose turn it is."""
-        caller, queue = self._queues.popitem(last=False)
-        if len(queue) > 1:
+        caller = next(iter(self._arrived.values() if self._is_turn_of_oldest else self._queues))
+        self._is_turn_of_oldest = not self._is_turn_of_oldest
+        queue = self._queues.pop(caller)
+        accepted = queue.popleft()
+        if queue:
             self._queues[caller] = queue
-        self._count -= 1
-        return queue.popleft()
+        del self._arrived[accepted]
+        return accepted

@@ -237,20 +237,32 @@ def test_connections_are_limited_and_silent_ones_go_first(tmp_path, endpoints):
         until(lambda: exchange(gateway, health).is_success, "a closed connection makes room", T)
 
 
-@pytest.mark.parametrize(
-    ("headers", "value"), [(["Authorization: Bearer other"], b""), ([], bytes(PEEK_BYTES))], ids=["token", "size"]
-)
-def test_backlog_lets_another_caller_overtake_a_burst(headers, value):
-    requests = [head("PUT", f"/{number}", *headers) + value for number in range(3)] + [head("GET", "/")]
+def order_in_backlog(requests):
     backlog = Backlog()
     with ExitStack() as stack:
         for request in requests:
             ours, theirs = map(stack.enter_context, socket.socketpair())
             theirs.sendall(request)
             backlog.add(ours, ("127.0.0.1", theirs.fileno()))
-
-        assert [backlog.pop().recv(MIB) for _ in requests] == [requests[at] for at in (0, 3, 1, 2)]
+        order = [requests.index(backlog.pop().recv(MIB)) for _ in requests]
     assert (len(backlog), backlog.callers) == (0, 0)
+    return order
+
+
+@pytest.mark.parametrize(
+    ("headers", "value"), [(["Authorization: Bearer other"], b""), ([], bytes(PEEK_BYTES))], ids=["token", "size"]
+)
+def test_backlog_lets_another_caller_overtake_a_burst(headers, value):
+    burst = [head("PUT", f"/{number}", *headers) + value for number in range(5)]
+
+    assert order_in_backlog([*burst, head("GET", "/")]) == [0, 1, 5, 2, 3, 4]
+
+
+def test_made_up_tokens_at_most_double_the_wait_in_the_backlog():
+    earlier = [head("GET", f"/{number}") for number in range(5)]
+    flood = [head("GET", "/", f"Authorization: Bearer {number}") for number in range(50)]
+
+    assert order_in_backlog(earlier + flood).index(4) < 2 * len(earlier)
 
 
 def test_small_write_overtakes_a_burst_that_arrived_before_it(process, name):
