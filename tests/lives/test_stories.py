@@ -374,7 +374,7 @@ def test_member_that_cannot_leave_says_so(life, ids, error):
     life.run(3 * E)
 
     outcome = life.leave("n1")
-    life.run(12 * E)
+    life.run(10 * E + 1)  # its timeout
 
     assert [type(each) for each in outcome] == [error]
 

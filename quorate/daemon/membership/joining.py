@@ -108,14 +108,13 @@ class Joining:
             while not actor.is_removed:
                 if not deadline.left_s:
                     raise OutcomeUnknown(f"{name} saw no leader confirm its removal within {deadline.timeout_s:g} s")
-                wait_s = max(ANSWER_S, min(roll_call_s, deadline.left_s))
-                error = await self._ask(actor.leader or name, removal, wait_s)
+                error = await self._ask(actor.leader or name, removal, min(roll_call_s, deadline.left_s))
                 if error is None:
                     break
                 needs_other = isinstance(error, InvalidChange) and error.member != name  # which may be restarting
                 if _is_refusal(error) and not (needs_other and deadline.left_s > roll_call_s):
                     raise error
-                await self._loop.sleep(4 * RETRY_S)
+                await self._loop.sleep(min(4 * RETRY_S, deadline.left_s))
         except BaseException:
             self._is_leaving = False
             raise
