@@ -149,9 +149,13 @@ class Replica:
         return encoding.strict if is_command and self.level < SCHEMA_LEVEL else encoding
 
     def read(self, machine: Replicated, query: bytes) -> bytes:
-        """Answer a query, and remove the keys that it adds to defaultdicts."""
-        own = machine._typed
-        return own.defaultdicts.answer(machine, partial(self.answer, known=own.queries, request=query))
+        """Answer a query, and undo its side effects: new keys in defaultdicts, and the seed that a first draw sets."""
+        own, seed = machine._typed, self.wall.seed
+        try:
+            return own.defaultdicts.answer(machine, partial(self.answer, known=own.queries, request=query))
+        finally:
+            if self.wall.seed is not seed:
+                self.wall.restore(None)
 
     def alarm_of(self, machine: Replicated, method: Any, args: tuple[Any, ...]) -> Alarm:
         """Return the identity of a call; raise `TypeError` if other members could not make it."""

@@ -22,16 +22,16 @@ class WallTime:
         self.entries = 0  # since the last `CLOCK` entry
         self._offset_ms = 0  # the wall clock minus log time
         self._floor_ms = 0  # how far earlier leaders' clocks got
-        self._seed = b""
+        self.seed = b""
         self._draws = (0, 0)  # the last entry that drew a value, and how many it drew
 
     def saved(self) -> list[Any] | None:
         """Return the replicated state; None if the log has not set any."""
-        return [self._offset_ms, self._wall_ms, self._seed, self.entries] if self._seed else None
+        return [self._offset_ms, self._wall_ms, self.seed, self.entries] if self.seed else None
 
     def restore(self, saved: list[Any] | None) -> None:
         """Continue from a snapshot."""
-        self._offset_ms, self._floor_ms, self._seed, self.entries = saved or (0, 0, b"", 0)
+        self._offset_ms, self._floor_ms, self.seed, self.entries = saved or (0, 0, b"", 0)
         self._draws = (0, 0)
 
     def set(self, payload: bytes, stamp_ms: int) -> None:
@@ -52,8 +52,8 @@ class WallTime:
         return (int.from_bytes(self._draw()[:7]) >> 3) / (1 << 53)
 
     def _draw(self) -> bytes:
-        if not self._seed:  # snapshots have omitted `entries` so far, so members may differ in it
-            self._seed, self.entries = b"unseeded", 0
+        if not self.seed:  # snapshots have omitted `entries` so far, so members may differ in it
+            self.seed, self.entries = b"unseeded", 0
         entry = self.entries  # counted by entry, so that a class that draws more disturbs no later value
         self._draws = entry, 1 + (self._draws[1] if self._draws[0] == entry else 0)
-        return hashlib.blake2b(b"%b %d %d" % (self._seed, *self._draws), digest_size=16).digest()
+        return hashlib.blake2b(b"%b %d %d" % (self.seed, *self._draws), digest_size=16).digest()

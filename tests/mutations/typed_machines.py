@@ -17,8 +17,8 @@ TYPED_MACHINES = (
     _bug(
         "restore restarts the sequence of random values",
         "wall_time",
-        "self._seed, self.entries] if",
-        "self._seed, 0] if",
+        "self.seed, self.entries] if",
+        "self.seed, 0] if",
         "tests/typed/test_helpers.py::test_restored_machine_draws_the_same_values",
     ),
     _bug(

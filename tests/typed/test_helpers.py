@@ -3,7 +3,7 @@
 import pytest
 
 from actors.machine import with_sessions
-from quorate import Machine, command
+from quorate import Machine, command, query
 from raft.entries import COMMAND, Entry
 from raft.machines.session_commands import set_clock
 from raft.machines.session_table import SessionLimits
@@ -77,9 +77,24 @@ class Delegating(Machine):
     def draw(self) -> float:
         return draw_for(self)
 
+    @query
+    def sample(self) -> float:
+        return draw_for(self)
+
 
 def test_clock_is_needed_if_only_a_free_function_uses_it():
     assert Delegating().__quorate__.uses_clock
+
+
+def test_query_that_draws_before_any_clock_entry_leaves_no_trace():
+    asked, other = Delegating(), Delegating()
+    draw, sample = (asked._typed.calls[name].encode((), {}) for name in ("draw", "sample"))
+
+    asked.read(sample)
+
+    for machine in (asked, other):
+        machine.pass_time(1)
+    assert asked.apply(draw) == other.apply(draw)
 
 
 def test_restored_replica_draws_the_same_values_without_a_clock_entry():
