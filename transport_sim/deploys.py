@@ -196,8 +196,6 @@ class Deploys:
             self._cluster.world.checker.stopped(host)  # the reference replica applies what this batch has committed
         if isinstance(error, ReplayDiffers):
             return _has_rewritten_history(host)
-        if self._cluster.faults["lost-commit"]:  # history has forked, so there is no one committed log to judge by
-            return True
         if machine.version < reference.version_in_force or isinstance(machine, Undeclared):
             return True
         if isinstance(error, MachineDiffers):  # a member whose snapshot is corrupt starts from the one before it
