@@ -6,16 +6,19 @@ import pty
 import shutil
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from actors import KeyValue, LocalCluster, restore
 from actors.storage import bootstrap
+from actors.storage.real_disk import ReadableDirectory
 from actors.storage.survivor import recover
 from examples.fifo_queue import FifoQueue
 from raft.errors import InvalidConfig
 from raft.members.recovery import SKIPPED
+from raft.storage import recovery
 from tests.storage.backups import make_stopped, refused, run
 from tests.support.waiting import T
 
@@ -33,6 +36,12 @@ def made(tmp_path_factory):
     return folder
 
 
+def last_term(folder):
+    """Return the term of a member's last entry. On a busy machine, there is more than one election."""
+    with closing(ReadableDirectory(folder)) as disk:
+        return recovery.recover(disk).restored.entries[-1].term
+
+
 def files_of(folder):
     return {file.name: (file.read_bytes(), file.stat().st_mtime_ns) for file in folder.iterdir()}
 
@@ -44,7 +53,7 @@ def test_recover_creates_a_cluster_and_leaves_the_survivor_unchanged(made, tmp_p
     before = files_of(survivor)
     ran = run("recover", survivor, tmp_path / "new", "--yes")
     assert (ran.exit_code, ran.stdout) == (0, "")
-    assert "n1 has stored everything up to term 1, entry " in ran.stderr
+    assert f"n1 has stored everything up to term {last_term(survivor)}, entry " in ran.stderr
     assert "Writes that n2, n3 acknowledged without it are lost for good" in ran.stderr
     assert f"quorate serve --name n1 --data-dir {tmp_path / 'new' / 'n1'} " in ran.stderr
     assert "quorate member add" in ran.stderr
@@ -91,7 +100,7 @@ def test_recover_accepts_members_and_gap_and_prints_json(made, tmp_path):
     assert ran.exit_code == 0, ran.stderr
     told = json.loads(ran.stdout)
     assert told["directories"] == [str(tmp_path / "new" / id) for id in ("a", "b")]
-    assert told["term"] == 1 + 2 * SKIPPED
+    assert told["term"] == last_term(made / "data" / "n2") + 2 * SKIPPED
     assert told["index"] > 2 * SKIPPED
 
 
