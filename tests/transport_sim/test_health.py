@@ -14,14 +14,14 @@ from transport_sim.world.checker_state import InvariantError
 NOW_MS = 1000
 
 
-def report_after_an_answer(advanced_ms, followers=("n2",), is_bound=True):
+def report_after_an_answer(advanced_ms, followers=("n2",), is_bound=True, cluster=1):
     """A leader takes an answer of n2 with new entries, and reports followers as stuck, all in one turn."""
     leading = Object(round=0, progress=dict.fromkeys(followers, Object(has_lost=False, advanced_ms=advanced_ms)))
     configuration = Configuration(("n1", *followers), incarnations={"n2": 7} if is_bound else {"n1": 3}, cluster=1)
     host = Object(id="n1", node=Object(now=NOW_MS, term=1, leading=leading, configuration=configuration))
     health = Health([host], 150, 0)
     health.turn_ended(host)
-    health.answers(host, Object(sender="n2", term=1, match_index=5, incarnation=7))
+    health.answers(host, Object(sender="n2", term=1, match_index=5, incarnation=7, cluster=cluster))
     for id in followers:
         health.reported(host, FollowerHealth("n1", id, True))
 
@@ -38,6 +38,10 @@ def test_checker_accepts_a_response_just_after_several_stuck_follower_reports():
 def test_response_of_an_unbound_follower_is_not_progress():
     # Seed 58001573: the leader bound the follower because of this response, and had to drop the response itself.
     report_after_an_answer(advanced_ms=0, is_bound=False)
+
+
+def test_response_from_another_cluster_is_not_progress():
+    report_after_an_answer(advanced_ms=0, cluster=2)
 
 
 def test_follower_with_every_entry_is_stuck_until_it_is_bound():

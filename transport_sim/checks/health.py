@@ -69,10 +69,11 @@ class Health:
         self._reigns: dict[str, Reign] = {}  # by leader
 
     def answers(self, host: Host, message: AppendAccepted | SnapshotReceived) -> None:
-        """Record a response that a node is about to handle. It counts only if its sender is bound by now (M6)."""
+        """Record a response that a node is about to handle. It counts only if its sender is a member (M6, M9)."""
         reign = self._reigns.get(host.id)
         is_bound = host.node.configuration.has(message.sender, message.incarnation)
-        if reign is not None and message.term == reign.term and is_bound:
+        is_ours = message.cluster in (0, host.node.configuration.cluster)
+        if reign is not None and message.term == reign.term and is_bound and is_ours:
             reign.answers.append(message)
 
     def reported(self, host: Host, event: FollowerHealth) -> None:
