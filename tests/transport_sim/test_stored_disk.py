@@ -1,6 +1,7 @@
 """The real storage on a simulated disk: recovery is checked after every crash, and storage bugs are detected."""
 
 from collections import Counter
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
@@ -11,7 +12,7 @@ from raft.driver.actor import Persisted, SpaceLeft, StorageBroke
 from raft.entries import COMMAND, NOOP, Entry
 from raft.membership import Configuration
 from raft.messages import SnapshotChunk
-from raft.ready import Write
+from raft.ready import Restored, Write
 from raft.snapshot import ChunkRequest, Snapshot
 from raft.storage import recovery, snapshots, store
 from raft.storage.disk import RENAME, SYNC
@@ -22,7 +23,7 @@ from tests.support.scenario import Scenario
 from tests.support.seeds import first_run
 from transport_sim import Simulation
 from transport_sim.checks.durability import Durability
-from transport_sim.world import byte_disk
+from transport_sim.world import byte_disk, trials
 from transport_sim.world.byte_disk import SEGMENT_BYTES
 from transport_sim.world.checker_state import InvariantError
 from transport_sim.world.delays import DiskSpeed
@@ -484,3 +485,17 @@ def test_checker_follows_a_disk_that_falls_back_from_an_unfinished_install(monke
 
     # About one run in a thousand gets here, which is too rare to search for.
     first_run(lambda seed: Simulation(seed, nodes=5, seconds=6), lambda _: fallbacks, seeds=[700268])
+
+
+@pytest.mark.parametrize(
+    ("base", "snapshot", "last", "is_whole"),
+    [(2, 2, 9, True), (8, 8, 9, True), (8, 4, 9, False), (8, 8, 8, False), (10, 10, 10, False)],
+    ids=["older snapshot", "later base", "gap", "lost end", "beyond the end"],
+)
+def test_damaged_copy_is_whole_if_its_snapshot_and_log_cover_the_same_entries(base, snapshot, last, is_whole):
+    def recovered(base, snapshot, last):
+        entries = tuple(Entry(index, 1, NOOP, b"") for index in range(base + 1, last + 1))
+        newest = Snapshot(snapshot, 1, 0, Configuration(("n1",)))
+        return SimpleNamespace(restored=Restored(1, None, entries, (base, 1), newest), last=last)
+
+    assert trials._is_whole(recovered(base, snapshot, last), recovered(4, 8, 9)) == is_whole

@@ -113,11 +113,13 @@ def _damage(owner: str, files: FaultyDisk, intact: Recovered, rng: RandomSource)
 
 
 def _is_whole(found: Recovered, intact: Recovered) -> bool:
-    """Whether nothing is lost. An older snapshot and a longer log may stand in for the newest snapshot."""
+    """Whether nothing is lost. The log may begin earlier or later than before, if a snapshot covers its base."""
     after, before = found.restored, intact.restored
+    base = max(after.base[0], before.base[0])
     return (
         (after.term, after.vote, after.cluster) == (before.term, before.vote, before.cluster)
-        and after.entries[before.base[0] - after.base[0] :] == before.entries
+        and after.entries[base - after.base[0] :] == before.entries[base - before.base[0] :]
+        and found.last == intact.last
         and after.base[0] <= (after.snapshot.index if after.snapshot else 0)
     )
 
