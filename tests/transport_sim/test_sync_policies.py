@@ -1,6 +1,7 @@
 """The guarantees and limits of each sync policy under process kills and power loss (contract D6)."""
 
 import itertools
+from functools import partial
 
 import pytest
 
@@ -146,16 +147,25 @@ def test_member_stops_if_its_snapshot_contains_a_lost_write():
 
 @pytest.mark.long
 def test_member_may_refuse_an_edited_class_after_a_committed_write_was_lost(monkeypatch):
-    forked, may_refuse = [], Deploys._may_refuse
+    forked, may_refuse, start_mistake = [], Deploys._may_refuse, Deploys._start_mistake
+
+    def fork(deploys, host):
+        """Report a loss while the edited class replays. By chance, that happens in one run of a thousand."""
+        starts = host.starts
+        start_mistake(deploys, host)
+        if host.starts > starts:
+            deploys._cluster.checker.stopped = lambda _: pytest.fail("the checker of the old history is still in use")
+            raise CommittedLost("a write is lost")
 
     def record(deploys, host, error):
-        forked.append(deploys._cluster.faults["lost-commit"])
+        forked.append(deploys._cluster.faults["lost-commit"] and host.replay is not None)
         return may_refuse(deploys, host, error)
 
     monkeypatch.setattr(Deploys, "_may_refuse", record)
+    monkeypatch.setattr(Deploys, "_start_mistake", fork)
+    simulate = partial(Simulation, nodes=3, seconds=6)
 
-    # About one run in a thousand gets here, which is too rare to search for.
-    first_run(lambda seed: Simulation(seed, nodes=3, seconds=6), lambda _: any(forked), seeds=[1250308])
+    first_run(simulate, lambda _: any(forked), (seed for seed in range(1000) if simulate(seed).deploys))
 
 
 def test_deposed_leader_may_commit_an_entry_already_lost_to_a_power_loss():
