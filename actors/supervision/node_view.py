@@ -116,9 +116,9 @@ class NodeView:
 
     @property
     def bootstrap_term(self) -> int | None:
-        """The term of the entry that gave the cluster its id; None unless that entry is in the log, and committed."""
+        """The term of the entry that gave the cluster its id; None unless that entry is in the log."""
         log = self._node.log
-        indexes = () if log.base_index else range(1, log.commit_index + 1)
+        indexes = () if log.base_index or not self.cluster else range(1, log.last_index + 1)
         return next((log.term_at(index) for index in indexes if log.configurations.at(index).cluster), None)
 
     @property

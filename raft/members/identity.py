@@ -10,9 +10,10 @@ One rule decides which messages a node handles (`Identity.knows`, and docs/adr/0
 - A *response* counts towards a quorum, so its sender must be in the log's newest configuration.
 - A *request* is accepted from any node of the cluster, because the receiver's log may lack the entry that added the
   sender (thesis section 4.1). The request is judged by its term and log position.
+- A *leader* must also name the cluster, since a node that names none may be bootstrapping another (M12).
 """
 
-from .. import errors
+from .. import const, errors
 from ..messages import WrongIncarnation
 from .removal import Removal
 
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
     from ..membership import Configuration
     from ..messages import Message
     from ..node import Node
+
+_NAMING_LEVEL = const(6)  # the feature level from which every candidate learns the cluster id from its voters
 
 
 class Identity:
@@ -119,16 +122,21 @@ class Identity:
         # A sender with an empty disk has no cluster id. A member that joined later may be unknown here, but has this
         # node's cluster id.
         is_ours = message.cluster == (self.cluster or configuration.cluster)
+        if is_ours and not message.from_leader:
+            self.cluster = message.cluster  # only a committed id is sent; a leader's commit index says the same
         if is_listed and sender != node.id and not bound and message.incarnation and (is_ours or not message.cluster):
             self.unbound[sender] = message.incarnation
         if not is_member and self.removal.answer(message):
             return False
         if self.cluster and not is_ours and (message.cluster or not is_listed):
             node.drop("another cluster", sender)
+            self.removal.refuse_bootstrap(message)
         elif sender == node.id or not (is_listed or message.from_anyone):
             node.drop("stranger", sender)
         elif is_member or (message.from_anyone and (not bound or (is_ours and message.cluster))):
-            return True
+            if is_ours or not self._may_lead_another_cluster(message):
+                return True
+            node.drop("stranger", sender)
         elif bound:
             node.drop("wrong incarnation", sender)
             if not isinstance(message, WrongIncarnation):
@@ -136,6 +144,13 @@ class Identity:
         else:
             node.drop("not bound yet", sender)
         return False
+
+    def _may_lead_another_cluster(self, message: "Message") -> bool:
+        """Whether a message without this node's cluster id comes from a leader that it must not begin to follow."""
+        node = self._node
+        if not (self.cluster and message.from_leader) or node.configuration.feature_level < _NAMING_LEVEL:
+            return False
+        return message.term > node.term or (message.term == node.term and message.sender != node.role.leader)
 
     def bind(self, configuration: "Configuration") -> "Configuration | None":
         """Return the configuration with a cluster id and newly seen ids bound to incarnations; None if no id is new."""

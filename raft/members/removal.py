@@ -75,6 +75,19 @@ class Removal:
         node.outbox.send(message.sender, NotMember(node.id, max(node.term, 1), term, index, bound))
         return True
 
+    def refuse_bootstrap(self, message: "Message") -> None:
+        """Keep an unlisted, empty disk from bootstrapping, even if a restart has erased the commit index (M12).
+
+        The response cites no entry, so a node with a log never takes it for a notice of removal.
+        """
+        node = self._node
+        if message.cluster or type(message) is not PreVoteRequest or message.sender == node.id:
+            return
+        # If the sender's removal is not committed after all, a candidate may need its vote.
+        bound = [each.incarnations.get(message.sender) for each in node.log.configurations.since(node.log.commit_index)]
+        if message.incarnation not in bound and node.configuration.feature_level >= NOT_MEMBER_LEVEL:
+            node.outbox.send(message.sender, NotMember(node.id, max(node.term, 1), 0, 0, 0))
+
     def grace_ms(self, leader: "str | None") -> "int | None":
         """Return how long to wait for a leader before checking for removal; None if no check is needed or possible.
 

@@ -212,6 +212,56 @@ def test_young_cluster_yields_for_as_long_as_its_initial_member_has_other_data(l
     life.expect("M19", "it serves again", lambda: life.are_ready("n2", "n3"), HOLD_TIMEOUTS + 3)
 
 
+@pytest.mark.contract("M12")
+def test_first_entries_of_an_accidental_cluster_do_not_stop_the_member_with_the_data(life):
+    start(life, ["n2", "n4", "n5"], FIVE, join=False)
+    life.stop("n4", "n5")
+    life.run(3 * E)
+    commands = list(life.host("n2").machine.commands)
+
+    start(life, ["n1", "n3"], THREE, join=False)
+
+    assert life.cluster_of("n1") != life.cluster_of("n2")
+    assert life.host("n2").machine.commands == commands
+    life.restart("n4", "n5")
+    life.expect("M19", "only the accident yields", lambda: life.are_ready("n2") and yielding(life) == ["n1", "n3"])
+
+
+@pytest.mark.contract("M12")
+def test_restarted_member_without_a_leader_keeps_removed_members_from_bootstrapping(life):
+    start(life, THREE, join=False)
+    start(life, ["n4", "n5"], FIVE)
+    for id in ("n2", "n3"):
+        life.leave(id)
+        life.run(5 * E)
+        life.wipe(id)
+    life.stop("n4", "n5")
+
+    life.restart(*THREE)
+    life.run(12 * E)
+
+    assert (life.node("n1").log.commit_index, voters(life, "n1")) == (0, ("n1", "n4", "n5"))
+    assert len(life.born_us) == 1
+
+
+@pytest.mark.contract("M19")
+def test_voter_that_learns_the_cluster_id_from_a_peer_can_decide_to_yield(life):
+    start(life, ["n1"], join=False)
+    life.stop("n1")
+    life.network.filter = lambda _, receiver, sent: not (receiver == "n2" and getattr(sent, "commit", 0))
+    for id in ("n3", "n4", "n2"):
+        life.start(id, FIVE, False)
+        life.run(E)
+    life.expect("M12", "n2 knows its cluster", lambda: life.cluster_of("n2"))
+    assert life.node("n2").log.commit_index == 0
+
+    life.stop("n3", "n4")
+    life.start("n1", FIVE, False)
+    life.run(YIELD_TIMEOUTS * E)
+
+    assert yielding(life) == ["n2"]
+
+
 @pytest.mark.contract("M19")
 def test_cluster_that_is_no_longer_young_does_not_yield(life, monkeypatch):
     monkeypatch.setattr("quorate.daemon.membership.yielding.YOUNG_S", 20)

@@ -29,6 +29,15 @@ LIVES = (
     in_core(
         "a cluster that yields takes writes", "driver/server", "if self.node.yield_reason:", "if False:", _SCRIPTED
     ),
+    in_core("a leader that names no cluster is followed", "members/identity", "const(6)", "const(99)", _SCRIPTED),
+    in_core(
+        "a candidate does not learn the cluster id",
+        "members/identity",
+        "if is_ours and not message.from_leader:",
+        "if False:",
+        "tests/raft/test_identity.py",
+    ),
+    in_core("removed members bootstrap", "members/identity", "self.removal.refuse_bootstrap(message)", "", _SCRIPTED),
     in_core("a cluster that yields keeps its tenure", "members/tenure", " or node.yield_reason", "", _SCRIPTED),
     in_core(
         "a faulty disk is refilled", "leader", "acknowledged + 1 if replace else next_index", "next_index", _SCRIPTED

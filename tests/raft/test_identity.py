@@ -364,6 +364,55 @@ def test_cluster_id_takes_effect_once_committed():
     assert member.node.dropped == {"another cluster": 1}
 
 
+def bootstrapped(id, incarnation, commit, level=6):
+    """A follower of b whose log names cluster 77; with a `commit` of 2, it knows that this id is committed."""
+    member = Member(id, incarnation=incarnation, program=level)
+    first = bound(a=OWN, b=OF_B, c=OF_C).replaced(feature_level=level)
+    log = (*entries(1), Entry(2, 1, CONFIGURATION, first.encode()))
+    member.hear(signed(Append("b", 1, 0, 0, commit, log), incarnation=OF_B))
+    return member
+
+
+@pytest.mark.contract("M12")
+@pytest.mark.parametrize(
+    "message",
+    [Append("c", 2, 0, 0, 0, entries(2)), Append("c", 1, 2, 1, 0, entries(1, first=3)), Heartbeat("c", 2, 1, 0, 0)],
+    ids=["conflicting entries", "entries that seem to match", "heartbeat"],
+)
+def test_member_of_a_cluster_ignores_a_leader_that_names_none(message):
+    member = bootstrapped("a", OWN, commit=2)
+    before = picture(member.node)
+
+    assert member.hear(signed(message, incarnation=OF_C)) == []
+
+    assert picture(member.node) == before
+    assert member.node.dropped == {"stranger": 1}
+
+
+@pytest.mark.parametrize(("sender", "term", "level"), [("b", 1, 6), ("c", 2, 5)], ids=["first leader", "older release"])
+def test_leader_that_may_not_know_the_cluster_id_yet_is_followed(sender, term, level):
+    member = bootstrapped("a", OWN, commit=2, level=level)
+    append = Append(sender, term, 2, 1, 2, entries(term, first=3))
+
+    member.hear(signed(append, incarnation=member.node.configuration.incarnations[sender]))
+
+    assert member.node.log.last_index == 3
+
+
+@pytest.mark.contract("M12")
+def test_member_that_missed_the_first_commit_can_lead_one_that_saw_it():
+    a, c = bootstrapped("a", OWN, commit=0), bootstrapped("c", OF_C, commit=2)
+    c.time_out()
+
+    sent = a.time_out()
+    while sent:
+        receiver, message = sent.pop(0)
+        if receiver != "b":
+            sent += {"a": a, "c": c}[receiver].hear(message)
+
+    assert (c.node.role.leader, a.node.log.commit_index) == ("a", 3)
+
+
 def test_truncated_cluster_id_is_never_adopted():
     member = Member("a", incarnation=OWN)
     ours = Configuration(("a", "b", "c"), incarnations={"a": OWN}, cluster=55)

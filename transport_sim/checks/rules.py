@@ -96,6 +96,9 @@ class Rules:
         is_foreign = cluster and message.cluster != cluster and message.cluster != 0
         bound = configuration.incarnations.get(sender)
         is_member = bound == message.incarnation if configuration.cluster else sender in configuration.members
+        is_new_leader = message.term >= node.term and (message.term, sender) != (node.term, node.role.leader)
+        if type(message) in _FROM_LEADER and is_new_leader and configuration.feature_level >= 6:
+            is_foreign = cluster and message.cluster != cluster  # one that names no cluster may be bootstrapping (M12)
         if is_member and not is_foreign and sender != node.id:
             receive(message)
             return True
