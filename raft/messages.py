@@ -264,7 +264,7 @@ class NotMember(Message):
 
     Attributes:
         term: the sender's term, at least 1.
-        commit_term, commit_index: the last entry that the sender knows to be committed.
+        commit_term, commit_index: the last entry that the sender knows to be committed; 0 to refuse only a bootstrap.
         bound: the incarnation that the receiver's id is bound to as of that entry; 0 if no member has the id.
     """
 

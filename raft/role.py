@@ -176,7 +176,8 @@ class Role:
         if message.bound and message.bound == node.identity.incarnation:
             node.drop("wrong incarnation", message.sender)  # meant for another incarnation of this id
         elif node.eligibility.bootstrapper is not None:
-            node.tracer.refused(message.sender, message.bound)
+            if message.commit_index or not node.eligibility.bootstrapper.is_id_taken:  # else the sender may be behind
+                node.tracer.refused(message.sender, message.bound)
             node.eligibility.bootstrapper.refused(message, now)
         else:
             node.identity.removal.told(message, now)

@@ -14,7 +14,7 @@ from ..messages import PreVoteRequest
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from ..messages import Message, PreVoteReply
+    from ..messages import NotMember, PreVoteReply, WrongIncarnation
     from ..node import Node
 
 _ASKING_TIMEOUTS = const(3)  # election timeouts to wait for members that do not answer
@@ -28,6 +28,7 @@ class Bootstrapper:
 
     Attributes:
         is_free: whether the member may vote and campaign.
+        is_id_taken: whether a peer has said that the member's id is bound to another disk.
         deadline: when to probe again, or to stop waiting; None if there is nobody left to probe.
     """
 
@@ -38,6 +39,7 @@ class Bootstrapper:
         self._refusing: "list[str]" = []
         self._deadline_ms = now + _ASKING_TIMEOUTS * node.config.election_timeout_ms
         self.is_free = not self._pending
+        self.is_id_taken = False
         self.deadline: "int | None" = None if self.is_free else now
 
     @staticmethod
@@ -86,11 +88,12 @@ class Bootstrapper:
         if not self._pending and not self._refusing:
             self._settle()
 
-    def refused(self, message: "Message", now: int) -> None:
+    def refused(self, message: "NotMember | WrongIncarnation", now: int) -> None:
         """Record that a peer objects to bootstrap: it belongs to a cluster that does not know this incarnation.
 
         The refusal counts even if the peer knows of no commit: the only record of one may have been on the lost disk.
         """
+        self.is_id_taken = self.is_id_taken or message.bound > 0
         if message.sender not in self._refusing:
             self._refusing.append(message.sender)
         if self.is_free or self.deadline is None:
