@@ -85,6 +85,9 @@ class ReplayCheck(MachineWrapper):
         self._trial_bytes = self._tried_index = 0
         self._is_saveable = None if self._stored_index else True  # None until the first trial
         self._read()
+        # After a power failure the notes may go further than the log, and the leader sends those entries again.
+        lost = [(term, index) for index, (term, _) in self._expected.items() if index > self._stored_index]
+        self._last_lost = max((each for each in lost if each[0] <= node.term), default=None)
         if SCHEMA in accepted and len(node.configuration.members) == 1:
             hooks.schema.accepts_any = True
         if _SCHEMA in self._latest:
@@ -173,6 +176,8 @@ class ReplayCheck(MachineWrapper):
         """Whether the class has replayed the stored log, and so has passed every note and every schema in it."""
         log = self._node.log
         self._stored_index = min(self._stored_index, log.last_index)  # entries after a truncation are not a replay
+        if self._last_lost and (log.term_at(log.applied_index) or 0, log.applied_index) < self._last_lost:
+            return False
         return log.applied_index >= self._stored_index and self._node.snapshots.restoring is None
 
     def may_report_class(self) -> bool:

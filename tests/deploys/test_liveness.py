@@ -93,6 +93,27 @@ def test_member_whose_stored_log_was_truncated_stays_verified_while_entries_are_
         assert cluster.host("n1").take_last_snapshot()
 
 
+@pytest.mark.contract("T5")
+def test_replay_lasts_until_noted_entries_that_the_log_has_lost_are_back():
+    with Scenario(3, machine=Releases(First), sync="interval(60000)") as cluster:
+        cluster.elect("n1")
+        cluster.run_until(lambda: is_settled(cluster))
+        for _ in range(20):
+            cluster.expect_success(cluster.propose(payload=First._typed.calls["add"].encode((1,), {})))
+        cluster.run(200)
+        host = cluster.host("n2")
+        noted_index, notes = host.node.log.applied_index, host.notes.read()
+
+        cluster.crash("n2")
+        host.notes.replace(notes)
+        host.is_overloaded = True  # one command a batch
+        cluster.restart("n2")
+        assert host.node.log.last_index < noted_index
+        cluster.run_until(host.replay.is_verified)
+
+        assert host.node.log.applied_index >= noted_index
+
+
 def test_stalled_upgrade_names_the_member_that_it_waits_for():
     with Scenario(3, machine=Releases(First)) as cluster:
         polls = cluster.drop(SchemaNote)
