@@ -100,9 +100,9 @@ def test_replay_lasts_until_noted_entries_that_the_log_has_lost_are_back():
         cluster.run_until(lambda: is_settled(cluster))
         for _ in range(20):
             cluster.expect_success(cluster.propose(payload=First._typed.calls["add"].encode((1,), {})))
+        noted_index, host = cluster.node("n1").log.applied_index, cluster.host("n2")
         cluster.run(200)
-        host = cluster.host("n2")
-        noted_index, notes = host.node.log.applied_index, host.notes.read()
+        notes = host.notes.read()
 
         cluster.crash("n2")
         host.notes.replace(notes)
@@ -111,7 +111,7 @@ def test_replay_lasts_until_noted_entries_that_the_log_has_lost_are_back():
         assert host.node.log.last_index < noted_index
         cluster.run_until(host.replay.is_verified)
 
-        assert host.node.log.applied_index >= noted_index
+        assert host.machine.inner.payments == 20
 
 
 def test_stalled_upgrade_names_the_member_that_it_waits_for():
