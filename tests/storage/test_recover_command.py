@@ -39,7 +39,8 @@ def made(tmp_path_factory):
 def last_term(folder):
     """Return the term of a member's last entry. On a busy machine, there is more than one election."""
     with closing(ReadableDirectory(folder)) as disk:
-        return recovery.recover(disk).restored.entries[-1].term
+        stored = recovery.recover(disk).restored
+    return stored.entries[-1].term if stored.entries else stored.base[1]
 
 
 def files_of(folder):
