@@ -123,7 +123,7 @@ class Identity:
         # node's cluster id.
         is_ours = message.cluster == (self.cluster or configuration.cluster)
         if is_ours and not message.from_leader:
-            self.cluster = message.cluster  # only a committed id is sent; a leader's commit index says the same
+            self.cluster = message.cluster  # peers send only a committed id, so the one in this log is final
         if is_listed and sender != node.id and not bound and message.incarnation and (is_ours or not message.cluster):
             self.unbound[sender] = message.incarnation
         if not is_member and self.removal.answer(message):
