@@ -86,8 +86,8 @@ class ReplayCheck(MachineWrapper):
         self._is_saveable = None if self._stored_index else True  # None until the first trial
         self._read()
         # After a power failure the notes may go further than the log, and the leader sends those entries again.
-        lost = [(term, index) for index, (term, _) in self._expected.items() if index > self._stored_index]
-        self._last_lost = max((each for each in lost if each[0] <= node.term), default=None)
+        lost = ((term, index) for index, term in self._noted() if index > self._stored_index and term <= node.term)
+        self._last_lost = max(lost, default=None)
         if SCHEMA in accepted and len(node.configuration.members) == 1:
             hooks.schema.accepts_any = True
         if _SCHEMA in self._latest:
@@ -228,6 +228,13 @@ class ReplayCheck(MachineWrapper):
             self._expected |= results
         if self._notes is not None and at < len(data):
             self._notes.replace(data[:at])
+
+    def _noted(self) -> Iterator[tuple[int, int]]:
+        """Yield the index and term of each entry that has a result or a digest to check."""
+        for index, (term, _) in self._expected.items():
+            yield index, term
+        if _DIGEST in self._latest:
+            yield _ENTRY.unpack_from(self._latest[_DIGEST])
 
     def flush(self) -> None:
         """Write the results so far. The leader does this before it answers their callers."""

@@ -114,6 +114,29 @@ def test_replay_lasts_until_noted_entries_that_the_log_has_lost_are_back():
         assert host.machine.inner.payments == 20
 
 
+@pytest.mark.contract("T5")
+def test_replay_lasts_until_a_noted_digest_that_the_log_has_lost_is_back():
+    with Scenario(3, machine=Releases(First), sync="interval(60000)", compare_ms=1000) as cluster:
+        cluster.elect("n1")
+        cluster.run_until(lambda: is_settled(cluster))
+        cluster.run(1_000)
+        cluster.expect_success(cluster.propose(payload=First._typed.calls["add"].encode((1,), {})))
+        cluster.run(200)
+        host = cluster.host("n2")
+        results = host.notes.read()
+        cluster.run_until(lambda: host.notes.read() != results, what="the next comparison of states")
+        digest_index, notes = host.replay.sessions.state.index, host.notes.read()
+
+        cluster.crash("n2")
+        host.notes.replace(notes)
+        host.is_overloaded = True  # one command a batch
+        cluster.restart("n2")
+        assert host.node.log.last_index < digest_index
+        cluster.run_until(host.replay.is_verified)
+
+        assert host.node.log.applied_index >= digest_index
+
+
 def test_stalled_upgrade_names_the_member_that_it_waits_for():
     with Scenario(3, machine=Releases(First)) as cluster:
         polls = cluster.drop(SchemaNote)
