@@ -166,9 +166,10 @@ class Role:
     def on_wrong_incarnation(self, message: "WrongIncarnation", now: int) -> None:
         """Report to observers that others refuse this node's incarnation (contract M6)."""
         if message.bound != self.node.identity.incarnation:
-            self.node.tracer.refused(message.sender, message.bound)
-            if self.node.eligibility.bootstrapper is not None:
-                self.node.eligibility.bootstrapper.refused(message, now)
+            if self.node.eligibility.bootstrapper is None:
+                self.node.tracer.refused(message.sender, message.bound)
+            else:
+                self.node.eligibility.bootstrapper.refused(message, 0, now)
 
     def on_not_member(self, message: "NotMember", now: int) -> None:
         """Stop campaigning and listen: this node was removed (contract M13), perhaps after it lost its disk (M12)."""
@@ -176,9 +177,7 @@ class Role:
         if message.bound and message.bound == node.identity.incarnation:
             node.drop("wrong incarnation", message.sender)  # meant for another incarnation of this id
         elif node.eligibility.bootstrapper is not None:
-            if message.commit_index or not node.eligibility.bootstrapper.is_id_taken:  # else the sender may be behind
-                node.tracer.refused(message.sender, message.bound)
-            node.eligibility.bootstrapper.refused(message, now)
+            node.eligibility.bootstrapper.refused(message, message.commit_index, now)
         else:
             node.identity.removal.told(message, now)
 

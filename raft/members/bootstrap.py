@@ -28,7 +28,6 @@ class Bootstrapper:
 
     Attributes:
         is_free: whether the member may vote and campaign.
-        is_id_taken: whether a peer has said that the member's id is bound to another disk.
         deadline: when to probe again, or to stop waiting; None if there is nobody left to probe.
     """
 
@@ -37,9 +36,9 @@ class Bootstrapper:
         self._number = node.prng.draw()  # replies echo this number
         self._pending = [member for member in node.configuration.members if member != node.id]
         self._refusing: "list[str]" = []
+        self._reported = (0, False)  # the rank of the refusal that observers were told of
         self._deadline_ms = now + _ASKING_TIMEOUTS * node.config.election_timeout_ms
         self.is_free = not self._pending
-        self.is_id_taken = False
         self.deadline: "int | None" = None if self.is_free else now
 
     @staticmethod
@@ -83,17 +82,22 @@ class Bootstrapper:
             self._pending.remove(message.sender)
         if message.sender in self._refusing:
             self._refusing.remove(message.sender)
+            self._reported = (0, False)
             if not self._refusing:
                 self._node.tracer.refusal_ended()
         if not self._pending and not self._refusing:
             self._settle()
 
-    def refused(self, message: "NotMember | WrongIncarnation", now: int) -> None:
+    def refused(self, message: "NotMember | WrongIncarnation", commit_index: int, now: int) -> None:
         """Record that a peer objects to bootstrap: it belongs to a cluster that does not know this incarnation.
 
         The refusal counts even if the peer knows of no commit: the only record of one may have been on the lost disk.
+        A lagging peer may give an outdated reason, so only the one with the highest commit index is reported.
         """
-        self.is_id_taken = self.is_id_taken or message.bound > 0
+        rank = (commit_index, message.bound > 0)
+        if rank >= self._reported:
+            self._reported = rank
+            self._node.tracer.refused(message.sender, message.bound)
         if message.sender not in self._refusing:
             self._refusing.append(message.sender)
         if self.is_free or self.deadline is None:

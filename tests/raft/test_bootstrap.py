@@ -4,7 +4,16 @@ import pytest
 
 from raft.events.observer import RefusalEnded, Refused
 from raft.membership import Configuration
-from raft.messages import Append, Heartbeat, HigherTerm, PreVoteReply, PreVoteRequest, VoteRequest, WrongIncarnation
+from raft.messages import (
+    Append,
+    Heartbeat,
+    HigherTerm,
+    NotMember,
+    PreVoteReply,
+    PreVoteRequest,
+    VoteRequest,
+    WrongIncarnation,
+)
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, signed
 
@@ -80,6 +89,30 @@ def test_member_rejected_by_an_existing_cluster_never_bootstraps():
     assert {(to, type(question)) for to, question in sent} == {("b", PreVoteRequest)}
     assert len(sent) <= member.now // ELECTION_TIMEOUT_MS + 1
     assert [type(event) for event in member.events if isinstance(event, Refused)] == [Refused]
+
+
+@pytest.mark.parametrize(
+    ("lagging", "current"),
+    [
+        (NotMember("b", 1, 0, 0, 0), WrongIncarnation("c", 1, OTHER)),
+        (NotMember("b", 1, 1, 5, OTHER), NotMember("c", 1, 1, 9, 0)),
+        (WrongIncarnation("b", 1, OTHER), NotMember("c", 1, 1, 9, 0)),
+    ],
+)
+def test_lagging_peer_does_not_hide_why_the_member_is_rejected(lagging, current):
+    member, _ = bootstrapper()
+
+    member.hear(lagging, current, lagging, current, lagging)
+
+    assert [event.bound for event in member.events if isinstance(event, Refused)] == [lagging.bound, current.bound]
+
+
+def test_withdrawn_rejection_does_not_hide_the_next_one():
+    member, asked = bootstrapper()
+
+    member.hear(refusal(), answer("b", asked), NotMember("c", 1, 0, 0, 0))
+
+    assert [event.by for event in member.events if isinstance(event, Refused)] == ["b", "c"]
 
 
 @pytest.mark.contract("M12")

@@ -13,7 +13,6 @@ from raft.messages import (
     Heartbeat,
     HeartbeatEcho,
     HigherTerm,
-    NotMember,
     PreVoteReply,
     PreVoteRequest,
     ReadRequest,
@@ -412,15 +411,6 @@ def test_member_that_missed_the_first_commit_can_lead_one_that_saw_it():
             sent += {"a": a, "c": c}[receiver].hear(message)
 
     assert (c.node.role.leader, a.node.log.commit_index) == ("a", 3)
-
-
-def test_peer_that_is_behind_does_not_hide_that_the_id_belongs_to_another_disk():
-    member = Member("a", incarnation=OWN, greeted=False)
-
-    for refusal in (NotMember("b", 1, 0, 0, 0), WrongIncarnation("c", 1, OTHER), NotMember("b", 1, 0, 0, 0)):
-        member.hear(refusal)
-
-    assert [event.bound for event in member.events if isinstance(event, Refused)] == [0, OTHER]
 
 
 def test_truncated_cluster_id_is_never_adopted():
