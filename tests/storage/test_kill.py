@@ -45,5 +45,6 @@ def test_repeated_kills_lose_no_acknowledged_write(nodes, sync, tmp_path):
         assert acknowledged <= int(number) <= acknowledged + 1
         time.sleep(chance.random() * 0.3)
         process.send_signal(signal.SIGKILL)
-        said = process.communicate()[0].splitlines()
+        with process:
+            said = process.stdout.readlines()  # `communicate` would miss the lines that `readline` has buffered
         acknowledged = int(said[-1].split()[1]) if said else int(number)
