@@ -108,6 +108,10 @@ def test_members_switch_encoding_at_the_same_entry(seed):
     upgrading(seed).run().check()
 
 
+def test_sole_voter_may_remove_a_member_and_raise_the_level_in_one_step():
+    upgrading(520).run().check()
+
+
 @pytest.mark.contract("T1")
 @pytest.mark.parametrize("seed", range(5))
 def test_fault_free_run_reports_a_field_that_does_not_survive_a_restore(seed, monkeypatch):

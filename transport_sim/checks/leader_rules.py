@@ -117,7 +117,9 @@ class LeaderRules:
             level = node.configuration.feature_level
             is_known = level <= self._configuration.feature_level
             bound = self._configuration.incarnations  # empty before bootstrap; later, the members that have joined
-            joined = [peer for id, peer in self._peers.items() if id in bound or not bound]
+            # A sole voter may commit a removal and then raise the level, all in one step.
+            raised = next(each for each in log.configurations.since(step.log_end[1]) if each.feature_level == level)
+            joined = [peer for id, peer in self._peers.items() if id in raised.members and (id in bound or not bound)]
             is_known = is_known or all(peer.feature_level >= level for peer in joined)
             self._require(is_known, "M10", "raises the feature level to {} before every member has reported it", level)
             self._follow_configuration()
