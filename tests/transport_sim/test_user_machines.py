@@ -7,6 +7,7 @@ import pytest
 
 from actors import EntryTooLarge, OutcomeUnknown, ResultNotKept, SessionExpired, StaleRead, Unavailable
 from raft.errors import InvalidConfig
+from raft.machines.session_table import NOT_KEPT
 from tests.support.seeds import first_violation
 from transport_sim import Simulation, SimulationFailed
 
@@ -337,6 +338,22 @@ def test_process_is_restarted_after_an_uncaught_cluster_error():
     for simulation in simulations(Account, [naive]):
         simulation.run().check()
     assert len(begun) > 2 * len(SEEDS)
+
+
+@pytest.mark.parametrize(("problem", "is_restarted"), [(NOT_KEPT, True), ("it must be int, not str", False)])
+def test_lost_result_fails_the_run_only_if_the_machine_is_to_blame(problem, is_restarted):
+    begun = []
+
+    def lose(result):
+        raise ResultNotKept(problem)
+
+    def naive(client):
+        begun.append(client.now)
+        yield client.call(b"deposit 10", convert=lose)
+
+    result = Simulation(1, 1, "none", 3, machine=Account, clients=[naive], second_process=False).run()
+
+    assert (result.violation is None, len(begun) > 1) == (is_restarted, is_restarted)
 
 
 def _asserts(client):

@@ -7,9 +7,10 @@ from collections.abc import Callable, Coroutine, Generator, Sequence
 from functools import partial
 from typing import Any
 
-from actors.errors import Unavailable
+from actors.errors import ResultNotKept, Unavailable
 from quorate.client.store.calls import AsyncKeyValueCalls
 from raft.errors import InvalidConfig, OutcomeUnknown
+from raft.machines.session_table import NOT_KEPT
 from transport_sim.cluster import Cluster
 from transport_sim.traces.story import LEFT_OUT
 from transport_sim.world.checker_state import InvariantError
@@ -30,7 +31,12 @@ MAX_START_DELAY_US = 20_000
 RESTART_US = 100_000  # typical pause before a process that failed is restarted
 LEFT_OUT_US = 10_000  # duration of a request that shrinking omits; 0 would let a client retry in an endless loop
 
-_UNCERTAIN = (Unavailable, OutcomeUnknown)  # errors that every client must expect
+
+def _is_due_to_faults(error: Exception) -> bool:
+    """Whether a correct client of a correct machine can get this error."""
+    if isinstance(error, ResultNotKept):
+        return NOT_KEPT in str(error)  # otherwise the machine has returned something that it must not
+    return isinstance(error, (Unavailable, OutcomeUnknown))
 
 
 class Process:
@@ -138,7 +144,7 @@ class Process:
             self._end()
             return
         except Exception as raised:
-            if raised is not error or not isinstance(raised, _UNCERTAIN):
+            if raised is not error or not _is_due_to_faults(raised):
                 raise self._violation(raised) from raised
             self._restart(raised)
             return
