@@ -4,6 +4,22 @@ import itertools
 import shutil
 
 from quorate import Member
+from tests.support.waiting import until
+
+
+def _versions(directory):
+    return {file.name: (file.stat().st_size, file.stat().st_mtime_ns) for file in directory.iterdir()}
+
+
+def _copy_if_still(directory, copy):
+    """Return a copy of a running member's directory, or None if it changed meanwhile: no crash leaves such a mix."""
+    shutil.rmtree(copy, ignore_errors=True)
+    try:
+        before = _versions(directory)
+        shutil.copytree(directory, copy, ignore=shutil.ignore_patterns("socket"))
+        return copy if _versions(directory) == before else None
+    except (FileNotFoundError, shutil.Error):
+        return None
 
 
 class Host:
@@ -20,5 +36,6 @@ class Host:
         with Member(names["Bank"], data_dir=self._data, **address, **settings) as member:
             result = work(member.calls)
             if crashes:  # the next release gets the files as they are now
-                self._data = shutil.copytree(self._data, next(self._folders), ignore=shutil.ignore_patterns("socket"))
+                copy = next(self._folders)
+                self._data = until(lambda: _copy_if_still(self._data, copy), "a pause between writes")
             return result

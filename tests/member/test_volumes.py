@@ -31,10 +31,16 @@ def _delete_the_log(directory):
     next(directory.glob("*.wal")).unlink()
 
 
-@pytest.mark.parametrize("mishap", [shutil.rmtree, _empty, _replace_with_a_copy, _delete_the_log])
-def test_idle_member_fails_when_its_files_are_gone(start, tmp_path, mishap):
+@pytest.fixture
+def member(start, tmp_path):
+    """An idle member. It writes `origin` after it is ready, which would race with a test that deletes its files."""
     (member,) = start(1)
+    until((tmp_path / "n1" / "origin").exists)
+    return member
 
+
+@pytest.mark.parametrize("mishap", [shutil.rmtree, _empty, _replace_with_a_copy, _delete_the_log])
+def test_idle_member_fails_when_its_files_are_gone(member, tmp_path, mishap):
     mishap(tmp_path / "n1")
 
     until(lambda: member.failure)
@@ -42,8 +48,7 @@ def test_idle_member_fails_when_its_files_are_gone(start, tmp_path, mishap):
         member.put("key", "value")
 
 
-def test_failure_leaves_an_emptied_directory_fit_for_a_new_member(start, tmp_path):
-    (member,) = start(1)
+def test_failure_leaves_an_emptied_directory_fit_for_a_new_member(member, tmp_path):
     _empty(tmp_path / "n1")
     until(lambda: member.failure)
     member.close()
