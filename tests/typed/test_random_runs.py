@@ -11,6 +11,7 @@ import pytest
 
 from quorate import CommandFailed, Machine, Refused, Simulation, command, query
 from quorate.typed import references, replica
+from transport_sim.checks.leader_rules import LeaderRules
 
 SEEDS = int(os.environ.get("QUORATE_SEEDS", "12"))
 START = datetime(2026, 3, 27, 9, tzinfo=ZoneInfo("Europe/Berlin"))
@@ -108,8 +109,20 @@ def test_members_switch_encoding_at_the_same_entry(seed):
     upgrading(seed).run().check()
 
 
-def test_sole_voter_may_remove_a_member_and_raise_the_level_in_one_step():
+def test_sole_voter_may_remove_a_member_and_raise_the_level_in_one_step(monkeypatch):
+    step_ended, raised_without = LeaderRules.step_ended, set()
+
+    def watched(rules):
+        before, after = rules._configuration, rules._node.configuration
+        if after.feature_level > before.feature_level:
+            raised_without.update(set(before.members) - set(after.members))
+        step_ended(rules)
+
+    monkeypatch.setattr(LeaderRules, "step_ended", watched)
+
     upgrading(520).run().check()
+
+    assert raised_without, "this seed no longer has such a step; find one that does"
 
 
 @pytest.mark.contract("T1")
