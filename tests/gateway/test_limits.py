@@ -12,6 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.gateway.backlog import PEEK_BYTES, Backlog
+from quorate.gateway.connections import Listener
 from quorate.gateway.limits import FILES, Limits
 from tests.gateway.served import Gateway, T, connect, problem
 from tests.gateway.wire import dial, head, read_response, read_to_end
@@ -256,6 +257,18 @@ def test_backlog_lets_another_caller_overtake_a_burst(headers, value):
     burst = [head("PUT", f"/{number}", *headers) + value for number in range(5)]
 
     assert order_in_backlog([*burst, head("GET", "/")]) == [0, 1, 5, 2, 3, 4]
+
+
+def test_shutdown_closes_the_connections_in_the_backlog():
+    listener = Listener(config=None, state=None, limits=LIMITS, tls=None)
+    with ExitStack() as stack:
+        pairs = [tuple(map(stack.enter_context, socket.socketpair())) for _ in range(3)]
+        for ours, _ in pairs:
+            listener._backlog.add(ours, ("127.0.0.1", 0))
+
+        listener.shutdown()
+
+        assert [theirs.recv(1, socket.MSG_DONTWAIT) for _, theirs in pairs] == [b""] * 3
 
 
 def test_made_up_tokens_at_most_double_the_wait_in_the_backlog():
