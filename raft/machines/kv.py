@@ -575,8 +575,8 @@ class KeyValue:
         self._replace_history(History(self.revision + 1, self._history.is_detailed))
 
     def _replace_history(self, history: History) -> None:
-        self._history.wake_all()
-        self._history = history
+        replaced, self._history = self._history, history
+        replaced.wake_all()
 
 
 def _begin_of(chunks: "Iterable[bytes]") -> "tuple[bytes, Iterator[bytes]]":

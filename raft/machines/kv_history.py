@@ -173,7 +173,7 @@ class History:
             self._enforce_limits()
 
     def wake_all(self) -> None:
-        """Release and wake all watchers, because the store is changing in a way that this history does not record."""
+        """Wake all watchers, because the store is changing in a way that this history does not record."""
         for watcher in list(self.index.watchers):
             watcher.on_reset()
 

@@ -54,8 +54,7 @@ class Watcher:
         if self._found or not history.can_resume(self.key, self.is_prefix, self._asked):
             return self._respond()
         if self._wake is not None:
-            self._indexed_in = history
-            history.index.add(self)
+            self._enter_index(history)
         return None
 
     def start_waking(self, wake: "Callable[[], None]") -> None:
@@ -83,13 +82,23 @@ class Watcher:
             self._wake_up()
 
     def on_reset(self) -> None:
-        """Wake up, to catch up with the store, whose history may have been replaced."""
+        """Wake up, to catch up with the store, whose history may have been replaced.
+
+        Catching up scans the history, so it is left to the next call, which has a time budget.
+        """
         self._leave_index()
+        history = self._store.history
+        if self._at >= history.next:  # nothing was missed, and the rest of the batch may overflow the history
+            self._enter_index(history)
         self._wake_up()
 
     def _wake_up(self) -> None:
         assert self._wake is not None
         self._wake()
+
+    def _enter_index(self, history: "History") -> None:
+        self._indexed_in = history
+        history.index.add(self)
 
     def _leave_index(self) -> None:
         history, self._indexed_in = self._indexed_in, None

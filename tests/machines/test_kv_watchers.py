@@ -51,8 +51,8 @@ def lease_with(store, keys):
 class Waiting:
     """A watch that waits as it does in a node, and sends its next query as a client does."""
 
-    def __init__(self, store, key, flags=0, is_prefix=False):
-        self.revision = store.revision + 1
+    def __init__(self, store, key, flags=0, is_prefix=False, revision=None):
+        self.revision = revision or store.revision + 1
         self.changes = []
         self.responses = 0
         self.is_woken = False
@@ -179,6 +179,54 @@ def test_waiting_watch_follows_a_restore_and_is_compacted_by_skipped_revisions()
     follower.skip_numbers(1000)
     assert watch.is_woken
     assert watch.watcher().outcome == COMPACTED
+
+
+RESETS = {
+    "uncounted write": lambda store: store.apply(put(b"old", b"")),
+    "level 5": lambda store: store.__quorate_level__(5),
+    "restore": lambda store: store.restore(new_store().snapshot()),
+    "skipped revisions": lambda store: store.skip_numbers(0),
+}
+
+
+@pytest.mark.parametrize("reset", RESETS)
+def test_waiting_watch_gets_its_change_from_a_batch_that_resets_and_overflows_the_history(reset):
+    store = KeyValue()
+    store.__quorate_level__(4)
+    watch = Waiting(store, b"k", revision=2)
+
+    RESETS[reset](store)
+    store.apply(encode([], [(PUT, b"k", b"new", 0)], []))
+    churn(store, MAX_CHANGES)
+    watch.settle()
+
+    assert watch.changes == [(2, b"k", b"new")]
+
+
+def test_waiting_watch_keeps_its_progress_through_a_restore_of_the_same_revision():
+    store = new_store()
+    watch = Waiting(store, b"k")
+    churn(store, 1)
+
+    store.restore(list(store.snapshot()))
+    store.apply(put(b"k", b"new"))
+    churn(store, MAX_CHANGES)
+    watch.settle()
+
+    assert watch.changes == [(3, b"k", b"new")]
+
+
+def test_waiting_watch_gets_a_change_from_a_snapshot_before_one_from_the_same_batch():
+    leader = new_store()
+    follower = restored(leader)
+    watch = Waiting(follower, b"k")
+    leader.apply(put(b"k", b"1"))
+
+    follower.restore(leader.snapshot())
+    follower.apply(put(b"k", b"2"))
+    watch.settle()
+
+    assert [value for _, _, value in watch.changes] == [b"1", b"2"]
 
 
 def test_waiting_watch_from_the_start_is_refused_once_a_change_gets_no_revision():

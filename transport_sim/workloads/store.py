@@ -180,7 +180,7 @@ class CheckedStore:
     Attributes:
         expected: the model's state, which the store must equal.
         now_ms: the log time of the last applied entry.
-        replacements: how often the contents were restored or renumbered.
+        jumps: the revisions that the store has jumped ahead to, by being restored or renumbered.
         kept_previous_bytes: how many bytes of the latest previous values are certain to be kept.
     """
 
@@ -189,7 +189,7 @@ class CheckedStore:
 
     def __init__(self, oracle: Oracle, version: int) -> None:
         self.version = version
-        self.replacements = 0
+        self.jumps: list[int] = []
         self.kept_previous_bytes = oracle.module.kv_history.MAX_PREVIOUS_BYTES * 15 // 16
         self.expected = oracle.states[0]
         self._oracle = oracle
@@ -210,9 +210,10 @@ class CheckedStore:
         self._store.__quorate_level__(level)
         self._knows_level = True
         if level >= 5 and not self.expected.is_level_5:
-            self.replacements += not self.expected.revision
+            before = self.expected
             self._number, _ = self._oracle.step(self._number, ("level 5",), 0)  # a restored replica has no log time
             self.expected = self._oracle.states[self._number]
+            self._note_jump(before)
 
     def __quorate_setup__(self, level: int, is_first: bool) -> bytes | None:
         """Return and check the setup command that is due. Only a new cluster gets the default quota."""
@@ -271,9 +272,10 @@ class CheckedStore:
     def skip_numbers(self, count: int, floor: int = 0) -> None:
         """Skip revisions and lease ids."""
         self._store.skip_numbers(count, floor)
-        self.replacements += 1
         self.now_ms = 0  # a freshly restored replica has no log time yet, and must reach the same state
+        before = self.expected
         self._step(("skip", count, floor))
+        self._note_jump(before)
 
     @property
     def last_numbers(self) -> dict[str, int]:
@@ -330,9 +332,13 @@ class CheckedStore:
         """Restore the store. `SnapshotMachine` takes a snapshot right afterwards, which checks the restored state."""
         reader = Reader(chunks)
         self._number = int.from_bytes(reader.take(4), "big")
-        self.expected = self._oracle.states[self._number]
+        before, self.expected = self.expected, self._oracle.states[self._number]
         self._store.restore(reader.rest())
-        self.replacements += 1
+        self._note_jump(before)
+
+    def _note_jump(self, before: State) -> None:
+        if self.expected.revision > max(before.revision, 1):
+            self.jumps.append(self.expected.revision)
 
     def _step(self, step: Command) -> Answer | None:
         self._number, answer = self._oracle.step(self._number, step, self.now_ms)
@@ -484,13 +490,15 @@ class CheckedWatcher:
 class WakingWatcher(CheckedWatcher):
     """A `CheckedWatcher` that is polled only when the store wakes it."""
 
-    _waiting_since: int | None = None  # the replica's `replacements` when the watcher was last polled
+    _waiting_since: int | None = None  # the number of the replica's `jumps` when the watcher was last polled
 
     def __call__(self) -> Result | None:
         result = super().__call__()
-        if self._is_compacted(result) and self._waiting_since == self._replica.replacements:
+        jumps, start = self._replica.jumps, self._query[3]
+        may_be_behind = self._waiting_since is None or any(to >= start for to in jumps[self._waiting_since :])
+        if self._is_compacted(result) and not may_be_behind:
             raise self._violation("is compacted while it waits: its next revision was discarded")
-        self._waiting_since = self._replica.replacements
+        self._waiting_since = len(jumps)
         return result
 
     def start_waking(self, wake: Callable[[], None]) -> None:
