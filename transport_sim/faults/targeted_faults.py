@@ -361,8 +361,8 @@ class TargetedFaults(FaultSource):
             yield self._rng.pick((0.005, 0.05, 0.3))
 
     def _read_everywhere(self, leader: Host) -> Steps:
-        members = leader.node.configuration.members
-        return self._read_for_a_while([host for host in self._cluster.hosts if host.id in members])
+        members = leader.node.configuration.members  # none if another race has just replaced its disk
+        return self._read_for_a_while([host for host in self._cluster.hosts if host.id in members] or [leader])
 
     def _delay_confirmation(self, host: Host) -> Steps:
         """Delay the messages that would confirm a read, while more reads arrive."""
