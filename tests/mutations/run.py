@@ -177,12 +177,23 @@ def likely_seeds(known: int | str | None) -> list[int]:
     return list(dict.fromkeys([known, *mixed]))
 
 
+@cache
+def _require_clean(seed: int) -> None:
+    """Exit if a seed fails without a planted bug: it would seem to find them all, and hide a real one."""
+    failed, invariant, message = ask_hunter("hunt", [], [seed])
+    if failed is not None:
+        sys.exit(f"Seed {seed} breaks {invariant} without a planted bug; fix that first: {message}")
+
+
 def _hunts(tasks: Sequence[tuple[Mutation, Sequence[int]]], jobs: int | None) -> Iterator[Catch]:
     """Hunt in parallel, and yield each result as soon as it is known."""
     pool = ThreadPoolExecutor(jobs or os.cpu_count())
     try:
         for done in as_completed([pool.submit(hunt, *task) for task in tasks]):
-            yield done.result()
+            catch = done.result()
+            if catch.seed is not None and not catch.test:
+                _require_clean(catch.seed)
+            yield catch
     finally:
         pool.shutdown(cancel_futures=True)
 

@@ -20,6 +20,8 @@ def hunted(monkeypatch, tmp_path):
         return run.Catch(mutation, next((seed for seed in seeds if seed >= 25), None))
 
     monkeypatch.setattr(run, "hunt", hunt)
+    monkeypatch.setattr(run, "ask_hunter", lambda *request: (None, "", ""))
+    monkeypatch.setattr(run, "_require_clean", run._require_clean.__wrapped__)  # past its cache
     monkeypatch.setattr(run, "_features", lambda: [["rare"] * (seed in (5, 700, 900)) for seed in range(run.POOL)])
     monkeypatch.setattr(run, "REMEMBERED", tmp_path / "found.json")
     return tried
@@ -43,6 +45,16 @@ def test_recording_does_not_search_for_a_bug_that_only_a_test_finds(hunted):
 
     assert run.record([mutation for mutation in MUTATIONS if mutation.name == NAME], 200) == []
     assert hunted == []
+
+
+def test_recording_rejects_a_seed_that_fails_without_the_bug(hunted, monkeypatch):
+    run.REMEMBERED.write_text(json.dumps({NAME: 7}))
+    monkeypatch.setattr(run, "ask_hunter", lambda command, edits, seeds: (seeds[0], "C7", "a real bug"))
+
+    with pytest.raises(SystemExit, match="Seed 25 breaks C7 without a planted bug"):
+        run.record([mutation for mutation in MUTATIONS if mutation.name == NAME], 200)
+
+    assert json.loads(run.REMEMBERED.read_text()) == {NAME: 7}
 
 
 def test_recording_drops_bugs_that_no_longer_exist(hunted):
