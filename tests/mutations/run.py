@@ -180,9 +180,9 @@ def likely_seeds(known: int | str | None) -> list[int]:
 @cache
 def _require_clean(seed: int) -> None:
     """Exit if a seed fails without a planted bug: it would seem to find them all, and hide a real one."""
-    failed, invariant, message = ask_hunter("hunt", [], [seed])
-    if failed is not None:
-        sys.exit(f"Seed {seed} breaks {invariant} without a planted bug; fix that first: {message}")
+    _, _, message = ask_hunter("hunt", [], [seed])
+    if message:
+        sys.exit(f"Seed {seed} fails without a planted bug; fix that first: {message}")
 
 
 def _hunts(tasks: Sequence[tuple[Mutation, Sequence[int]]], jobs: int | None) -> Iterator[Catch]:

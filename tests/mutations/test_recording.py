@@ -47,11 +47,12 @@ def test_recording_does_not_search_for_a_bug_that_only_a_test_finds(hunted):
     assert hunted == []
 
 
-def test_recording_rejects_a_seed_that_fails_without_the_bug(hunted, monkeypatch):
+@pytest.mark.parametrize("outcome", [(25, "C7", "a real bug"), (None, "", "an IndexError")], ids=["violation", "crash"])
+def test_recording_rejects_a_seed_that_fails_without_the_bug(hunted, monkeypatch, outcome):
     run.REMEMBERED.write_text(json.dumps({NAME: 7}))
-    monkeypatch.setattr(run, "ask_hunter", lambda command, edits, seeds: (seeds[0], "C7", "a real bug"))
+    monkeypatch.setattr(run, "ask_hunter", lambda *request: outcome)
 
-    with pytest.raises(SystemExit, match="Seed 25 breaks C7 without a planted bug"):
+    with pytest.raises(SystemExit, match="Seed 25 fails without a planted bug"):
         run.record([mutation for mutation in MUTATIONS if mutation.name == NAME], 200)
 
     assert json.loads(run.REMEMBERED.read_text()) == {NAME: 7}
