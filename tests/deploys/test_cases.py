@@ -12,7 +12,7 @@ from quorate.typed.in_force import SchemaInForce
 from quorate.typed.specification import Specification
 from raft.driver.server import TypedActor
 from tests.deploys.cases import run
-from transport_sim.world.checker_state import InvariantError
+from tests.support.seeds import first_find
 
 pytestmark = pytest.mark.contract("T4", "T5", "M16")
 
@@ -53,15 +53,9 @@ BUGS = {
     "a clean stop takes no snapshot": (TypedActor, "take_last_snapshot", lambda self: False),
     "members do not compare their results": (Hooks, "check_results", lambda *_: None),
 }
-# The search for a rare bug starts at the seed that last found it. If that is stale, the search only takes longer.
-FIRST_SEED = {"a member skips a call that its class cannot run": 209, "an undeclared removal is accepted": 49}
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("bug", BUGS)
-def test_planted_bug_is_caught(bug, monkeypatch):
-    monkeypatch.setattr(*BUGS[bug])
-    first = FIRST_SEED.get(bug, 0)
-
-    with pytest.raises((AssertionError, InvariantError)):  # the model, or a check of the simulator
-        sum(map(run, [*SEEDS[first:], *SEEDS[:first]]), Counter())
+def test_planted_bug_is_caught(bug):
+    first_find(lambda monkeypatch: monkeypatch.setattr(*BUGS[bug]), run, range(1000), record=bug)

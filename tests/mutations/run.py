@@ -5,8 +5,8 @@
     python tests/mutations/run.py --group races    only the bugs of races.py
     python tests/mutations/run.py --record         update found.json: the seed or test that finds each bug
 
-A seed runs 6 seconds of faults, with 3 members if it is odd and 5 if it is even. Recording tries the known seed first,
-then seeds with the same rare features. It saves every find at once, so it can be interrupted and run again.
+A seed runs 6 seconds of faults, with 3 members if it is odd and 5 if it is even. README.md says in which order seeds
+are tried. Recording saves every find at once, so it can be interrupted and run again.
 
 The exit code is 0 only if every bug was found.
 """
@@ -30,6 +30,8 @@ from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT))
 
@@ -37,7 +39,8 @@ from tests.mutations.hunter import edited  # noqa: E402
 from tests.mutations.mutations import MUTATIONS, Mutation  # noqa: E402
 
 SEEDS = 400
-POOL = 1000  # recording chooses among this many seeds
+SALTS = 8  # how often a test that no longer finds its bug is run with other random numbers
+POOL = 1000  # a search chooses among this many seeds
 HUNT_TIMEOUT_S = 3600
 REMEMBERED = Path(__file__).with_name("found.json")
 LAST_FAILED = ".pytest_cache/v/cache/lastfailed"
@@ -46,13 +49,15 @@ PACKAGES = ("quorate", "raft", "micro", "actors", "transport_sim", "transport_zm
 PYTEST = ("-P", "-m", "pytest", "-xq", "--tb=no", "--hypothesis-profile=hunt", "-pno:xdist", "-pno:anyio")
 OWN_ERRORS = (AttributeError, ImportError, NameError, SyntaxError, TypeError)  # of a bug that is badly written
 
+Record = int | str | list[str | int]  # a seed, a test, or a test and its salt
+
 
 @dataclass(frozen=True)
 class Catch:
     """What the hunt for a mutation came to.
 
     Attributes:
-        seed: the one that found it, or None when none did; 0 when a test found it.
+        seed: the one that found it, or None when none did; when a test found it, the salt of that run.
         invariant, message: the promise that it broke; or "test", and the first test that failed. Where neither was
             seen, "" and the error that the bug itself raises, if any: that shows no check at work.
         test: the first test that failed, if tests were run.
@@ -63,6 +68,17 @@ class Catch:
     invariant: str = ""
     message: str = ""
     test: str = ""
+
+    @property
+    def record(self) -> Record | None:
+        """What found.json holds for this catch."""
+        if self.test and self.seed:
+            return [self.test, self.seed]
+        return self.test or self.seed
+
+
+class DirtySeedError(Exception):
+    """A seed fails without a planted bug: it would seem to find them all, and hide a real one."""
 
 
 def apply(mutation: Mutation, folder: Path, *, shared: bool = False) -> None:
@@ -95,12 +111,34 @@ def _share(source: str, target: str) -> None:
 
 
 def hunt(mutation: Mutation, seeds: Iterable[int]) -> Catch:
-    """Simulate the mutated sources, seed after seed, until a promise is broken; or run the test that the bug names."""
-    if not mutation.test:
-        return Catch(mutation, *ask_hunter("hunt", mutation.edits, list(seeds)))
-    with tempfile.TemporaryDirectory() as folder:
-        apply(mutation, Path(folder), shared=True)
-        return _hunt_by_test(mutation, Path(folder))
+    """Simulate the mutated sources, seed after seed, until a promise is broken; or run the test that the bug names.
+
+    Raises:
+        DirtySeedError: the seed that broke a promise also fails without the bug.
+    """
+    if mutation.test:
+        return _hunt_by_test(mutation)
+    catch = Catch(mutation, *ask_hunter("hunt", mutation.edits, list(seeds)))
+    if catch.seed is not None:
+        _require_clean(catch.seed)
+    return catch
+
+
+def search(mutation: Mutation) -> Catch:
+    """Try what found the bug the last time, and then a bounded number of fresh seeds, always in the same order."""
+    mutation = _with_recorded_test(mutation)
+    known = remembered().get(mutation.name)
+    catch = hunt(mutation, [known] if isinstance(known, int) else [])
+    if catch.seed is not None or mutation.test:
+        return catch
+    return hunt(mutation, [seed for seed in likely_seeds(known)[:SEEDS] if seed != known])
+
+
+@cache
+def _require_clean(seed: int) -> None:
+    _, _, message = ask_hunter("hunt", [], [seed])
+    if message:
+        raise DirtySeedError(f"Seed {seed} fails without a planted bug; fix that first: {message}")
 
 
 def ask_hunter(*request: object):
@@ -111,22 +149,73 @@ def ask_hunter(*request: object):
     return json.loads(ran.stdout)
 
 
-def _hunt_by_test(mutation: Mutation, folder: Path) -> Catch:
-    """Run the test that found it the last time, and the others that it names only if that one passes or is gone."""
-    known = str(remembered().get(mutation.name))
-    for tests in dict.fromkeys([known if known.startswith(mutation.test) else mutation.test, mutation.test]):
+def recorded_test(mutation: Mutation) -> tuple[str, int]:
+    """Return the test that found the bug the last time, and its salt; "" if there is none, or the bug names another."""
+    known = remembered().get(mutation.name)
+    test, salt = known if isinstance(known, list) else (known, 0)
+    if isinstance(test, str) and test.startswith(mutation.test):
+        return test, salt
+    return "", 0
+
+
+def _with_recorded_test(mutation: Mutation) -> Mutation:
+    """A bug that names no test, but for which no seed is known either, has a test recorded."""
+    test, _ = recorded_test(mutation)
+    return replace(mutation, test=mutation.test or test.partition("[")[0])
+
+
+def salted(salt: int) -> tuple[tuple[str, str, str], ...]:
+    """Return harmless edits that give every seed of every test another run; none for salt 0."""
+    if not salt:
+        return ()
+    return (
+        ("transport_sim/world/rng.py", 'f"{seed} {name}"', f'f"{{seed}} {{name}} {salt}"'),
+        ("raft/node.py", "Prng(seed)", f"Prng(seed + {salt})"),
+    )
+
+
+def _hunt_by_test(mutation: Mutation) -> Catch:
+    """Run the recorded test, then all that the bug names, and then the recorded one with other random numbers."""
+    known, known_salt = recorded_test(mutation)
+    all_cases = known.partition("[")[0] or mutation.test
+    attempts = [(known or mutation.test, known_salt), (mutation.test, 0)]
+    attempts += [(all_cases, salt) for salt in range(1, SALTS + 1)]
+    message = ""
+    for tests, salt in dict.fromkeys(attempts):
+        catch = _run_tests(mutation, tests, salt)
+        if catch.seed is None:
+            message = message or catch.message
+            if catch.test:  # the bug is badly written, and other numbers would not fix that
+                break
+        elif not salt or _passes_without_bug(catch.test, salt):  # without salt, the suite itself runs the test
+            return catch
+        else:
+            message = f"With salt {salt}, {catch.test} fails without the bug too."
+    return Catch(mutation, None, "", message)
+
+
+@cache
+def _passes_without_bug(test: str, salt: int) -> bool:
+    catch = _run_tests(Mutation("no bug", ()), test, salt)
+    return not catch.test
+
+
+def _run_tests(mutation: Mutation, tests: str, salt: int) -> Catch:
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        apply(replace(mutation, edits=mutation.edits + salted(salt)), folder, shared=True)
         ran = run_python(folder, [*PYTEST, tests])
-        if ran.returncode == 1:
-            break
-    if ran.returncode not in (0, 1):
-        raise RuntimeError(f"the hunt for {mutation.name!r} failed:\n{ran.stdout}{ran.stderr}")
-    if not ran.returncode:
-        return Catch(mutation, None)
+        if ran.returncode == 0:
+            return Catch(mutation, None)
+        if ran.returncode == pytest.ExitCode.USAGE_ERROR and tests != mutation.test and mutation.test:
+            return Catch(mutation, None)  # the recorded test is gone
+        if ran.returncode != 1:
+            raise RuntimeError(f"the hunt for {mutation.name!r} failed:\n{ran.stdout}{ran.stderr}")
+        [test] = json.loads((folder / LAST_FAILED).read_text())
     failed = first_failed(ran)
     if failed.partition(" - ")[2].startswith(tuple(error.__name__ for error in OWN_ERRORS)):
-        return Catch(mutation, None, "", failed[:200])
-    [test] = json.loads((folder / LAST_FAILED).read_text())
-    return Catch(mutation, 0, "test", failed.partition(" ")[2][:200], test)
+        return Catch(mutation, None, "", failed[:200], test)
+    return Catch(mutation, salt, "test", failed.partition(" ")[2][:200], test)
 
 
 def first_failed(ran: subprocess.CompletedProcess[str]) -> str:
@@ -149,9 +238,9 @@ def run_python(folder: Path, arguments: list[str], timeout_s=HUNT_TIMEOUT_S) -> 
     )
 
 
-def remembered() -> dict[str, int | str]:
+def remembered() -> dict[str, Record]:
     """Return which seed or test has found each mutation the last time that was recorded."""
-    found: dict[str, int | str] = json.loads(REMEMBERED.read_text())
+    found: dict[str, Record] = json.loads(REMEMBERED.read_text())
     return found
 
 
@@ -160,7 +249,7 @@ def _features() -> list[list[str]]:
     return ask_hunter("features", POOL)
 
 
-def likely_seeds(known: int | str | None) -> list[int]:
+def likely_seeds(known: Record | None) -> list[int]:
     """Return the seeds of the pool, those first that are most likely to find the bug that `known` once found.
 
     A change of the code gives a seed another course, but the same settings. A bug that is hard to find usually needs
@@ -177,31 +266,20 @@ def likely_seeds(known: int | str | None) -> list[int]:
     return list(dict.fromkeys([known, *mixed]))
 
 
-@cache
-def _require_clean(seed: int) -> None:
-    """Exit if a seed fails without a planted bug: it would seem to find them all, and hide a real one."""
-    _, _, message = ask_hunter("hunt", [], [seed])
-    if message:
-        sys.exit(f"Seed {seed} fails without a planted bug; fix that first: {message}")
-
-
 def _hunts(tasks: Sequence[tuple[Mutation, Sequence[int]]], jobs: int | None) -> Iterator[Catch]:
     """Hunt in parallel, and yield each result as soon as it is known."""
     pool = ThreadPoolExecutor(jobs or os.cpu_count())
     try:
         for done in as_completed([pool.submit(hunt, *task) for task in tasks]):
-            catch = done.result()
-            if catch.seed is not None and not catch.test:
-                _require_clean(catch.seed)
-            yield catch
+            yield done.result()
+    except DirtySeedError as error:
+        sys.exit(str(error))
     finally:
         pool.shutdown(cancel_futures=True)
 
 
 def record(chosen: Sequence[Mutation], most: int, jobs: int | None = None) -> list[str]:
     """Update what finds each bug, and return the names of those that nothing finds.
-
-    A recorded test is not run again: unlike a seed, it does not go stale with every change.
 
     Args:
         chosen: the bugs to look at; the records of others stay.
@@ -210,7 +288,7 @@ def record(chosen: Sequence[Mutation], most: int, jobs: int | None = None) -> li
     """
     names = {mutation.name for mutation in MUTATIONS}
     known = {name: by for name, by in remembered().items() if name in names}
-    lost = [each for each in chosen if not str(known.get(each.name)).startswith(each.test or "tests/")]
+    lost = [_with_recorded_test(each) for each in chosen]
     seeds = {each.name: likely_seeds(known.get(each.name))[:most] for each in lost}
     tasks = lost
     start, stop = 0, 8
@@ -219,13 +297,20 @@ def record(chosen: Sequence[Mutation], most: int, jobs: int | None = None) -> li
         for catch in _hunts([(each, seeds[each.name][start:stop]) for each in tasks], jobs):
             if catch.seed is not None:
                 lost = [each for each in lost if each is not catch.mutation]
-                known[catch.mutation.name] = catch.test or catch.seed
-                REMEMBERED.write_text(json.dumps(known, indent=1, sort_keys=True) + "\n")
-                print(f"{len(lost):4} left  {catch.mutation.name}: {catch.test or catch.seed}", flush=True)
+                known[catch.mutation.name] = catch.record
+                _save(known)
+                print(f"{len(lost):4} left  {catch.mutation.name}: {catch.record}", flush=True)
         tasks = [each for each in lost if not each.test]
         print("".join(f"     still lost: {each.name}\n" for each in tasks), end="", flush=True)
         start, stop = stop, 2 * stop
     return [each.name for each in lost]
+
+
+def _save(records: dict[str, Record]) -> None:
+    """Replace the file in one step, because other threads read it."""
+    draft = REMEMBERED.with_suffix(".tmp")
+    draft.write_text(json.dumps(records, indent=1, sort_keys=True) + "\n")
+    draft.replace(REMEMBERED)
 
 
 def measure(chosen: Sequence[Mutation], seeds: range, jobs: int | None = None) -> list[str]:

@@ -2,11 +2,12 @@
 
 import pytest
 
+from tests.mutations.mutation import Mutation
 from tests.mutations.mutations import MUTATIONS
-from tests.mutations.run import ROOT
+from tests.mutations.run import ROOT, salted
 
 
-@pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda mutation: mutation.name)
+@pytest.mark.parametrize("mutation", [*MUTATIONS, Mutation("salt", salted(1))], ids=lambda mutation: mutation.name)
 def test_mutation_matches_the_source_exactly_once(mutation):
     for file, before, after in mutation.edits:
         source = (ROOT / file).read_text()

@@ -1,6 +1,15 @@
 """Searches for a simulated run that reaches a state. A pinned seed stops reaching it when the simulator changes."""
 
+import json
+import os
+from pathlib import Path
+
+import pytest
+
+from transport_sim.world.checker_state import InvariantError
+
 SEEDS = range(40)
+RECORDS = Path(__file__).with_name("seeds.json")
 
 
 def first_run(simulate, reached, seeds=SEEDS):
@@ -23,3 +32,34 @@ def first_violation(simulate, seeds=SEEDS):
         if violation := simulate(seed).run().violation:
             return violation
     raise AssertionError(f"no seed in {seeds} fails")
+
+
+def first_find(plant, run, seeds=SEEDS, record=None):
+    """Return the error of the first seed that fails with a planted bug. That seed must pass without the bug.
+
+    Args:
+        plant: puts the bug into the `pytest.MonkeyPatch` that it is given.
+        run: runs a seed, and raises `AssertionError` if a check fails.
+        record: for a rare bug, its name in seeds.json. That seed is tried first, and `make record` updates it.
+    """
+    records = json.loads(RECORDS.read_text())
+    recorded = [records[record]] if record in records else []
+    for seed in dict.fromkeys([*recorded, *seeds]):
+        with pytest.MonkeyPatch.context() as monkeypatch:
+            plant(monkeypatch)
+            error = _failure(run, seed)
+        if error is None:
+            continue
+        run(seed)
+        if record and os.environ.get("QUORATE_RECORD"):
+            RECORDS.write_text(json.dumps(records | {record: seed}, indent=1, sort_keys=True) + "\n")
+        return error
+    raise AssertionError(f"no seed in {seeds} finds the planted bug")
+
+
+def _failure(run, seed):
+    try:
+        run(seed)
+    except (AssertionError, InvariantError) as error:
+        return error
+    return None

@@ -5,6 +5,7 @@ import pytest
 from actors.client.requester import Requester
 from actors.client.session_client import SessionClient
 from raft.machines.session_table import ANSWERED, Reply
+from tests.support.seeds import first_find
 from transport_sim import Simulation
 from transport_sim.workloads.real_client import RealClient
 from transport_sim.world.host import Host
@@ -45,14 +46,8 @@ def forget_unknown_outcomes(monkeypatch):
     ("plant", "message"),
     [(resend_without_a_session, "was applied 2 times"), (forget_unknown_outcomes, "was reported as refused")],
 )
-def test_bug_in_the_client_is_found(monkeypatch, plant, message):
-    plant(monkeypatch)
-    violations = (simulate(seed).run().violation for seed in range(30))
-    violation = next(filter(None, violations))
-    assert message in violation.message
-
-    monkeypatch.undo()
-    simulate(violation.seed).run().check()
+def test_bug_in_the_client_is_found(plant, message):
+    assert message in str(first_find(plant, lambda seed: simulate(seed).run().check(), range(200)))
 
 
 def test_checker_detects_an_unacknowledged_reply_dropped_from_the_cache(monkeypatch):

@@ -17,6 +17,7 @@ from actors.client.shared_session import Numbers, SessionFull, apply_once, close
 from actors.errors import ResultNotKept, SessionExpired, Unavailable
 from raft.errors import NoEffect, OutcomeUnknown
 from raft.machines import result_codec
+from tests.support.seeds import first_find
 from transport_sim import Simulation
 from transport_sim.workloads.links import Links
 from transport_sim.world.machine import addressed
@@ -162,9 +163,5 @@ def release_every_earlier_reply(monkeypatch):
 @pytest.mark.parametrize(
     ("plant", "message"), [(report_no_effect, "was reported as refused"), (release_every_earlier_reply, "was released")]
 )
-def test_planted_bug_is_found(monkeypatch, plant, message):
-    plant(monkeypatch)
-
-    violations = (simulate(seed)[0].violation for seed in range(50))
-
-    assert message in next(filter(None, violations)).message
+def test_planted_bug_is_found(plant, message):
+    assert message in str(first_find(plant, lambda seed: simulate(seed)[0].check(), range(200)))
