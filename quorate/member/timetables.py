@@ -40,7 +40,7 @@ class Cron:
         try:
             self.zone: tzinfo = UTC if str(timezone) == "UTC" else ZoneInfo(str(timezone))
         except (KeyError, ValueError, OSError):
-            bound = 'a name such as "Europe/Berlin"; on a system without time zones, install the package tzdata'
+            bound = 'a name such as "Europe/Berlin"'
             raise InvalidConfig("timezone", timezone, bound) from None
         bound = 'minute, hour, day, month and weekday, such as "0 9 * * 1-5"'
         # Libraries disagree on where a field for seconds goes.
