@@ -384,7 +384,9 @@ class MachineDiffers(FatalError):
         versions = f"version {newest}" if oldest == newest else f"versions {oldest} to {newest}"
         if name != own_name and not (own_name and not name and version < oldest):
             remedy = "start it with the same --machine as the others"
-            if name and own_name:
+            if name == "KeyValue":  # a class of that name would not be the store
+                remedy += "; a cluster that began as the built-in store cannot take a machine, so give it a new cluster"
+            elif name and own_name:
                 remedy += f', or give a renamed class the attribute name = "{name}"'
         elif newest < version:
             remedy = "upgrade its state machine"

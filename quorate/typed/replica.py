@@ -15,6 +15,8 @@ from typing import Any, ClassVar, Protocol
 from actors.errors import SchemaDiffers
 from actors.log import logger
 from raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
+from raft.machines import kv_commands
+from raft.machines.kv import KeyValue
 
 from . import answers, snapshots
 from .alarms import TYPED, Alarm, Alarms, call_of, check_meaning, encode_again, encode_call, method_of, signatures
@@ -98,11 +100,24 @@ class Replica:
 
     def _unknown(self, machine: Replicated, name: str, request: bytes) -> bytes | None:
         schema = self.schema
+        if machine.name == KeyValue.name:
+            self._check_is_not_store(request)
         schema.rejected(name)
         if schema.schema is None and not self._needs_encoding_2(request):
             self.skipped = name if name.isidentifier() else ""
             machine._typed.unknown_commands.met(request, self.version)
         return pack_refusal(answers.TOO_EARLY, self.version, self.version) if name in schema.announced else None
+
+    def _check_is_not_store(self, request: bytes) -> None:
+        """Refuse a log that the built-in store has written. It has this class's name, but its own first command."""
+        is_first_command = not self.has_history and self.schema.schema is None
+        is_for_store = bool(request) and kv_commands.PUT <= request[0] <= kv_commands.USAGE
+        if is_first_command and is_for_store and not self.schema.accepts_any:
+            problem = (
+                "the cluster runs the built-in store, whose keys this class would erase; start the member without a "
+                "machine, and give the machine a new cluster"
+            )
+            raise SchemaDiffers(KeyValue.name, [problem])
 
     def _needs_encoding_2(self, request: bytes) -> bool:
         """Whether only encoding 1 has rejected a request. A client sends time zones first, and then offsets."""

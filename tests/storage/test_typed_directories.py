@@ -31,6 +31,10 @@ def balance(machine, directory, **settings):
         return calls.balance()
 
 
+def named(machine, name):
+    return type(name, (machine,), {})
+
+
 def test_state_shows_the_arguments_of_a_typed_alarm(data):
     before = contents(data)
 
@@ -152,6 +156,28 @@ def test_local_cluster_refuses_to_rewrite_history_unless_that_is_accepted(data, 
         assert "the result of deposit" in str(cluster.status()[0].failure)
 
     assert balance(doubled, data.parent, accept_changes="results") == 600
+
+
+@pytest.mark.contract("T4")
+@pytest.mark.parametrize("snapshot_entries", [10_000, 2], ids=["log", "snapshot"])
+def test_class_with_the_name_of_the_store_is_refused_on_its_data(tmp_path, monkeypatch, snapshot_entries):
+    with LocalCluster(1, directory=tmp_path, config=Config(snapshot_entries=snapshot_entries)) as cluster:
+        for number in range(10):
+            cluster.put(f"key {number}", "value")
+
+    for name, remedy in [("Bank", "a new cluster"), ("KeyValue", "a new cluster" if snapshot_entries > 2 else "")]:
+        with LocalCluster(machine=named(release(monkeypatch, BANK), name), directory=tmp_path) as cluster:
+            failure = str(until(lambda: cluster.status()[0].failure, "the member stops"))
+        assert remedy in failure
+        assert "name =" not in failure
+
+    with LocalCluster(directory=tmp_path) as cluster:
+        assert cluster.get("key 0") == b"value"
+
+
+def test_class_with_the_name_of_the_store_replays_its_own_log(bank, tmp_path):
+    machine = named(bank, "KeyValue")
+    assert balance(machine, crashed(machine, tmp_path).parent) == 300
 
 
 @pytest.mark.parametrize("stops_first", [False, True])
