@@ -69,7 +69,7 @@ class Worker:
 
     @property
     def has_copy(self):
-        return self("member._lifecycle.process._attachment.readable is not None")
+        return self("member._lifecycle.process.attachment.readable is not None")
 
     def freeze(self):
         self.process.send_signal(signal.SIGSTOP)

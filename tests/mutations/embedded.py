@@ -17,7 +17,7 @@ EMBEDDED = (
     _bug(
         "stays ready while its thread is blocked",
         "sharing/process",
-        "if checked_ms and self._clock.now_ms() - checked_ms > limit_ms:",
+        "if checked_ms and self.launcher.clock.now_ms() - checked_ms > limit_ms:",
         "if False:",
         "tests/member/test_calls.py::test_blocked_member_is_not_ready_and_a_write_that_it_has_taken_is_unknown",
     ),

@@ -72,7 +72,7 @@ class Calls(Workload):
                 return f"a call of {worker} has not returned"
             if worker in self._readers and self._last_read.get(worker) != len(self._log):
                 return f"the local reads of {worker} lag"
-            owner, copy = worker.site.holder, worker.process._attachment._copy
+            owner, copy = worker.site.holder, worker.process.attachment._copy
             if (copy is not None) != (worker in self._readers and worker is not owner and worker.code == owner.code):
                 return f"the copy of {worker} is {copy}"
             if copy and b"".join(copy._sessions.snapshot()) != b"".join(worker.site.host.sessions.snapshot()):
