@@ -108,6 +108,11 @@ def with_sessions(
     return SessionMachine(machine, limits, wanted, side)
 
 
+def store_beside(machine: StateMachine) -> KeyValue | None:
+    """Return a new key-value store to run beside a machine; None if the machine is the store."""
+    return None if is_store(machine) else new_store()
+
+
 def is_store(machine: object) -> bool:
     """Whether a machine is the key-value store, a subclass, or a wrapper that clients accept under the store's name."""
     if isinstance(machine, KeyValue):

@@ -1,7 +1,7 @@
 """The typed ports of a node actor: `raft.driver.ports` as this runtime uses them.
 
 Storage and transport belong to a member and outlive its actor. Both are opened with the actor's mailbox when it starts,
-and closed when the actor stops. The timer is always the one in `runtime/timers.py`.
+and closed when the actor stops. The timer comes from its `supervision.runner.Runner`.
 """
 
 from __future__ import annotations
@@ -27,6 +27,16 @@ class Clock(Protocol):
 
     def now_ms(self) -> int:
         """Return whole milliseconds since an arbitrary fixed point."""
+
+
+class Wall(Protocol):
+    """The source of a `raft.members.wall_clock.WallClock`."""
+
+    def wall_ms(self) -> int:
+        """Return the time of day, in milliseconds since 1970."""
+
+    def seed(self) -> bytes:
+        """Return 16 random bytes."""
 
 
 class Transport(Protocol):

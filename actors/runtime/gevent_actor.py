@@ -238,9 +238,13 @@ class GeventActor(Actor):
     def spawn(cls, *args: Any, **kwargs: Any) -> Self:
         """Start an actor like `start`, but return the actor itself, for its supervisor."""
         actor = cls(*args, **kwargs)
-        ActorRegistry.register(actor.actor_ref)
-        actor._start_actor_loop()
+        actor.launch()
         return actor
+
+    def launch(self) -> None:
+        """Start an actor that has been created already."""
+        ActorRegistry.register(self.actor_ref)
+        self._start_actor_loop()
 
     def tell_all(self, messages: Iterable[Any]) -> None:
         """Send several messages without waiting for replies, like `tell`; pykka's internal messages are not allowed.

@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING, Any
 
 from actors.debugging import insides
 from actors.errors import NodeStopped
-from actors.machine import is_store, with_sessions
+from actors.machine import store_beside, with_sessions
 from actors.machine_guard import MachineGuard
 from actors.metrics.node import NodeMetrics
-from actors.ports import Clock, Observer, Storage, Transport
+from actors.ports import Clock, Observer, Storage, Transport, Wall
 from actors.replay_check import Notes, ReplayCheck
-from actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, describe
-from actors.runtime.timers import GeventTimer, SystemWall
+from actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, GeventInbox, describe
+from actors.runtime.timers import SystemWall
 from actors.tracing.ports import TracedMachine, TracedStorage
 from raft.config import Config
 from raft.driver.actor import Tick
@@ -28,14 +28,13 @@ from raft.driver.server import TypedActor, server_actor
 from raft.machines.kv import KeyValue
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
-from raft.machines.side_store import new_store
 from raft.members.tenure import Tenure, Tenures
 from raft.members.witness import WitnessMachine
 from raft.membership import Configuration
 from raft.node import Node
 
 from .node_view import NodeView
-from .restorer import GeventRestorer
+from .runner import GeventRunner, Runner
 from .state_lock import StateLock
 
 if TYPE_CHECKING:
@@ -57,6 +56,8 @@ class NodeActor(GeventActor, NodeView):
         on_down: called with the exception if the node failed, or with None if it was stopped. Not called after `crash`.
         tracing: optional; notified of the entries that the node stores and applies.
         notes, accepted: for a typed machine; see `ReplayCheck`.
+        runner, wall: gevent and the system's wall clock if None. With another runner, start the node through that.
+        new_store: see `store_beside`.
 
     Raises:
         InvalidConfig: the id is not a member.
@@ -86,7 +87,11 @@ class NodeActor(GeventActor, NodeView):
         tracing: MemberTracing | None = None,
         notes: Notes | None = None,
         accepted: Collection[str] = (),
+        runner: Runner | None = None,
+        wall: Wall | None = None,
+        new_store: Callable[[StateMachine], KeyValue | None] = store_beside,
     ) -> None:
+        self._runner = runner = runner or GeventRunner()
         super().__init__()
         self.id = id
         restored = storage.load()
@@ -96,14 +101,15 @@ class NodeActor(GeventActor, NodeView):
         self._storage = storage
         self._transport = transport
         self._clock = clock
-        self._timer: GeventTimer = GeventTimer(self.actor_ref, clock, lambda: self._raft.postpone_tick())
+        self._timer = runner.timer(self.actor_ref, clock, self._postpone_tick)
         self._on_down = on_down
         self._failure: str | None = None
         self._node = Node(id, configuration, config, restored, seed, clock.now_ms())
         measured = machine
         if metrics is not None and machine is not None:
             measured = metrics.commands.measured(machine)
-        make_store = None if is_store(machine) else new_store  # a wrapper would hide the machine's class
+        store = None if machine is None else new_store(machine)  # a wrapper would hide the machine's class
+        make_store = None if store is None else lambda: store
         self._sessions = None if measured is None else with_sessions(measured, limits, wanted_limits, make_store)
         applies: object = WitnessMachine()
         self._guard: MachineGuard | None = None
@@ -119,13 +125,14 @@ class NodeActor(GeventActor, NodeView):
             applies = TracedMachine(applies, tracing)
         self._replay: ReplayCheck | None = None
         if self._sessions is not None and self._sessions.hooks is not None:
-            applies = self._replay = ReplayCheck(self._node, applies, self._sessions, SystemWall(), notes, accepted)
+            wall = wall or SystemWall()
+            applies = self._replay = ReplayCheck(self._node, applies, self._sessions, wall, notes, accepted)
         self.machine: Any = machine
         self.state_lock = StateLock()
         self._note_stored()
-        self._restorer = GeventRestorer(self.actor_ref.tell, self.state_lock)
+        self._restorer = runner.restorer(self.actor_ref, self.state_lock)
         ports = (clock, self._timer, transport, storage, applies, observer, self._restorer)
-        self._raft = server_actor(self._node, *ports, self.is_late, self.state_lock)
+        self._raft = server_actor(self._node, *ports, runner.lateness(self), self.state_lock)
         self.on_receive = self._raft.on_receive  # type: ignore[method-assign]
         self.actor_inbox.may_wait = partial(can_defer, self._node)
         self._tenures = Tenures(self._node)
@@ -200,6 +207,10 @@ class NodeActor(GeventActor, NodeView):
     def on_drained(self) -> None:
         """Flush the batch's writes, messages and replies."""
         self._raft.on_drained()
+        self.after_batch()
+
+    def after_batch(self) -> None:
+        """Tell the member's other parts what the batch has changed."""
         if not self.has_replayed:
             self.check_replayed()
         if self._metrics is not None:
@@ -213,7 +224,7 @@ class NodeActor(GeventActor, NodeView):
 
     def on_stop(self) -> None:
         self._take_down(f"node {self.id} was stopped")
-        self._on_down(None)
+        self._report_down(None)
 
     def on_failure(
         self,
@@ -227,12 +238,22 @@ class NodeActor(GeventActor, NodeView):
         try:
             self._take_down(f"node {self.id} has failed: {self._failure}")
         finally:  # otherwise the supervisor would report a dead node as running
-            self._on_down(exception_value)
+            self._report_down(exception_value)
 
     def crash(self) -> None:
         """Stop immediately, as in a power failure: the mailbox and unfinished writes are lost."""
         self._take_down(f"node {self.id} was killed")
         super().crash()
+
+    def _create_actor_inbox(self) -> GeventInbox:  # type: ignore[override]
+        return self._runner.inbox()
+
+    def _postpone_tick(self) -> bool:
+        return self._raft.postpone_tick()
+
+    def _report_down(self, error: BaseException | None) -> None:
+        self._on_down(error)
+        self.signals.down.fire()
 
     def _tick(self) -> None:
         if not self.actor_stopped.is_set():

@@ -11,13 +11,13 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-import gevent
-from pykka import Future, Timeout
+from pykka import Future
 
 from actors.client.deadline import SOON_S, Deadline, Pause
 from actors.errors import AlreadyRunning, NodeStopped, NotRunning
 from actors.log import logger
 from actors.runtime.gevent_actor import GeventFuture, describe
+from actors.runtime.loop import Tasks, TimedOut
 from raft.driver.requests import TransferLeadership
 from raft.errors import NotLeader, OutcomeUnknown, TransferFailed, TransferRefused
 from raft.events.observer import ConfigurationChanged, RefusalEnded, Refused, SnapshotFailed
@@ -76,7 +76,7 @@ class Supervisor:
     """Starts and stops one member.
 
     Args:
-        spawn: starts the member's actor from its storage; takes the callback to pass to `NodeActor` as `on_down`.
+        spawn: creates the member's actor from its storage; takes the callback to pass to `NodeActor` as `on_down`.
         on_down: called with the member's id after the node has gone down, for any reason.
 
     Attributes:
@@ -87,7 +87,7 @@ class Supervisor:
         self,
         id: str,
         spawn: Callable[[Callable[[BaseException | None], None]], NodeActor],
-        on_down: Callable[[str], None],
+        on_down: Callable[[str], None] = lambda id: None,
     ) -> None:
         self.id = id
         self.node: NodeActor | None = None
@@ -99,13 +99,14 @@ class Supervisor:
         self._refused: Refused | None = None
         self._refused_ms = 0
 
-    def start(self) -> None:
+    def start(self) -> NodeActor:
         """Start the node from its storage. Raises `AlreadyRunning`, or `InvalidRestore` if the data is inconsistent."""
         if self._actor is not None:
             raise AlreadyRunning(self.id)
         self._failure = None
         self._refused = None
         self._actor = self.node = self._spawn(self._on_node_down)
+        return self._actor
 
     def crash(self) -> None:
         """Stop the node as a power failure would, without yielding to other greenlets. Raises `NotRunning`."""
@@ -116,6 +117,10 @@ class Supervisor:
         self._on_down(self.id)
         self._crashed = actor
         actor.crash()
+
+    def crash_if_running(self) -> None:
+        if self._actor is not None:
+            self.crash()
 
     def stop(self) -> None:
         """Let the node drain its mailbox, and wait until it has stopped. Raises `NotRunning`."""
@@ -134,11 +139,15 @@ class Supervisor:
     def ask(self, request: Request) -> Future[Any]:
         """Send a request to the node; the future receives the reply, or `NodeStopped`."""
         future: GeventFuture[Any] = GeventFuture()
-        if self._actor is None:
-            future.answer(NodeStopped(self.id, None if self._failure is None else describe(self._failure)), None)
-        else:
-            self._actor.actor_ref.tell(request(future.answer))
+        self.tell(request, future.answer)
         return future
+
+    def tell(self, request: Request, reply: Reply) -> None:
+        """Like `ask`, with a callback."""
+        if self._actor is None:
+            reply(NodeStopped(self.id, None if self._failure is None else describe(self._failure)), None)
+        else:
+            self._actor.actor_ref.tell(request(reply))
 
     def status(self) -> MemberStatus:
         actor = self._actor
@@ -189,7 +198,7 @@ class Supervisor:
         self._on_down(self.id)
 
 
-def hand_over(supervisor: Supervisor, deadline: Deadline) -> None:
+async def hand_over(loop: Tasks, supervisor: Supervisor, deadline: Deadline) -> None:
     """Transfer leadership away from a node, so that stopping it does not leave the cluster leaderless.
 
     Returns once the node is not the leader, no other member can lead, or the deadline has passed.
@@ -199,18 +208,20 @@ def hand_over(supervisor: Supervisor, deadline: Deadline) -> None:
         node = supervisor.status().raft
         if node is None or node.role != "leader" or not deadline.left_s or leads_alone(node):
             return
+        outcome = loop.future()
+        supervisor.tell(partial(TransferLeadership, None), outcome.answer)
         try:
-            supervisor.ask(partial(TransferLeadership, None)).get(timeout=deadline.left_s)
+            await loop.outcome(outcome, deadline.left_s)
         except (TransferRefused, TransferFailed):
-            gevent.sleep(pause.take_s())  # the others may be starting, or this leader may be about to step down
-        except (NotLeader, NodeStopped, OutcomeUnknown, Timeout):
+            await loop.sleep(pause.take_s())  # the others may be starting, or this leader may be about to step down
+        except (NotLeader, NodeStopped, OutcomeUnknown, TimedOut):
             return
 
 
-def take_last_snapshots(supervisors: Sequence[Supervisor], deadline: Deadline) -> None:
+async def take_last_snapshots(loop: Tasks, supervisors: Sequence[Supervisor], deadline: Deadline) -> None:
     """Wait for a snapshot of each running typed machine, so that the next release has nothing to replay."""
     while [each for each in supervisors if each._actor and each._actor.take_last_snapshot()] and deadline.left_s:
-        gevent.sleep(SNAPSHOT_POLL_S)
+        await loop.sleep(SNAPSHOT_POLL_S)
 
 
 def leads_alone(node: Status) -> bool:

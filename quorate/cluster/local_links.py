@@ -26,7 +26,9 @@ from actors.machine import is_store
 from actors.metrics.metrics import Metrics
 from actors.runtime import sigint
 from actors.runtime.affinity import Affinity
+from actors.runtime.default_loop import GEVENT
 from actors.runtime.guarded_loop import may_switch
+from actors.runtime.loop import run
 from actors.storage.backup_file import BackupFile, check_is_free, write_backup
 from actors.storage.worker import Worker
 from actors.supervision.supervisor import Request, hand_over, leads_alone, take_last_snapshots
@@ -226,14 +228,15 @@ class LocalLinks(Links):
         """Stop a member, after transferring leadership if it is the leader."""
         id = self.nodes.named(node)
         supervisor = self.nodes[id].supervisor
-        hand_over(supervisor, deadline)
+        run(hand_over(GEVENT, supervisor, deadline))
         self._take_last_snapshots([id], deadline)
         supervisor.stop()
 
     # Internals
 
     def _take_last_snapshots(self, ids: Sequence[str], deadline: Deadline) -> None:
-        take_last_snapshots([self.nodes[id].supervisor for id in ids if self.nodes[id].notes], deadline)
+        supervisors = [self.nodes[id].supervisor for id in ids if self.nodes[id].notes]
+        run(take_last_snapshots(GEVENT, supervisors, deadline))
 
     def _require(self, method: str, error: type[Exception]) -> None:
         if not callable(getattr(self.nodes.machine, method, None)):

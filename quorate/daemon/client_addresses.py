@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from quorate.runtime.ports import Peers
 from transport_zmq.errors import InvalidAddress
-from transport_zmq.peers.transport import PeerTransport
 from transport_zmq.sockets.address import Address
 
 ANY_HOST = ("0.0.0.0", "::")
@@ -24,9 +24,7 @@ class ClientAddresses(Mapping[str, str]):
         transport: receives the addresses that other members announce.
     """
 
-    def __init__(
-        self, member: str, listen: Address | None, configured: Mapping[str, str], transport: PeerTransport
-    ) -> None:
+    def __init__(self, member: str, listen: Address | None, configured: Mapping[str, str], transport: Peers) -> None:
         self._member = member
         self._own = "" if listen is None else _announced(listen)
         self._configured = configured

@@ -2,28 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from actors.log import logger
+from quorate.runtime.ports import Disk
 
 HANGS_S = 5.0
 
 
 class DiskWatch:
-    """Detects disk stalls. Checked after the node's batches, which heartbeats trigger even on an idle node.
+    """Detects disk stalls. Checked after the node's batches, which heartbeats trigger even on an idle node."""
 
-    Args:
-        hangs_s: returns how long writes have been pending with none completing.
-    """
-
-    def __init__(self, directory: object, hangs_s: Callable[[], float]) -> None:
+    def __init__(self, directory: object, disk: Disk) -> None:
         self._directory = directory
-        self._hangs_s = hangs_s
+        self._disk = disk
         self._stall_reported = False
 
     def look(self) -> None:
         """Log if the disk has stalled or recovered since the last call."""
-        hangs = self._hangs_s() > HANGS_S
+        hangs = self._disk.hangs_s > HANGS_S
         if hangs == self._stall_reported:
             return
         self._stall_reported = hangs

@@ -13,13 +13,12 @@ from functools import partial
 from typing import Any
 
 from actors.supervision.node import NodeActor
-from actors.supervision.supervisor import Supervisor
 from quorate.client.connections.node import About, Argument, NodeConnection, Reply
 from quorate.client.links import ANSWER_S
+from quorate.runtime.ports import Peers
 from raft.errors import OutcomeUnknown
 from raft.machines.session_commands import CLOSING_LEVEL
 from transport_zmq.errors import InvalidAddress
-from transport_zmq.peers.transport import PeerTransport
 from transport_zmq.server.client_port import ClientPort
 from transport_zmq.sockets.address import Address, is_board
 from transport_zmq.sockets.client_listener import FULL, SENT
@@ -126,10 +125,10 @@ class Forwarding(MemberConnections):
     def __init__(
         self,
         network: Network,
-        transport: PeerTransport,
+        transport: Peers,
         port: ClientPort,
         addresses: ClientAddresses,
-        supervisor: Supervisor,
+        node: NodeActor,
     ) -> None:
         super().__init__(network, transport.member, port.frame_bytes)
         self.port = port
@@ -137,11 +136,11 @@ class Forwarding(MemberConnections):
         self.relayed: dict[int, Callable[[str, Part], None]] = {}
         self._addresses = addresses
         self._answers = secrets.randbits(63)  # the number of the last answer; a caller's stream outlives a restart here
-        self._supervisor = supervisor
+        self._node = node
 
     @property
-    def actor(self) -> NodeActor | None:
-        return self._supervisor.node
+    def actor(self) -> NodeActor:
+        return self._node
 
     def route(self, member: str) -> int:
         return 1 if member == self.member else self.transport.call_route(member)
@@ -188,18 +187,17 @@ class Forwarding(MemberConnections):
         sender = header.sender
         if header.kind != CALLS:
             self.relayed.get(part.stream, self.receive_results)(sender, part)
-        elif self.actor is not None:
-            is_joining = sender not in self.actor.configuration.members
+        else:
+            is_joining = sender not in self._node.configuration.members
             answer = partial(self._answer, sender, part.stream)
             self.port.serve(f"{sender} {part.stream}", sender, part.data, answer, is_joining)
 
     def _answer(self, member: str, stream: int, _: object, frame: bytes) -> str:
-        assert self.actor is not None
         self._answers += 1
-        number = self._answers if self.actor.feature_level >= NUMBERED_LEVEL else 0
-        if not self.transport.send_call(RESULTS, member, stream, self.actor.commit_index, frame, number):
+        number = self._answers if self._node.feature_level >= NUMBERED_LEVEL else 0
+        if not self.transport.send_call(RESULTS, member, stream, self._node.commit_index, frame, number):
             return FULL  # the port retries for a while, within its limits for clients that do not read
-        self.actor.announce_commit()  # the caller waits until it has applied its commands
+        self._node.announce_commit()  # the caller waits until it has applied its commands
         return SENT
 
 

@@ -6,13 +6,15 @@ It is read-only and unauthenticated.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from socket import AF_INET, AF_INET6, gethostname, socket
 from typing import Any
 
 from actors.log import logger
 from actors.text import one_line
 from transport_zmq.refusal import HOST, PAGE
-from transport_zmq.sockets.address import Address, resolve
+from transport_zmq.sockets.address import Address, is_board, resolve
 from transport_zmq.sockets.binding import open_one
 from transport_zmq.sockets.inheritance import Port, withhold
 from transport_zmq.statistics import Statistics
@@ -21,6 +23,7 @@ from . import page
 from .host_names import HostNames, name_in
 from .http_connections import HANDLER, Handler, Server
 from .server_sent_events import MAX_STREAMS, Streams
+from .settings import Settings
 from .state import State
 
 METHODS = ("GET", "HEAD")
@@ -37,6 +40,37 @@ _UNKNOWN_HOST = (
     "/livez and /readyz accept any host name.\n"
 )
 _NO_STREAM = "only pages served by this node or by a member in --http-peers may read this stream\n"
+
+
+def names_of(settings: Settings) -> set[str]:
+    """Return the host names that the HTTP port accepts: the configured names and this machine's name."""
+    lists = (settings.peers, settings.client_peers, settings.http_peers)
+    known = [address for addresses in lists for address in addresses.values() if not is_board(address)]
+    hosts = [Address.parse(address).host for address in known]
+    if settings.advertise:
+        hosts.append(Address.parse(settings.advertise).host)
+    own = [address.host for address in (settings.listen, settings.client_listen, settings.http) if address is not None]
+    return {*settings.http_hosts, *hosts, *own, gethostname()}
+
+
+@contextmanager
+def bind(address: Address) -> Iterator[socket]:
+    """Hold a listening socket until the block ends.
+
+    Raises:
+        CannotListen: the port is in use, or the address does not belong to this machine.
+    """
+
+    def listener(host: str) -> socket:
+        bound: socket = Server.get_listener((host, address.port), family=AF_INET6 if ":" in host else AF_INET)
+        return bound
+
+    with closing(open_one(address, resolve, listener)) as bound:
+        withhold(bound, Port(*bound.getsockname()[:2]))
+        try:
+            yield bound
+        finally:
+            withhold(bound)
 
 
 class HttpServer:
@@ -79,7 +113,7 @@ class HttpServer:
         self._streams = streams
         self._origins = frozenset(page.origin(other) for other in others)
         self._policy = page.policy(self._origins)
-        self._server: Any = None
+        self._opened = ExitStack()
         self._pages: dict[str, Callable[[], Answer]] = {
             "/livez": self._livez,
             **({} if metrics is None else {"/metrics": lambda: ("200 OK", METRICS, metrics())}),
@@ -87,14 +121,13 @@ class HttpServer:
             "/status": self._status,
         }
 
-    def listen(self) -> None:
-        """Open the port.
-
-        Raises:
-            CannotListen: the port is in use, or the address does not belong to this machine.
-        """
-        server = self._server = open_one(self.address, resolve, self._started)
-        self.address = self.address._replace(port=int(server.server_port or 0))
+    def listen(self, bound: socket | None = None) -> None:
+        """Serve on a socket that `bind` has returned for the address, or else `bind` one."""
+        bound = bound or self._opened.enter_context(bind(self.address))
+        server = Server(bound, self._answer, self._statistics)
+        server.start()
+        self._opened.callback(server.stop, timeout=0.5)
+        self.address = self.address._replace(port=bound.getsockname()[1])
         if not (self.address.is_loopback or self._is_shared):
             logger.warning(
                 "HTTP at {} can be reached from other machines without authentication: anyone who reaches it can read "
@@ -106,16 +139,7 @@ class HttpServer:
     def close(self) -> None:
         """Close the port and all connections; a no-op if already closed."""
         self._streams.close()
-        if self._server is not None:
-            self._server.stop(timeout=0.5)
-            withhold(self)
-            self._server = None
-
-    def _started(self, host: str) -> Server:
-        server = Server((host, self.address.port), self._answer, self._statistics)
-        server.start()
-        withhold(self, Port(*server.socket.getsockname()[:2]))
-        return server
+        self._opened.close()
 
     def _answer(self, environment: dict[str, Any], start_response: Callable[..., Any]) -> list[bytes]:
         method, path = environment["REQUEST_METHOD"], environment["PATH_INFO"]

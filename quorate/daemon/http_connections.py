@@ -140,8 +140,8 @@ class Server(WSGIServer):
     handler_class = Handler
     max_accept = 1  # answer a request that has arrived before the next connection can evict it
 
-    def __init__(self, address: tuple[str, int], answer: Callable[..., Any], statistics: Statistics) -> None:
-        super().__init__(address, answer, spawn=Pool(), log=None, error_log=None)  # `stop` kills everything in the pool
+    def __init__(self, listener: Any, answer: Callable[..., Any], statistics: Statistics) -> None:
+        super().__init__(listener, answer, spawn=Pool(), log=None, error_log=None)  # `stop` kills all that is in it
         self.connection_table = ConnectionTable(statistics)
 
     def update_environ(self) -> None:

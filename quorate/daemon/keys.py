@@ -70,7 +70,7 @@ class MemberKeys:
         self.security = _security(settings)
         self.boards = _board_keys(settings)
         self._reloads = 0
-        self._on_change: Callable[[], None] = lambda: None
+        self._listeners: tuple[Callable[[], None], ...] = ()
         self._alarm = Alarm(POLL_S, self._poll)
 
     def why_not_bootstrap(self) -> str:
@@ -93,9 +93,9 @@ class MemberKeys:
                 return f"the secret {secret.mistake}, and that exact text lets anyone act as a member; {remedy}"
         return ""
 
-    def watch(self, on_change: Callable[[], None]) -> None:
-        """Reload changed files until `close`, and call `on_change` after each successful reload."""
-        self._on_change = on_change
+    def watch(self, *listeners: Callable[[], None]) -> None:
+        """Reload changed files until `close`, and call the listeners after each successful reload."""
+        self._listeners = listeners
         if self._watched:
             self._alarm.set()
 
@@ -141,7 +141,8 @@ class MemberKeys:
         except (KeyFileError, InvalidSecret) as error:
             logger.error("{}; keeping the previous {}", error, what)
             return False
-        self._on_change()
+        for listener in self._listeners:
+            listener()
         return True
 
 

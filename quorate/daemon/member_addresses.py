@@ -1,4 +1,4 @@
-"""Peer addresses: a daemon persists them, replicates changes to them, and logs unreachable members.
+"""Peer addresses: a member persists them, replicates changes to them, and logs unreachable members.
 
 `actors.address_book` keeps the hints and proofs. This module acts on them periodically, after the node's batches;
 in an idle cluster only heartbeats produce batches.
@@ -6,22 +6,17 @@ in an idle cluster only heartbeats produce batches.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from pathlib import Path
 
-from gevent import get_hub
-from gevent.event import AsyncResult
-
 from actors.address_book import AddressBook
 from actors.log import logger
-from actors.storage import address_file
 from actors.supervision.node import NodeActor
 from actors.supervision.supervisor import Supervisor
+from quorate.runtime.ports import Directory, Peers, Ports
 from raft.driver.requests import ChangeMembership
 from raft.errors import InvalidChange
 from raft.membership import Configuration
-from transport_zmq.peers.transport import PeerTransport
 from transport_zmq.sockets.address import unknown_names
 
 from .advice import AWAY, LOST, NO_LEADER, REPLACED, SAME_SECRET
@@ -35,10 +30,10 @@ MAX_RESEND_S = 3600.0
 SAVED_WITHIN_S = 5.0
 
 
-def address_book(settings: Settings, initial_members: Configuration | None) -> AddressBook:
+def address_book(settings: Settings, directory: Directory, initial_members: Configuration | None) -> AddressBook:
     """Return a member's address book, from its settings, its directory and its bootstrap configuration, if any."""
     initial = {} if initial_members is None else initial_members.addresses
-    remembered = address_file.read(settings.data_dir)
+    remembered = directory.read_addresses()
     return AddressBook(
         settings.name, settings.peers, remembered, initial, settings.advertise, reachable(settings.listen)
     )
@@ -47,21 +42,22 @@ def address_book(settings: Settings, initial_members: Configuration | None) -> A
 class MemberAddresses:
     """Keeps the address book of one member up to date.
 
-    Args:
-        is_outside: returns whether this member is outside the cluster: not yet added, removed or refused.
+    Create it before the node sends anything: it stores the peers' addresses, and has the transport connect to them.
     """
 
     def __init__(
-        self, settings: Settings, transport: PeerTransport, supervisor: Supervisor, is_outside: Callable[[], bool]
+        self, settings: Settings, ports: Ports, transport: Peers, actor: NodeActor, supervisor: Supervisor
     ) -> None:
-        self._directory: Path = settings.data_dir
+        self._path: Path = settings.data_dir
+        self._directory = ports.directory
+        self._now_s = ports.loop.now_s
         self._spelled = settings.spelled
         self._timeout_s = settings.election_timeout_ms / 1000
         self.book = transport.book
         self._transport = transport
+        self._actor = actor
         self._supervisor = supervisor
-        self._is_outside = is_outside
-        self._saving: AsyncResult[None] | None = None
+        self._wait_for_save: Callable[[float], object] | None = None
         self._asks = False  # whether an address change is in flight
         self._disputes: dict[tuple[str, str, str], float] = {}  # start time of each address conflict; 0 once logged
         self._alone_since_s: float | None = None
@@ -70,29 +66,20 @@ class MemberAddresses:
         self._logged_missing = ""  # the missing members, as last logged
         self._reported_s = 0.0
         self._resend_s = 0.0
-
-    @property
-    def _actor(self) -> NodeActor | None:
-        return self._supervisor.node
-
-    def begin(self, actor: NodeActor) -> None:
-        """Resolve and persist the peer addresses before the node sends anything."""
         self.book.incarnation = actor.incarnation
         self.book.begin(actor.configuration, actor.status().last_index)
         if self.book.entries != self.book.stored:
             self._save()
-        self._transport.follow(actor.configuration)
+        transport.follow(actor.configuration)
 
     def look(self) -> None:
         """Run the periodic address checks; call this between the node's batches."""
-        if self._actor is None:
-            return
         if self.book.settle(*self._actor.committed_on_disk):
-            self._saving = get_hub().threadpool.spawn(self._save)
+            self._wait_for_save = self._directory.in_background(self._save)
         leader = self._actor.leader
         if leader is None:
             if not self._is_outside():
-                self._log_missing_members(time.monotonic())
+                self._log_missing_members(self._now_s())
             return
         self._alone_since_s = None
         if leader == self.book.member and not self._asks:
@@ -100,13 +87,11 @@ class MemberAddresses:
 
     def close(self) -> None:
         """Wait for any pending save of the address book to finish."""
-        if self._saving is not None:
-            self._saving.wait(SAVED_WITHIN_S)
+        if self._wait_for_save is not None:
+            self._wait_for_save(SAVED_WITHIN_S)
 
     def missing(self) -> str:
         """Describe the unreachable voters, with their addresses and the remedy; empty if there are none."""
-        if self._actor is None:
-            return ""
         configuration = self._actor.configuration
         voters = [id for id in configuration.members if id != self.book.member and configuration.votes(id)]
         missing = [f"{id} {problem}" for id in voters if (problem := self.problem(id))]
@@ -119,8 +104,6 @@ class MemberAddresses:
 
     def problem(self, id: str) -> str:
         """Return why another member is unreachable, with its addresses; empty if it is reachable."""
-        if self._actor is None:
-            return ""
         where = " or ".join(self.book.addresses(id))
         if id in self._transport.elsewhere:
             return "belongs to another cluster"
@@ -135,22 +118,25 @@ class MemberAddresses:
             return f"cannot be reached at {where}{unknown and f' ({unknown})'}"
         return "" if self.book.has_heard(id) and not self._is_silent(id) else f"does not answer at {where}"
 
+    def _is_outside(self) -> bool:
+        """Return whether the node waits to be added to a cluster, was removed, or is refused by the others."""
+        actor = self._actor
+        return actor.is_removed or not actor.configuration.members or self._supervisor.status().refused is not None
+
     def _is_silent(self, id: str) -> bool:
         """Return whether a connected member has been silent for too long, as seen by a leader or a candidate."""
-        if self._actor is None:
-            return False
         silent_s = self._transport.silence_s(id)
         if self._actor.leader == self.book.member:
             return silent_s > self._timeout_s / 2
-        alone_s = 0.0 if self._alone_since_s is None else time.monotonic() - self._alone_since_s
+        alone_s = 0.0 if self._alone_since_s is None else self._now_s() - self._alone_since_s
         return min(silent_s, alone_s) > SILENCE_TIMEOUTS * self._timeout_s
 
     def _save(self) -> None:
         """Save the address book. A full disk is harmless: --peers supplies the addresses again at the next start."""
         try:
-            address_file.write(self._directory, self.book.entries)
+            self._directory.write_addresses(self.book.entries)
         except OSError as error:
-            logger.warning(self._spelled("cannot save the addresses of --peers in {}: {}"), self._directory, error)
+            logger.warning(self._spelled("cannot save the addresses of --peers in {}: {}"), self._path, error)
 
     def _bring_up_to_date(self, actor: NodeActor) -> None:
         """Propose the new addresses of members that have moved."""
@@ -178,7 +164,7 @@ class MemberAddresses:
 
         A brief conflict is normal when two members swap addresses.
         """
-        now_s = time.monotonic()
+        now_s = self._now_s()
         self._disputes = {dispute: self._disputes.get(dispute, now_s) for dispute in disputes}
         for (member, address, other), since_s in self._disputes.items():
             if since_s and now_s - since_s >= GRACE_TIMEOUTS * self._timeout_s:

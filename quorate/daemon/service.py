@@ -11,16 +11,19 @@ from gevent.event import Event
 
 from actors.log import logger
 from actors.logging.process_log import ProcessLog
+from actors.runtime.loop import run
 from actors.storage.ownership import DirectoryInTheWay
 from actors.storage.policy import ALWAYS
 from actors.storage.real_disk import DirectoryInUse, VolumeUnusable
+from quorate.runtime.assembly import assemble
+from quorate.runtime.member import READY_POLL_S, MemberRuntime
+from quorate.runtime.system import system_ports
 from raft.errors import PortableError, RaftError
 from raft.storage.errors import StorageError
 from transport_zmq.errors import CannotListen, InsecureBind, TransportError
 
 from . import process, signals, systemd
 from .errors import CANNOT_LISTEN, FAILED, STOPPED, UNUSABLE_DIRECTORY, WRONG_SETTINGS, SettingsError
-from .member import READY_POLL_S, MemberRuntime
 from .options import AUTO
 from .settings import Settings
 
@@ -70,14 +73,14 @@ class Service:
 
     def _served(self, member: MemberRuntime) -> int:
         process.settle(self.settings.switch_interval_us)
-        member.watch_loop()
-        signals.listen(self._request_shutdown, member.reload_keys)
+        member.diagnostics.watch_loop()
+        signals.listen(self._request_shutdown, member.keys.reload)
         watcher = gevent.spawn(self._report_when_ready, member)
         self._over.wait()
         watcher.kill()
         if member.failure is None:
             self._announce_shutdown()
-        member.shut_down()
+        run(member.shut_down())
         limit = threading.Timer(DISK_S, self._exit_on_disk_stall)
         limit.daemon = True
         limit.start()
@@ -91,7 +94,7 @@ class Service:
     def _started(self) -> MemberRuntime:
         process.raise_open_file_limit()
         try:
-            return MemberRuntime.launch(self.settings, lambda error: self._over.set(), self._log)
+            return assemble(self.settings, system_ports(self.settings), lambda error: self._over.set(), self._log)
         except Exception as error:
             reason = cannot_start(error, self.settings.data_dir)
             if reason is None:

@@ -1,22 +1,22 @@
-"""The state of a daemon: liveness, readiness and statistics."""
+"""The state of a member: liveness, readiness and statistics."""
 
 from __future__ import annotations
 
 import importlib.metadata
 import os
 import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 from actors.runtime.gevent_actor import describe
 from actors.supervision.node import NodeActor
 from actors.supervision.supervisor import Supervisor
-from transport_zmq.peers.transport import PeerTransport
-from transport_zmq.sockets.security import Security
-from transport_zmq.statistics import Statistics
+from quorate.runtime.ports import Peers
+from transport_zmq.sockets.network import Network
 
 from .advice import REMOVED, on_refusal
+from .member_addresses import MemberAddresses
+from .membership.joining import Joining
 from .options import AUTO
 from .settings import Settings
 
@@ -25,42 +25,32 @@ VERSION = importlib.metadata.version("quorate-raft")
 
 
 class State:
-    """Reports a daemon's liveness, readiness and status.
-
-    Args:
-        missing: returns a message that names the unreachable members and the remedy; empty if there are none.
-        joining: returns why the running node has not joined yet, if it is doing so.
-        is_witness: whether the member has no state machine.
+    """Reports a member's liveness, readiness and status.
 
     Attributes:
-        ending: why the daemon is shutting down, in a few words; empty while it is not.
+        ending: why the member is shutting down, in a few words; empty while it is not.
     """
 
     def __init__(
         self,
         settings: Settings,
-        statistics: Statistics,
-        transport: PeerTransport,
-        missing: Callable[[], str],
+        network: Network,
+        transport: Peers,
+        actor: NodeActor,
         supervisor: Supervisor,
-        joining: Callable[[], str] = str,
-        is_witness: bool = False,
-        security: Security | None = None,
+        addresses: MemberAddresses,
+        joining: Joining,
     ) -> None:
         self.ending = ""
-        self.security = security
+        self.security = network.security
         self._settings = settings
-        self._statistics = statistics
+        self._statistics = network.statistics
         self._transport = transport
-        self._missing = missing
-        self._is_witness = is_witness
+        self._actor = actor
         self._supervisor = supervisor
+        self._addresses = addresses
         self._joining = joining
         self._began_s = time.monotonic()
-
-    @property
-    def _actor(self) -> NodeActor | None:
-        return self._supervisor.node
 
     @property
     def is_alive(self) -> bool:
@@ -71,10 +61,10 @@ class State:
         """Return a short reason why this member is not ready for clients; empty if it is ready."""
         if self.ending:
             return self.ending
-        if self._actor is None or not self._supervisor.running:
+        if not self._supervisor.running:
             return "the node is down"
         is_removed = self._actor.is_removed and self._settings.join != AUTO
-        if reason := self._actor.yield_reason or ("" if is_removed else self._joining()):
+        if reason := self._actor.yield_reason or ("" if is_removed else self._joining.problem):
             return reason
         member = self._supervisor.status()
         if member.refused is not None:
@@ -90,9 +80,9 @@ class State:
             taken_bytes, size_bytes = status.restoring
             return f"its state machine is being restored: {100 * taken_bytes // size_bytes} % of {size_bytes:,} bytes"
         if status.leader is None:
-            missing = self._settings.spelled(self._missing())
+            missing = self._settings.spelled(self._addresses.missing())
             return f"no leader is known: {missing}" if missing else "no leader is known"
-        if self._is_witness:
+        if not self._actor.has_state:
             return ""  # a witness serves only other members
         staleness_ms = self._actor.staleness_ms()
         is_stale = staleness_ms is None or staleness_ms > 2 * self._settings.election_timeout_ms
@@ -103,15 +93,8 @@ class State:
     @property
     def waits_to_be_added(self) -> bool:
         """Whether the node has not been added to a cluster yet, or was removed."""
-        if self._actor is None:
-            return False
         status = self._actor.status()
         return status.removed or not status.configuration.members
-
-    @property
-    def is_outside(self) -> bool:
-        """Whether the node waits to be added to a cluster, was removed, or is refused by the others."""
-        return self._supervisor.status().refused is not None or self.waits_to_be_added
 
     def _fingerprints(self) -> list[str]:
         secrets = None if self.security is None else self.security.secrets
@@ -130,15 +113,15 @@ class State:
             "address": self._transport.book.own or None,
             "http_peers": self._settings.http_peers,
             "election_timeout_ms": self._settings.election_timeout_ms,
-            "made_as_witness": self._is_witness,
-            "disk_full": self._actor is not None and self._actor.status().disk_full,
+            "made_as_witness": not self._actor.has_state,
+            "disk_full": self._actor.status().disk_full,
             "snapshot_failure": self._snapshot_failure(),
-            "diverged": [] if self._actor is None else list(self._actor.diverged),
+            "diverged": list(self._actor.diverged),
             "disk_bytes": _bytes_in(self._settings.data_dir),
             "refused_by": None if refused is None else refused.by,
             "sessions": self.sessions(),
             "schedules": self._schedules(),
-            "staleness_ms": None if self._actor is None else self._actor.staleness_ms(),
+            "staleness_ms": self._actor.staleness_ms(),
             "sync": self._settings.sync.text,
             "encrypted": self.security is not None,
             "secrets": self._fingerprints(),
@@ -163,7 +146,7 @@ class State:
 
         The transport also knows nodes that it only answers, such as a member that was removed.
         """
-        members = () if self._actor is None else self._actor.configuration.members
+        members = self._actor.configuration.members
         connected = self._transport.connected
         return {id: connected[id] for id in connected if id in members or not members}  # a joining node has none yet
 
@@ -171,16 +154,16 @@ class State:
         from .schedules import schedules_in
 
         actor = self._actor
-        return schedules_in(actor.store) if actor and actor.store is not None and actor.applied_index else []
+        return schedules_in(actor.store) if actor.store is not None and actor.applied_index else []
 
     def _snapshot_failure(self) -> str | None:
-        failure = None if self._actor is None else self._actor.snapshot_failure
+        failure = self._actor.snapshot_failure
         return None if failure is None else describe(failure, with_text=False)
 
     def sessions(self) -> dict[str, int] | None:
         """Return the number of client sessions and its limit; None without a state machine."""
-        limits = None if self._actor is None else self._actor.session_limits
-        if self._actor is None or limits is None:
+        limits = self._actor.session_limits
+        if limits is None:
             return None
         return {"open": self._actor.sessions or 0, "most": limits.sessions}
 

@@ -12,16 +12,14 @@ from typing import Any
 
 from actors.log import logger
 from actors.machine import with_sessions
-from actors.ports import Clock
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.timers import MonotonicClock
-from actors.storage import first_limits
 from actors.storage.real_disk import DirectoryInUse
 from quorate.daemon.machines import MachineFactory
-from quorate.daemon.member import LIMITS, MemberRuntime
 from quorate.daemon.options import OPTIONS
 from quorate.daemon.settings import Settings
 from quorate.daemon.state import VERSION
+from quorate.runtime.assembly import assemble
+from quorate.runtime.member import MemberRuntime
+from quorate.runtime.ports import Ports
 from raft.machines.sessions import SessionMachine
 from transport_zmq.errors import CannotListen
 from transport_zmq.sockets.address import Address, is_board, resolve
@@ -34,17 +32,19 @@ _UNSHARED = "a daemon, a command or an earlier release, which cannot share it; s
 
 
 class RealLauncher:
-    """The `Launcher` of a real process. It lives on the background thread.
+    """The `Launcher` that assembles a member on a process's ports. It lives on their loop.
 
     Attributes:
         runtime: the last one that was launched.
     """
 
-    def __init__(self, settings: Settings, registry: Any) -> None:
-        self.loop = GEVENT
-        self.clock: Clock = MonotonicClock()
+    def __init__(self, settings: Settings, ports: Ports, registry: Any = None) -> None:
+        self.loop = ports.loop
+        self.clock = ports.clock
         self.runtime: MemberRuntime | None = None
-        self._settings, self._registry = settings, registry
+        self._settings = settings
+        self._ports = ports
+        self._registry = registry
         self._release = ExitStack()
         with in_python_terms():
             self.new_machine = MachineFactory(settings.machine, settings.machine_source, settings.machine_class).make
@@ -64,25 +64,26 @@ class RealLauncher:
 
     def new_state(self) -> tuple[Any, SessionMachine]:
         machine = self.new_machine()
-        return machine, with_sessions(machine, first_limits.read(self._settings.data_dir) or LIMITS)
+        store = self._ports.new_store(machine)
+        make_store = None if store is None else lambda: store
+        return machine, with_sessions(machine, self._ports.directory.first_limits(), make_store=make_store)
 
     def launch(self, on_down: Callable[[], object], may_accept_changes: bool, is_takeover: bool) -> MemberRuntime:
         settings = self._settings if may_accept_changes else replace(self._settings, accept_changes=())
         warn_if_only_loopback(settings)
         try:
             with in_python_terms():
-                runtime = MemberRuntime.launch(settings, lambda _: on_down(), has_metrics=self._registry is not None)
+                runtime = assemble(settings, self._ports, lambda _: on_down(), has_metrics=self._registry is not None)
         except DirectoryInUse as error:
             raise in_use(error.directory, _UNSHARED) from None
         except CannotListen as error:
             raise explain_listen_error(error, settings) from None
         self.runtime = runtime
-        if is_takeover and runtime.actor and runtime.actor.configuration.voter_sets == ((settings.name,),):
-            runtime.actor.skip_election_timeout()
+        if is_takeover and runtime.node.configuration.voter_sets == ((settings.name,),):
+            runtime.node.skip_election_timeout()
         with ExitStack() as stack:
             stack.callback(runtime.close)
-            stack.callback(lambda: runtime.actor and runtime.end(0))  # if the rest of this method fails
-            runtime.watch_loop()
+            runtime.diagnostics.watch_loop()
             if self._registry is not None:
                 from .metrics import published  # imports prometheus_client
 
@@ -92,9 +93,9 @@ class RealLauncher:
 
     async def shut_down(self, runtime: MemberRuntime, timeout_s: float | None) -> None:
         if timeout_s is None:
-            runtime.shut_down()
+            await runtime.shut_down()
         elif runtime.failure is None:
-            runtime.end(timeout_s)
+            await runtime.end(timeout_s)
 
     def release(self, runtime: MemberRuntime) -> None:
         self._release.close()

@@ -21,8 +21,9 @@ from actors.runtime import background
 from actors.runtime.forks import this_process
 from actors.runtime.loop import run
 from actors.runtime.native_threads import new_lock
-from quorate.daemon.member import READY_POLL_S, MemberRuntime
 from quorate.daemon.settings import Settings
+from quorate.runtime.member import READY_POLL_S, MemberRuntime
+from quorate.runtime.system import system_ports
 from raft.errors import QuorateError
 from transport_zmq.errors import CannotListen
 from transport_zmq.sockets.address import resolve
@@ -163,7 +164,7 @@ class Lifecycle:
         settings, parent = self.settings, self.process if self._is_open else None
         if not self.is_here:
             _abandoned.extend(dict(vars(each)) for each in (self, self._jobs, self._changes) if self.process)
-        launcher = RealLauncher(settings, self._registry)
+        launcher = RealLauncher(settings, system_ports(settings), self._registry)
         machine = launcher.new_machine()
         edition = launcher.edition(machine) if parent is None else parent.edition  # a fork is no deploy
         rendezvous = UnixRendezvous(settings.data_dir)

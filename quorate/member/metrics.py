@@ -12,7 +12,7 @@ from actors.metrics.prometheus import families
 from actors.metrics.registry import Reading, Registry
 from actors.runtime import background
 from actors.runtime.forks import this_process
-from quorate.daemon.member import MemberRuntime
+from quorate.runtime.member import MemberRuntime
 
 COLLECT_S = 2.0  # after this, a scrape goes ahead without the members' metrics
 

@@ -7,27 +7,22 @@ import gevent
 import pytest
 from gevent import socket
 
-from actors.supervision.supervisor import Supervisor
 from quorate.daemon import http_connections
 from quorate.daemon.host_names import HostNames
-from quorate.daemon.http import HttpServer
-from quorate.daemon.member import names_of
+from quorate.daemon.http import HttpServer, names_of
 from quorate.daemon.server_sent_events import Streams
-from quorate.daemon.state import State
 from tests.daemon.raw_http import T, ask, get
-from tests.daemon.settings import settled
+from tests.daemon.settings import NODE_IS_DOWN, settled
 from tests.support.waiting import until
 from transport_zmq.errors import CannotListen
 from transport_zmq.sockets.address import Address
-from transport_zmq.statistics import Statistics
 
 
 @pytest.fixture
 def server(closing):
     """A port without a node behind it."""
     settings = settled(http="127.0.0.1:0")
-    state = State(settings, Statistics(), None, str, Supervisor("n1", None, None))
-    server = closing(HttpServer(settings.http, state, lambda: {"id": "n1"}, Streams(dict)))
+    server = closing(HttpServer(settings.http, NODE_IS_DOWN, lambda: {"id": "n1"}, Streams(dict)))
     server.listen()
     return server
 
@@ -179,9 +174,8 @@ def named(closing):
     """What a daemon with these settings answers under other names."""
     peers = "n1=db1.example:7101"
     settings = settled(peers=peers, http_peers="n1=page.example:80", http_hosts="proxy.example", http="127.0.0.1:0")
-    state = State(settings, Statistics(), None, str, Supervisor("n1", None, None))
     names = HostNames(names_of(settings))
-    server = closing(HttpServer(settings.http, state, lambda: {"id": "n1"}, Streams(dict), names=names))
+    server = closing(HttpServer(settings.http, NODE_IS_DOWN, lambda: {"id": "n1"}, Streams(dict), names=names))
     server.listen()
     return server
 
@@ -233,6 +227,6 @@ def test_port_in_use_is_reported(server):
 
 @pytest.mark.contract("A4")
 def test_peer_names_are_escaped_in_responses(server, monkeypatch):
-    monkeypatch.setattr(State, "why_not_ready", lambda self: "refused by n2\x1b[2J\nready")
+    monkeypatch.setattr(NODE_IS_DOWN, "why_not_ready", lambda: "refused by n2\x1b[2J\nready")
 
     assert get(server, "/readyz")[2] == b"not ready: refused by n2\\x1b[2J\\nready\n"

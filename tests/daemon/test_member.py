@@ -6,8 +6,10 @@ import threading
 import gevent
 import pytest
 
+from actors.runtime.loop import run
 from quorate.client.client import Client
-from quorate.daemon.member import MemberRuntime
+from quorate.runtime.assembly import assemble
+from quorate.runtime.system import system_ports
 from raft.errors import OutcomeUnknown, RaftError
 from raft.machines.kv_commands import put
 from tests.daemon.settings import settled
@@ -30,11 +32,8 @@ def member(tmp_path, closing):
         election_timeout_ms="800",
         heartbeat_interval_ms="100",
     )
-    member = MemberRuntime(settings, lambda error: None)
-    member.close = member.release
+    member = assemble(settings, system_ports(settings), lambda error: None)
     closing(member)
-    member.listen()
-    member.start()
     until(lambda: not member.state.why_not_ready())
     return member
 
@@ -78,7 +77,7 @@ def proposals(member, disk, closing):
 def test_in_flight_requests_complete_before_shutdown(member, disk, proposals):
     gevent.spawn_later(0.2, disk.set)
 
-    assert member.end(T) is True
+    assert run(member.end(T)) is True
 
     assert not member.supervisor.running
     gevent.joinall(proposals, timeout=T)
@@ -86,7 +85,7 @@ def test_in_flight_requests_complete_before_shutdown(member, disk, proposals):
 
 
 def test_shutdown_timeout_stops_the_node_and_pending_outcomes_are_unknown(member, disk, proposals):
-    assert member.end(0.1) is False
+    assert run(member.end(0.1)) is False
 
     assert not member.supervisor.running
     gevent.joinall(proposals, timeout=T)
@@ -94,7 +93,7 @@ def test_shutdown_timeout_stops_the_node_and_pending_outcomes_are_unknown(member
 
 
 def test_stopping_member_redirects_clients(member):
-    member.end(T)
+    run(member.end(T))
 
     assert member.state.why_not_ready() == "it is shutting down"
     assert member.state.is_alive

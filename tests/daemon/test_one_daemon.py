@@ -152,7 +152,7 @@ def test_snapshot_error_message_is_in_the_log_but_not_in_status_or_dump(tmp_path
 
 MISTAKE = """
 from actors import KeyValue
-from quorate.daemon.member import MemberRuntime
+from quorate.runtime.member import MemberRuntime
 
 
 def end(member, timeout_s):

@@ -7,24 +7,23 @@ import gevent
 import pytest
 from gevent import socket
 
-from actors.supervision.supervisor import Supervisor
+from actors.runtime.loop import run
 from quorate.daemon import server_sent_events as streams_module
 from quorate.daemon.event_history import MAX_CHARACTERS, MAX_EVENTS, EventHistory
 from quorate.daemon.http import HttpServer
-from quorate.daemon.member import MemberRuntime
 from quorate.daemon.server_sent_events import MAX_STREAMS, Streams
-from quorate.daemon.state import State
+from quorate.runtime.assembly import assemble
+from quorate.runtime.system import system_ports
 from raft.driver.requests import Propose
 from raft.events.observer import CampaignWon, ChangeEnded, ConfigurationChanged
 from raft.machines.kv_commands import put
 from raft.membership import Configuration
 from tests.daemon.raw_http import get
-from tests.daemon.settings import settled
+from tests.daemon.settings import NODE_IS_DOWN, settled
 from tests.daemon.streaming import Watcher
 from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
 from transport_zmq.sockets.address import Address
-from transport_zmq.statistics import Statistics
 
 OTHER = "127.0.0.1:7302"
 
@@ -36,8 +35,7 @@ class Served:
         self.told = {"id": "n1", "term": 1, "uptime_s": 0, "transport": {"connected": {}, "bytes_sent": 0}}
         self.asked = 0
         self.streams = Streams(self._tell)
-        state = State(settled(name="n1", data_dir="d"), Statistics(), None, str, Supervisor("n1", None, None))
-        self.http = HttpServer(Address("127.0.0.1", 0), state, self._tell, self.streams, others)
+        self.http = HttpServer(Address("127.0.0.1", 0), NODE_IS_DOWN, self._tell, self.streams, others)
         self.http.listen()
         self.address = self.http.address
 
@@ -319,10 +317,9 @@ def test_non_loopback_http_address_logs_a_warning(closing, logged):
 def test_http_port_that_is_meant_to_be_shared_logs_no_warning(tmp_path, logged, setting):
     where = {"listen": "127.0.0.1:0", "client_listen": "off", "http": "0.0.0.0:0"}
     settings = settled(data_dir=str(tmp_path / "n1"), peers="n1=127.0.0.1:1", **where, **setting)
-    runtime = MemberRuntime(settings, lambda error: None)
-    runtime.listen()
-    runtime.release()
-    assert not [line for line in logged if "HTTP" in line]
+    runtime = assemble(settings, system_ports(settings), lambda error: None)
+    runtime.close()
+    assert not [line for line in logged if line.startswith("WARNING")]
 
 
 @pytest.fixture
@@ -330,22 +327,15 @@ def member(tmp_path, closing):
     """A member that bootstraps a cluster alone, and leads it."""
     where = dict.fromkeys(("listen", "client_listen", "http"), "127.0.0.1:0")
     settings = settled(name="n1", data_dir=str(tmp_path / "data"), peers="n1=127.0.0.1:1", log_level="error", **where)
-    member = MemberRuntime(settings, lambda error: None)
+    member = assemble(settings, system_ports(settings), lambda error: None)
 
-    def close():
-        member.end(5)
-        member.release()
-
-    member.close = close
     closing(member)
-    member.listen()
-    member.start()
     until(lambda: not member.state.why_not_ready())
     return member
 
 
 def test_stream_pushes_commits_until_shutdown_and_is_otherwise_silent(member, closing):
-    watcher = closing(Watcher(str(member._http.address)))
+    watcher = closing(Watcher(str(member.http.address)))
     until(lambda: watcher.statuses)
     # Also where the log wants less.
     assert [event["event"] for event in watcher.events if event["event"] in ("Started", "CampaignWon")] == [
@@ -364,8 +354,8 @@ def test_stream_pushes_commits_until_shutdown_and_is_otherwise_silent(member, cl
     gevent.sleep(4 * streams_module.PUSH_S)
     assert len(watcher.statuses) == before
 
-    member.end(5)
-    member.release()
+    run(member.end(5))
+    member.close()
     until(lambda: watcher.ended)
     assert watcher.blocks[-1] == {"event": "end", "data": {}}
     assert "Ending" in [event["event"] for event in watcher.events]

@@ -12,7 +12,8 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from actors.tracing.client import ClientTracing
 from quorate.client.client import Client
 from quorate.daemon.errors import MissingLibrary
-from quorate.daemon.member import MemberRuntime
+from quorate.runtime.assembly import assemble
+from quorate.runtime.system import system_ports
 from tests.daemon.settings import settled
 from tests.support.collector import SOON, Collector
 from tests.support.daemon_cluster import trio
@@ -121,4 +122,4 @@ def test_missing_tracing_library_error_says_what_to_install(monkeypatch):
     settings = settled(name="n1", peers="n1=127.0.0.1:1", otlp="http://127.0.0.1:4318")
 
     with pytest.raises(MissingLibrary, match=r"otlp needs opentelemetry.*pip install 'quorate-raft\[tracing\]'"):
-        MemberRuntime(settings, lambda error: None)
+        assemble(settings, system_ports(settings), lambda error: None)

@@ -111,7 +111,7 @@ def test_snapshot_install_is_delivered(tmp_path, hooks):
         seen = []
         late.on_change(Ledger.moved)(seen.append)
         until(lambda: seen)
-        transport = runtime_of(late)._transport
+        transport = runtime_of(late).forwarding.transport
         mailbox, transport._mailbox = transport._mailbox, None  # drops all frames
         actors = [runtime_of(member).actor for member in members if member is not late]
         moved = writer.calls.move(1, timeout=T)

@@ -6,7 +6,7 @@ import pytest
 
 from actors.runtime import background
 from actors.runtime.gevent_actor import GeventFuture
-from actors.storage.small_file import SmallFile
+from actors.storage.small_file import DirectoryFile
 from quorate import Member, MemberNotReady
 from quorate.daemon.membership.joining import Joining
 from raft.changes import LEARNER, REMOVED, VOTER, Change
@@ -103,7 +103,7 @@ def test_name_of_a_running_member_is_not_taken_over(start, tmp_path):
 
     with newcomer(tmp_path / "twin", "n2", {"n1": peers_of(first)["n1"]}, wait_ready=False) as twin:
         until(lambda: "no member at another address is named n2" in twin.why_not_ready)
-        until(lambda: len(runtime_of(first)._transport.book._reports["n2"]) == 2)  # n1 has heard both
+        until(lambda: len(runtime_of(first).forwarding.transport.book._reports["n2"]) == 2)  # n1 has heard both
         second.calls.set("dark", True, timeout=T)
 
     assert configuration_of(first).incarnations == before
@@ -155,7 +155,7 @@ def test_replacement_that_stops_with_the_log_of_its_predecessor_still_joins(star
             actor.actor_ref.tell(append)
 
     with monkeypatch.context() as patch:
-        patch.setattr(SmallFile, "write", lambda *_: GeventFuture().get())
+        patch.setattr(DirectoryFile, "write", lambda *_: GeventFuture().get())
         with replacement:
             actor = runtime_of(replacement).actor
             until(lambda: background.call(deliver_delayed_append) or actor._node.log.durable_index)

@@ -119,7 +119,7 @@ def test_reads_never_see_half_of_a_restore(tmp_path, hooks, pool, size_bytes):
         writer = next(member for member in members if member is not late)
         moved = writer.calls.move(1, timeout=T)
         until(lambda: late.local.moved() == 1)
-        transport = runtime_of(late)._transport
+        transport = runtime_of(late).forwarding.transport
         mailbox, transport._mailbox = transport._mailbox, None  # drops all frames
         writer.calls.note("big", "x" * size_bytes, timeout=T)
         behind = runtime_of(late).actor.status().last_index

@@ -22,7 +22,7 @@ MEMBER_LOGIC = (
     _bug(
         "a forwarded answer carries a commit index that is too low",
         "quorate/daemon/forwarding",
-        "stream, self.actor.commit_index,",
+        "stream, self._node.commit_index,",
         "stream, max(0, self.actor.commit_index - 1),",
     ),
     _bug(

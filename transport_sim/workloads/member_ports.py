@@ -82,14 +82,14 @@ class SimMember:
         self.supervisor.start()
         port = ClientPort(network, host.id, None, ClientLimits.of(config), cluster.setting.limits)
         port.open(actor, actor.machine)
-        self.forwarding = Forwarding(network, transport, port, no_addresses, self.supervisor)
+        self.forwarding = Forwarding(network, transport, port, no_addresses, actor)
         actor.signals.role.add(self.forwarding.follow_role)
         host.on_event = lambda event: None if type(event) is SnapshotFailed else self.supervisor.observe(event)
         parts = Parts(untyped.settings, network.loop, actor, self.supervisor, self.forwarding, lambda id: "")
         self.membership = Membership(parts, file, loop.now_s)
-        joining = partial(getattr, self.membership.joining, "problem")
+        addresses: Any = SimpleNamespace(missing=str)
         self.state = State(
-            parts.settings, network.statistics, transport, str, self.supervisor, joining, host.is_witness
+            parts.settings, network, transport, actor, self.supervisor, addresses, self.membership.joining
         )
         for task in self.membership.tasks:
             loop.spawn(task)

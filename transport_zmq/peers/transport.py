@@ -10,7 +10,8 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, Protocol
 
 import zmq
 from pykka import ActorDeadError, ActorRef
@@ -41,6 +42,7 @@ from transport_zmq.wire.versions import version_at
 from .peer import Peer
 
 if TYPE_CHECKING:
+    from actors.supervision.node_view import NodeView
     from actors.tracing.member import MemberTracing
 
     from .boards import Board, Boards
@@ -136,6 +138,11 @@ class PeerTransport:
         return str(self._listener.address)
 
     @property
+    def boards_address(self) -> str:
+        """The bound address for boards; empty if there is none."""
+        return "" if self._boards is None else str(self._boards.address)
+
+    @property
     def connected(self) -> dict[str, bool]:
         """For every peer, whether frames can be sent to it."""
         return {name: peer.connected for name, peer in self._peers.items()}
@@ -187,6 +194,18 @@ class PeerTransport:
             self._framer.set_address(self.book.own)
             if self._boards is not None:
                 self._boards.listen(self._receive_from_board)
+
+    def attach(
+        self,
+        node: NodeView,
+        on_call: Callable[[Header, calls.Part], None],
+        on_report: Callable[[Header, reports.Report | None], None],
+    ) -> None:
+        """Speak for a node that was loaded after the port began to listen. The callbacks are the constructor's."""
+        self.feature_level = partial(getattr, node, "feature_level")  # faster than a lambda, and every send asks
+        self.signature = lambda: (node.cluster, node.incarnation)
+        self.on_call = on_call
+        self.on_report = on_report
 
     def open(self, mailbox: ActorRef[Any]) -> None:
         """Deliver received messages to `mailbox` from now on; opens the port like `listen`."""
@@ -540,6 +559,14 @@ class PeerTransport:
         self._known[sender] = header, leads
 
 
+class Routes(Protocol):
+    """The part of a transport that follows the cluster."""
+
+    def follow(self, configuration: Configuration) -> None: ...
+
+    def follow_leader(self, leader: str | None) -> None: ...
+
+
 class RoutingObserver:
     """An `actors.ports.Observer` that passes membership and leader changes to the transport.
 
@@ -547,7 +574,7 @@ class RoutingObserver:
         observer: the next observer in the chain, if any.
     """
 
-    def __init__(self, transport: PeerTransport, observer: Observer | None = None) -> None:
+    def __init__(self, transport: Routes, observer: Observer | None = None) -> None:
         self._transport = transport
         level = None if observer is None else observer.level
         self._observer = None if level is None else observer

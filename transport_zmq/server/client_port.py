@@ -21,11 +21,11 @@ from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
-import gevent
 import zmq
 from pykka import ActorDeadError
 
 from actors.errors import NodeStopped, TakesNoSnapshots
+from actors.runtime.loop import run
 from actors.supervision.node import NodeActor
 from actors.text import text_of
 from actors.tracing.context import TraceContext
@@ -232,6 +232,19 @@ class ClientPort:
                 self._network, self._listen, limits.frame_bytes, limits.connections, self._receive
             )
 
+    def attach(
+        self,
+        facts: Callable[[], dict[str, Any]],
+        set_log_level: Callable[[str | None], str],
+        dump: Callable[[], bytes],
+        relay: Callable[[], Forward | None],
+    ) -> None:
+        """Answer for a member that was built after the port began to listen. The arguments are the constructor's."""
+        self.facts = facts
+        self.set_log_level = set_log_level
+        self.dump = dump
+        self.relay = relay
+
     def open(self, actor: NodeActor, machine: StateMachine | None) -> None:
         """Send requests to a node from now on; opens the port like `listen`.
 
@@ -275,12 +288,16 @@ class ClientPort:
         Returns:
             Whether all pending requests were answered.
         """
+        return run(self.drained(timeout))
+
+    async def drained(self, timeout: float) -> bool:
+        """Like `drain`, on any loop."""
         self._draining = True
         for pending in self._watches.all():
             self._stop(pending, NodeStopped(self._member))
         until_s = self._now_s() + timeout
         while self._callers and self._now_s() < until_s:
-            gevent.sleep(RETRY_S)
+            await self._network.loop.sleep(RETRY_S)
         return not self._callers
 
     def status(self) -> dict[str, Any]:

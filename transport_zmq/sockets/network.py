@@ -56,12 +56,19 @@ class Network:
         self.resolve = resolve
         self.loop = loop
         self.statistics = Statistics()
-        self.context: zmq.Context[zmq.Socket[bytes]] = _Context()
+        self._context: _Context | None = None
         self._insecure_bind = insecure_bind
         self._authenticator: Authenticator | None = None
         if security is not None:
             # Start this first: connections are refused until an authenticator answers.
             self._authenticator = Authenticator(self.context, security, self.statistics, loop)
+
+    @property
+    def context(self) -> zmq.Context[zmq.Socket[bytes]]:
+        """ZeroMQ's context. A node whose peers are not reached through sockets never creates one."""
+        if self._context is None:
+            self._context = _Context()
+        return self._context
 
     def check_bind(self, address: Address) -> None:
         """Check that a port may be opened at an address.
@@ -91,4 +98,5 @@ class Network:
 
     def end(self) -> None:
         """Wait for ZeroMQ's I/O thread to exit. Call after `leave`, from any thread."""
-        self.context.destroy(linger=0)  # `term` would wait forever for a socket that was not closed
+        if self._context is not None:
+            self._context.destroy(linger=0)  # `term` would wait forever for a socket that was not closed

@@ -1,28 +1,29 @@
-"""The components of a Maelstrom member: one node, its storage, and the request handler."""
+"""A Maelstrom member: the usual assembly, with Maelstrom as its network, and a handler for Maelstrom's requests."""
 
 from __future__ import annotations
 
 import base64
 import binascii
-import secrets
 from collections.abc import Callable, Sequence
-from typing import Any
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, cast
 
 from pykka import ActorDeadError, ActorRef
 
-from actors.runtime.timers import MonotonicClock
-from actors.storage.directory import DirectoryStorage
+from actors.address_book import AddressBook
+from actors.runtime.loop import run
 from actors.storage.memory import MemoryStorage
-from actors.storage.ownership import check_may_begin, identity_of
-from actors.supervision.node import NodeActor
-from quorate.daemon.logs import EventLog
 from quorate.daemon.settings import Settings
-from raft.machines.kv import KeyValue
-from raft.machines.session_table import SessionLimits
+from quorate.runtime.assembly import assemble
+from quorate.runtime.memory import MemoryFiles
+from quorate.runtime.ports import Peers
+from quorate.runtime.system import system_ports
 from raft.membership import Configuration
 from raft.messages import Message
+from raft.storage.identity import Identity
 from transport_zmq.refusal import NOT_OURS, SENDER, Refusal
-from transport_zmq.statistics import NODE_DOWN, Statistics
+from transport_zmq.sockets.network import Network
+from transport_zmq.statistics import NODE_DOWN
 from transport_zmq.wire.codec import MessageUnpacker
 from transport_zmq.wire.frame import PEER, split
 from transport_zmq.wire.framing import Framer
@@ -31,10 +32,12 @@ from transport_zmq.wire.limits import Limits
 from .envelope import Envelope
 from .request_handler import RequestHandler
 
-SEED_BITS = 30
-STOP_S = 1.0
+if TYPE_CHECKING:
+    from actors.logging.process_log import ProcessLog
 
 FRAME = "raft"  # the body type that carries a frame
+
+Send = Callable[[str, dict[str, Any]], None]
 
 
 class MaelstromMember:
@@ -45,6 +48,7 @@ class MaelstromMember:
         durable: whether to store everything in the data directory.
         send: called with (receiver, body) to send a message through Maelstrom.
         on_down: called with the error when the node has failed.
+        log: the process log; None if the caller manages logging.
 
     Raises:
         InvalidConfig: there are more members than a cluster may have.
@@ -56,40 +60,21 @@ class MaelstromMember:
         settings: Settings,
         members: Sequence[str],
         durable: bool,
-        send: Callable[[str, dict[str, Any]], None],
+        send: Send,
         on_down: Callable[[BaseException | None], None],
+        log: ProcessLog | None = None,
     ) -> None:
-        self._transport = MaelstromTransport(settings.name, Limits.of(settings.config), send)
-        initial_members = Configuration(tuple(sorted(members)))
-        self._storage: DirectoryStorage | None = None
-        if durable:
-            if identity_of(settings.data_dir) is None:
-                check_may_begin(settings.data_dir, besides=settings.files)
-            self._storage = DirectoryStorage(settings.data_dir, settings.name, first=initial_members, may_wait=True)
-        machine = KeyValue()
-        try:
-            self._actor = NodeActor.spawn(
-                settings.name,
-                initial_members,
-                settings.config,
-                secrets.randbits(SEED_BITS),
-                clock=MonotonicClock(),
-                storage=self._storage or MemoryStorage(),
-                transport=self._transport,
-                machine=machine,
-                limits=SessionLimits(),
-                observer=EventLog(settings.log_level),
-                on_down=on_down,
-            )
-        except BaseException:
-            self._release()
-            raise
-        self._handler = RequestHandler(self._actor, machine, send)
+        def connect(network: Network, book: AddressBook, *_: object) -> MaelstromTransport:
+            return MaelstromTransport(network, book, Limits.of(settings.config), send)
 
-    @property
-    def position(self) -> dict[str, Any]:
-        """The node's term, role and commit index, for log messages."""
-        return self._actor.position
+        addresses = {id: id for id in members}  # Maelstrom routes by id
+        settings = replace(settings, peers=addresses, client_listen=None, http=None)
+        ports = replace(system_ports(settings), connect=connect)
+        if not durable:
+            ports = replace(ports, directory=_NoDirectory())
+        self._member = assemble(settings, ports, on_down, log)
+        self._transport = cast(MaelstromTransport, self._member.forwarding.transport)
+        self._handler = RequestHandler(self._member.node, self._member.node.machine, send)
 
     def receive(self, envelope: Envelope) -> None:
         if envelope.type == FRAME:
@@ -97,41 +82,63 @@ class MaelstromMember:
         else:
             self._handler.take(envelope)
 
-    def close(self) -> None:
-        """Stop the node cleanly, and sync all data to disk."""
+    def close(self) -> BaseException | None:
+        """Stop the node cleanly, and sync all data to disk; return what has failed, if anything."""
         self._handler.close()
-        self._actor.actor_ref.stop()
-        self._actor.join(STOP_S)
-        self._release()
-
-    def _release(self) -> None:
-        if self._storage is not None:
-            try:
-                self._storage.settle()
-            finally:
-                self._storage.release()
+        run(self._member.end(0))  # no time for a transfer: its messages would come through stdin, which has ended
+        self._member.close()
+        return self._member.failure
 
 
-# The peer transport over Maelstrom's network; implements `actors.ports.Transport`.
-#
-# Each Maelstrom message carries one frame in base64, with the same bytes as over ZeroMQ.
+class _NoDirectory(MemoryFiles):
+    """The `Directory` of a member that forgets everything when it exits."""
+
+    def identity(self) -> Identity | None:
+        return None
+
+    def disk(self, first: Configuration | None, is_witness: bool, fsyncs: object) -> _NoDisk:
+        return _NoDisk(is_witness)
 
 
-class MaelstromTransport:
-    """A peer transport that sends one member's Raft messages through Maelstrom.
+class _NoDisk(MemoryStorage):
+    hangs_s = 0.0
+
+    def lock(self) -> None:
+        pass
+
+    def settle(self) -> None:
+        pass
+
+    def release(self) -> None:
+        pass
+
+
+class MaelstromTransport(Peers):
+    """Sends one member's Raft messages through Maelstrom: each frame in base64, with the same bytes as over ZeroMQ.
+
+    It carries no calls and no reports, because a Maelstrom member neither forwards requests nor joins a cluster.
 
     Args:
         send: called with (receiver, body) to send a message through Maelstrom.
     """
 
-    def __init__(self, member: str, limits: Limits, send: Callable[[str, dict[str, Any]], None]) -> None:
-        self.statistics = Statistics()
-        self._member = member
+    def __init__(self, network: Network, book: AddressBook, limits: Limits, send: Send) -> None:
+        self.member = book.member
+        self.book = book
+        self.statistics = network.statistics
         self._send = send
-        self._framer = Framer(member, "")
+        self._framer = Framer(self.member, "")
         self._unpacker = MessageUnpacker(limits)
         self._mailbox: ActorRef[Any] | None = None
         self._cluster = 0  # the cluster id on this node's messages, once known
+
+    @property
+    def connected(self) -> dict[str, bool]:
+        return {id: True for id in self.book.entries if id != self.member}
+
+    @property
+    def wire_version(self) -> int:
+        return self._framer.version
 
     def open(self, mailbox: ActorRef[Any]) -> None:
         """Deliver received messages to `mailbox` from now on."""
@@ -157,7 +164,7 @@ class MaelstromTransport:
             return
         try:
             header, content = split(_frame_in(body))
-            header.check(PEER, self._member, self._cluster)
+            header.check(PEER, self.member, self._cluster)
             if header.sender != sender:
                 raise Refusal(SENDER, f"{sender} claims to be {header.sender}")
             messages = self._unpacker.unpack(content, header)
@@ -165,6 +172,7 @@ class MaelstromTransport:
             self.statistics.refuse(refusal.reason, refusal.detail, sender)
             return
         self.statistics.frames_received += 1
+        self.book.hear(sender, sender, header.incarnation, header.cluster)
         try:
             for message in messages:
                 mailbox.tell(message)

@@ -87,11 +87,9 @@ class MaelstromService:
         reader = gevent.spawn(self._read)
         self._over.wait()
         reader.kill()
-        try:
-            if self._member is not None:
-                self._member.close()
-        except OSError as error:
-            self._failure = self._failure or error
+        if self._member is not None:
+            failure = self._member.close()
+            self._failure = self._failure or failure
         self._lines.close(self.settings.stop_timeout_ms / 1000)
         signals.ignore()
         if self._log is not None:
@@ -145,15 +143,12 @@ class MaelstromService:
         loguru_logger().configure(extra={"node": id})
         self._id = id
         try:
-            self._member = MaelstromMember(settings, ids, is_durable(self._given), self._send, self._end)
+            self._member = MaelstromMember(settings, ids, is_durable(self._given), self._send, self._end, self._log)
         except Exception as error:
             reason = cannot_start(error, settings.data_dir)
             if reason is None:
                 raise
             raise reason from error
-        if self._log is not None:
-            member = self._member
-            self._log.position = lambda: member.position
         return {"type": "init_ok"}
 
     def _reply(self, envelope: Envelope, body: dict[str, Any]) -> None:

@@ -25,7 +25,7 @@ from .copies import checksums, feed
 from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Message, Pipe, Receiver, View
 
 if TYPE_CHECKING:
-    from quorate.daemon.member import MemberRuntime
+    from quorate.runtime.member import MemberRuntime
 
 IDLE_POLL_S = 1.0  # how often a ready member checks that it still is; each check costs as much as a heartbeat
 UNREADY_POLL_S = 0.05

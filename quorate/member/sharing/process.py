@@ -35,7 +35,7 @@ from .states import Ended, Owning, Seeking, State
 
 if TYPE_CHECKING:
     from actors.supervision.node import NodeActor
-    from quorate.daemon.member import MemberRuntime
+    from quorate.runtime.member import MemberRuntime
 
     from .copies import Copy
 

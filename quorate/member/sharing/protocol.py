@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 if TYPE_CHECKING:
     from actors.ports import Clock
     from actors.runtime.loop import Loop
-    from quorate.daemon.member import MemberRuntime
+    from quorate.runtime.member import MemberRuntime
     from raft.machines.sessions import SessionMachine
 
 VERSION = 1

@@ -1,0 +1,354 @@
+"""Builds a member from its settings and its ports. Daemons, embedded members, Maelstrom and the simulator call this.
+
+A part gets what it needs when it is created, so the order below is that of the dependencies. What flows the other way
+is a subscription: a part listens to the node's `signals` or its `Events`, and a port that receives is `attach`ed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from functools import partial
+from socket import socket
+from typing import TYPE_CHECKING
+
+from actors.log import logger
+from actors.paths import quoted_part
+from actors.replay_check import SCHEMA
+from actors.supervision.node import NodeActor
+from actors.supervision.supervisor import Supervisor
+from quorate.daemon.client_addresses import ClientAddresses
+from quorate.daemon.disk_watch import DiskWatch
+from quorate.daemon.errors import InvalidSecretSetting
+from quorate.daemon.event_history import STARTED
+from quorate.daemon.forwarding import Forwarding
+from quorate.daemon.host_names import HostNames
+from quorate.daemon.keys import MemberKeys
+from quorate.daemon.logs import EventLog
+from quorate.daemon.member_addresses import MemberAddresses, address_book
+from quorate.daemon.membership import Membership
+from quorate.daemon.membership.origin import Parts
+from quorate.daemon.metrics import DaemonMetrics
+from quorate.daemon.options import AUTO
+from quorate.daemon.server_sent_events import Streams
+from quorate.daemon.settings import Settings
+from quorate.daemon.state import State
+from quorate.daemon.tracing import sampling_of, spans_of
+from raft.machines.protocols import StateMachine
+from transport_zmq.peers.transport import RoutingObserver
+from transport_zmq.server.client_port import ClientPort
+from transport_zmq.sockets.network import Network
+from transport_zmq.wire.limits import ClientLimits
+
+from .beginning import Beginning
+from .diagnostics import Diagnostics
+from .member import MemberRuntime
+from .observers import Events, Records
+from .ports import Disk, Peers, Ports
+from .system import LIMITS
+
+if TYPE_CHECKING:
+    from actors.logging.process_log import ProcessLog
+    from actors.metrics.metrics import Metrics
+    from actors.tracing.member import MemberTracing
+    from quorate.daemon.http import HttpServer
+
+SEED_BITS = 30
+
+OnDown = Callable[[BaseException | None], object]
+
+
+def assemble(
+    settings: Settings, ports: Ports, on_down: OnDown, log: ProcessLog | None = None, has_metrics: bool = False
+) -> MemberRuntime:
+    """Build a member, open its ports and start its node. If a step raises, everything is released again.
+
+    Args:
+        on_down: called when the node has stopped, with the error that stopped it, or None.
+        log: the process log; None if the caller manages logging.
+        has_metrics: collect metrics even if neither HTTP nor statsd is enabled.
+
+    Raises:
+        SettingsError: the state machine cannot be created, a new member has neither --peers nor --join, or the tracing
+            library is missing.
+        KeyFileError: the keys cannot be used.
+        InsecureBind: there are no keys, and other machines could reach a port.
+        CannotListen: a port is in use.
+        DirectoryInTheWay, DirectoryInUse, StorageError, OSError: the data directory cannot be used.
+        RaftError: the stored data is inconsistent, or does not fit the state machine.
+    """
+    resources = ExitStack()
+    try:
+        site = _claim(settings, ports, has_metrics, resources)
+        member = _build(settings, ports, site, log, on_down, resources)
+        _start(member, site)
+    except BaseException as error:
+        resources.close()
+        settings.add_remedy(error)
+        raise
+    return member
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Site:
+    """What a member holds before it has a node."""
+
+    beginning: Beginning
+    machine: StateMachine | None
+    tracing: MemberTracing | None
+    metrics: Metrics | None
+    keys: MemberKeys
+    network: Network
+    disk: Disk
+    peers: Peers
+    client_addresses: ClientAddresses
+    clients: ClientPort
+    http_socket: socket | None
+
+
+def _claim(settings: Settings, ports: Ports, has_metrics: bool, resources: ExitStack) -> _Site:
+    """Check the settings, and bind every socket. A start that fails here leaves no data in a new directory."""
+    machine: StateMachine | None = ports.new_machine()
+    beginning = Beginning.of(settings, ports.directory.identity())
+    if beginning.is_witness:
+        machine = None
+    tracing = _tracing(settings, machine, resources)
+    metrics = _metrics(settings, has_metrics)
+
+    keys = MemberKeys(settings)
+    if beginning.is_bootstrapping and (problem := keys.why_not_bootstrap()):
+        raise InvalidSecretSetting(problem)
+    keys.warn_of_mistake()
+    network = Network(keys.security, insecure_bind=settings.insecure_bind, loop=ports.loop)
+    resources.callback(network.close)
+
+    fsyncs = None if metrics is None else metrics.of_disk(settings.name, settings.data_dir)
+    disk = ports.directory.disk(beginning.first, beginning.is_witness, fsyncs)
+    resources.callback(disk.release)
+    resources.callback(disk.settle)
+    if settings.is_embedded:
+        disk.lock()  # a daemon has taken the port too, but this error says what to do
+
+    book = address_book(settings, ports.directory, beginning.first)
+    peers = ports.connect(network, book, keys.boards, tracing)
+    resources.callback(peers.release)
+    peers.listen()
+
+    listen = settings.client_listen
+    client_addresses = ClientAddresses(settings.name, listen, settings.client_peers, peers)
+    limits = ClientLimits.of(settings.config)
+    clients = ClientPort(
+        network, settings.name, listen and str(listen), limits, LIMITS, client_addresses, tracing=tracing
+    )
+    resources.callback(clients.release)
+    clients.listen()
+    if listen is not None:
+        client_addresses.announce(clients.address)
+
+    return _Site(
+        beginning=beginning,
+        machine=machine,
+        tracing=tracing,
+        metrics=metrics,
+        keys=keys,
+        network=network,
+        disk=disk,
+        peers=peers,
+        client_addresses=client_addresses,
+        clients=clients,
+        http_socket=_http_socket(settings, resources),
+    )
+
+
+def _build(
+    settings: Settings, ports: Ports, site: _Site, log: ProcessLog | None, on_down: OnDown, resources: ExitStack
+) -> MemberRuntime:
+    """Load the node from the disk, and build the parts around it. Nothing runs yet."""
+    peers = site.peers
+    clients = site.clients
+    events = Events(ports.observer)
+    supervisor = Supervisor(settings.name, partial(_load_node, settings, ports, site, events, resources))
+    node = supervisor.start()
+    resources.callback(supervisor.crash_if_running)
+    events.subscribe(supervisor.observe)
+
+    addresses = MemberAddresses(settings, ports, peers, node, supervisor)
+    resources.callback(addresses.close)
+    node.signals.periodic.add(addresses.look)
+    node.signals.periodic.add(DiskWatch(settings.data_dir, site.disk).look)
+
+    forwarding = Forwarding(site.network, peers, clients, site.client_addresses, node)
+    resources.callback(forwarding.close)
+    node.signals.role.add(forwarding.follow_role)
+
+    parts = Parts(settings, ports.loop, node, supervisor, forwarding, addresses.problem, site.keys.why_not_bootstrap)
+    membership = Membership(parts, ports.directory.file, lambda: ports.wall.wall_ms() / 1000)
+    state = State(settings, site.network, peers, node, supervisor, addresses, membership.joining)
+
+    streams = Streams(clients.status)
+    event_log = EventLog(
+        settings.log_level, addresses.problem, settings.data_dir, settings.spelled, node.has_acknowledged
+    )
+    node_metrics = None if site.metrics is None else site.metrics.of_node(settings.name)
+    records = Records(event_log, streams.history, node_metrics, site.tracing)
+    events.subscribe(records.observe)
+    node.listen(max(events.level, records.level))
+    diagnostics = Diagnostics(settings, ports, node, clients, records, log)
+    if log is not None:
+        log.position = lambda: node.position
+
+    peers.attach(node, on_call=forwarding.receive, on_report=membership.receive)
+    clients.attach(state.facts, diagnostics.set_log_level, diagnostics.dump, forwarding.relay)
+    clients.open(node, site.machine)
+    http = _serve_http(settings, site, state, streams, resources)
+    if http is not None:
+        node.signals.batch.add(streams.notify)
+    if site.metrics is not None and node_metrics is not None:
+        figures = DaemonMetrics(state, site.network.statistics, clients, node_metrics.requests)
+        site.metrics.registry.add(settings.name, figures)
+
+    return MemberRuntime(
+        settings=settings,
+        ports=ports,
+        node=node,
+        supervisor=supervisor,
+        clients=clients,
+        forwarding=forwarding,
+        membership=membership,
+        state=state,
+        keys=site.keys,
+        history=streams.history,
+        diagnostics=diagnostics,
+        http=http,
+        metrics=site.metrics,
+        resources=resources,
+        on_down=on_down,
+    )
+
+
+def _load_node(
+    settings: Settings, ports: Ports, site: _Site, events: Events, resources: ExitStack, on_down: OnDown
+) -> NodeActor:
+    def explain_and_report(error: BaseException | None) -> None:
+        settings.add_remedy(error)
+        on_down(error)
+
+    return NodeActor(
+        settings.name,
+        None if settings.join == AUTO else site.beginning.first,  # `Joining` decides whether to bootstrap
+        settings.config,
+        ports.random_bits(SEED_BITS),
+        runner=ports.runner,
+        clock=ports.clock,
+        wall=ports.wall,
+        storage=site.disk,
+        transport=site.peers,
+        machine=site.machine,
+        new_store=ports.new_store,
+        limits=ports.directory.first_limits(),
+        wanted_limits=settings.session_limits,
+        observer=RoutingObserver(site.peers, events),
+        on_down=explain_and_report,
+        metrics=None if site.metrics is None else site.metrics.of_node(settings.name),
+        tracing=site.tracing,
+        notes=resources.enter_context(closing(ports.directory.notes())),
+        accepted=settings.accept_changes,
+    )
+
+
+def _start(member: MemberRuntime, site: _Site) -> None:
+    """Let the node and the member's tasks run."""
+    settings = member.settings
+    resources = member.resources
+    _warn_of_settings(settings, member.node)
+    if settings.is_dev:
+        member.node.skip_election_timeout()
+    resources.callback(site.keys.close)
+    site.keys.watch(site.peers.keys_changed, site.clients.keys_changed)
+    resources.callback(member.ports.runner.start(member.node, member.membership.tasks))
+    member.history.note(STARTED)
+    if site.metrics is not None:
+        resources.callback(site.metrics.end)
+        site.metrics.begin()
+    resources.callback(member.diagnostics.close)
+    logger.info(
+        "listening for members at {}, for clients at {}, HTTP {}",
+        "off" if settings.is_dev else site.peers.address,
+        "off" if settings.client_listen is None else site.clients.address,
+        "off" if member.http is None else member.http.address,
+    )
+    if site.peers.boards_address:
+        logger.info("listening for boards at {} (UDP)", site.peers.boards_address)
+
+
+def _warn_of_settings(settings: Settings, node: NodeActor) -> None:
+    if SCHEMA in settings.accept_changes and len(node.configuration.members) != 1:
+        logger.warning(settings.spelled("accept-changes is ignored for schema, which needs a cluster of one"))
+    if settings.is_dev:
+        logger.warning("dev mode is not for production: the only copy of the data is {}", settings.data_dir)
+    if quoted_part(settings.data_dir):
+        logger.warning(
+            "the data is in {}, with the quotes, so it may be outside its volume; stop this member, move the "
+            "directory, and remove the quotes from the setting",
+            settings.data_dir.absolute(),
+        )
+
+
+# The optional parts. Most embedded members have none of them, so each is imported when it is needed.
+
+
+def _tracing(settings: Settings, machine: StateMachine | None, resources: ExitStack) -> MemberTracing | None:
+    spans = spans_of(settings)
+    if spans is None:
+        return None
+    from actors.tracing.member import MemberTracing
+
+    resources.callback(spans.close)
+    return MemberTracing(spans, sampling_of(settings), machine)
+
+
+def _metrics(settings: Settings, is_wanted: bool) -> Metrics | None:
+    """Return the member's metrics; None if nothing would read them."""
+    if settings.http is None and settings.statsd is None and not is_wanted:
+        return None
+    from actors.metrics.metrics import Metrics
+
+    return Metrics(
+        settings.statsd,
+        statsd_tags=settings.statsd_tags,
+        statsd_metrics=settings.statsd_metrics,
+        node=settings.name,
+    )
+
+
+def _http_socket(settings: Settings, resources: ExitStack) -> socket | None:
+    if settings.http is None:
+        return None
+    from quorate.daemon.http import bind
+
+    return resources.enter_context(bind(settings.http))
+
+
+def _serve_http(
+    settings: Settings, site: _Site, state: State, streams: Streams, resources: ExitStack
+) -> HttpServer | None:
+    if settings.http is None:
+        return None
+    from actors.metrics.prometheus import exposition
+    from quorate.daemon.http import HttpServer, names_of
+
+    server = HttpServer(
+        settings.http,
+        state,
+        site.clients.status,
+        streams,
+        settings.http_peers.values(),
+        HostNames(names_of(settings)),
+        site.network.statistics,
+        None if site.metrics is None else partial(exposition, site.metrics.registry),
+        is_shared=bool(settings.http_hosts or settings.http_peers),
+    )
+    resources.callback(server.close)
+    server.listen(site.http_socket)
+    return server

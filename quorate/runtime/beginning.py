@@ -1,0 +1,70 @@
+"""What a member starts as. Its data directory decides that, and only for a new directory do the settings."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from actors.storage.policy import NEVER
+from quorate.daemon.errors import ConflictingSettings, MissingSetting
+from quorate.daemon.options import AUTO
+from quorate.daemon.settings import Settings
+from raft.membership import Configuration
+from raft.storage.identity import Identity
+from transport_zmq.sockets.address import is_board
+
+
+@dataclass(frozen=True)
+class Beginning:
+    """How a member begins.
+
+    Attributes:
+        first: the configuration with which its cluster is or was bootstrapped; None for a member that joins.
+        is_bootstrapping: whether this start is about to create a cluster.
+    """
+
+    first: Configuration | None
+    is_witness: bool
+    is_bootstrapping: bool
+
+    @classmethod
+    def of(cls, settings: Settings, stored: Identity | None) -> Beginning:
+        """Decide how a member begins.
+
+        Raises:
+            MissingSetting: a new member has neither --peers nor --join.
+            ConflictingSettings: a board is not a witness.
+        """
+        first = _first_configuration(settings, stored)
+        is_alone = settings.join == AUTO and set(settings.peers) == {settings.name}
+        is_bootstrapping = stored is None and (first is not None or is_alone)
+        return cls(first, _is_witness(settings, stored), is_bootstrapping)
+
+
+def _first_configuration(settings: Settings, stored: Identity | None) -> Configuration | None:
+    """Return the initial configuration, from the data directory or else --peers."""
+    if stored is not None and settings.sync is NEVER:
+        return None  # unsynced writes may be lost, so it cannot resume as an initial member (contract D6)
+    if stored is not None:
+        return Configuration.decode(stored.first) if stored.first else None
+    if settings.join is True or (settings.join == AUTO and settings.peers):
+        return None
+    if not settings.peers:
+        raise MissingSetting(
+            "peers",
+            f"the data directory {settings.data_dir} is new, so list all members of the new cluster, "
+            "or --join a running one",
+        )
+    full = [id for id, address in settings.peers.items() if is_board(address) and id not in settings.witnesses]
+    if full:
+        raise ConflictingSettings(
+            ("peers", "witnesses"),
+            f"{full[0]} in peers is a board, which cannot run the servers' state machine; add it to witnesses",
+        )
+    return Configuration(tuple(sorted(settings.peers)), witnesses=settings.witnesses, addresses=settings.peers)
+
+
+def _is_witness(settings: Settings, stored: Identity | None) -> bool:
+    """Return whether the member is a witness, according to its data directory or else the settings."""
+    if stored is not None and not settings.witness:
+        return stored.is_witness
+    return settings.witness or settings.name in settings.witnesses

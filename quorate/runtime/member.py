@@ -1,0 +1,128 @@
+"""A running member, as `assemble` returns it. Whoever has started it calls `shut_down`, and then `close`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from actors.client.deadline import Deadline
+from actors.log import logger
+from actors.runtime.gevent_actor import describe
+from actors.supervision.node import NodeActor
+from actors.supervision.supervisor import Supervisor, hand_over, take_last_snapshots
+from quorate.daemon.event_history import ENDING, EventHistory
+from quorate.daemon.forwarding import Forwarding
+from quorate.daemon.keys import MemberKeys
+from quorate.daemon.membership import Membership
+from quorate.daemon.settings import Settings
+from quorate.daemon.state import State
+from raft.errors import StorageFailed
+from transport_zmq.server.client_port import ClientPort
+
+from .diagnostics import Diagnostics
+from .ports import Ports
+
+if TYPE_CHECKING:
+    from actors.metrics.metrics import Metrics
+    from quorate.daemon.http import HttpServer
+
+READY_POLL_S = 0.05  # how often a member that is not ready checks again
+
+
+@dataclass(eq=False, repr=False, kw_only=True)
+class MemberRuntime:
+    """The parts of one cluster member, from its start until `close`.
+
+    Attributes:
+        state: liveness, readiness and statistics.
+        http, metrics: None if they are off.
+        resources: releases the sockets and the files.
+        on_down: called when the node has stopped, with the error that stopped it, or None.
+        actor: the `node` while it runs, and None once it is down.
+        failure: the error that stopped the node or the final flush; None if there was none.
+    """
+
+    settings: Settings
+    ports: Ports
+    node: NodeActor
+    supervisor: Supervisor
+    clients: ClientPort
+    forwarding: Forwarding
+    membership: Membership
+    state: State
+    keys: MemberKeys
+    history: EventHistory
+    diagnostics: Diagnostics
+    http: HttpServer | None
+    metrics: Metrics | None
+    resources: ExitStack
+    on_down: Callable[[BaseException | None], object]
+
+    def __post_init__(self) -> None:
+        self.loop = self.ports.loop
+        self.clock = self.ports.clock
+        self.actor: NodeActor | None = self.node
+        self.failure: BaseException | None = None
+        self._crash_dump = b""
+        self._is_down = self.loop.event()
+        self.node.signals.down.add(self._note_down)
+
+    async def shut_down(self) -> None:
+        """Hand over leadership and stop the node within `stop_timeout_ms`, unless it has failed."""
+        timeout_s = self.settings.stop_timeout_ms / 1000
+        if self.failure is None and not await self.end(timeout_s):
+            logger.warning("some requests were not answered within {:g} s", timeout_s)
+
+    async def end(self, timeout_s: float) -> bool:
+        """Transfer leadership, answer pending requests, and stop the node; the ports stay open.
+
+        Args:
+            timeout_s: seconds allowed for the transfer and the pending requests, 0 or more; the node is stopped in any
+                case.
+
+        Returns:
+            Whether all requests were answered.
+        """
+        deadline = Deadline(timeout_s)
+        self.state.ending = "it is shutting down"
+        self.history.note(ENDING)
+        await hand_over(self.loop, self.supervisor, deadline)
+        all_answered = await self.clients.drained(deadline.left_s)
+        await take_last_snapshots(self.loop, [self.supervisor], deadline)
+        if self.actor is not None:
+            self.actor.actor_ref.stop(block=False)  # it handles what is in its mailbox first
+            await self.loop.wait(self._is_down, None)
+        return all_answered
+
+    def close(self) -> None:
+        """Sync all data, close all ports and release the data directory. A failed flush becomes `failure`.
+
+        A node that has failed leaves a crash dump. One that still runs is killed.
+        """
+        try:
+            self.resources.close()
+        except OSError as error:
+            self.failure = self.failure or error
+        if self._crash_dump and (written := self.write_crash_dump()):
+            logger.info("wrote a crash dump to {}", written)
+
+    def write_crash_dump(self) -> Path | None:
+        """Write the dump taken when the node failed, or else a new one; return its path, or None if that fails."""
+        return self.ports.directory.write_crash_dump(self._crash_dump or self.diagnostics.dump())
+
+    def why_failed(self) -> str:
+        """Describe `failure` in one line."""
+        if isinstance(self.failure, StorageFailed):
+            return f"{self.failure}; check the disk of {self.settings.data_dir}, then start this member again"
+        return describe(self.failure)
+
+    def _note_down(self) -> None:
+        self.actor = None
+        self.failure = self.supervisor.status().failure
+        self._is_down.set()
+        self.on_down(self.failure)  # first, so that a daemon exits even if there is no memory for a dump
+        if self.failure is not None:
+            self._crash_dump = self.diagnostics.dump()  # now, before the parts are released

@@ -1,0 +1,79 @@
+"""A data directory whose small files are in memory, for members that have no file system."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from pathlib import Path
+
+from actors.address_book import Entry
+from raft.machines.session_table import SessionLimits
+
+
+class MemoryFile:
+    """A `SmallFile` in a dictionary."""
+
+    def __init__(self, files: dict[str, str], name: str) -> None:
+        self._files = files
+        self._name = name
+
+    def read(self) -> str:
+        return self._files.get(self._name, "")
+
+    def write_now(self, content: str) -> None:
+        self._files[self._name] = content
+
+    async def write(self, content: str) -> None:
+        self.write_now(content)
+
+
+class MemoryNotes:
+    """The `Notes` of a typed machine, in memory."""
+
+    def __init__(self) -> None:
+        self._content = bytearray()
+
+    def read(self) -> bytes:
+        return bytes(self._content)
+
+    def append(self, data: bytes) -> None:
+        self._content += data
+
+    def replace(self, data: bytes) -> None:
+        self._content[:] = data
+
+    def close(self) -> None:
+        pass
+
+
+class MemoryFiles:
+    """The small files of a `Directory`. A subclass adds the identity and the disk.
+
+    Attributes:
+        files: the content of each `file`, by name.
+    """
+
+    def __init__(self) -> None:
+        self.files: dict[str, str] = {}
+        self._addresses: dict[str, Entry] = {}
+
+    def first_limits(self) -> SessionLimits:
+        return SessionLimits()
+
+    def notes(self) -> MemoryNotes:
+        return MemoryNotes()
+
+    def file(self, name: str) -> MemoryFile:
+        return MemoryFile(self.files, name)
+
+    def read_addresses(self) -> dict[str, Entry]:
+        return dict(self._addresses)
+
+    def write_addresses(self, entries: Mapping[str, Entry]) -> None:
+        self._addresses = dict(entries)
+
+    def in_background(self, write: Callable[[], None]) -> Callable[[float], object]:
+        write()
+        return lambda timeout_s: None
+
+    def write_crash_dump(self, dump: bytes) -> Path | None:
+        return None

@@ -1,0 +1,226 @@
+"""All that a member takes from its environment. Its settings say what it does, and its ports say where.
+
+The client port, HTTP, keys, metrics and traces are not here: a setting turns each of them on, and only real processes
+do that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Protocol
+
+from actors.address_book import AddressBook, Entry
+from actors.debugging.loop_watch import LoopWatch
+from actors.machine import store_beside
+from actors.ports import Clock, Observer, Storage, Transport, Wall
+from actors.replay_check import Notes
+from actors.runtime.loop import Loop, Stop
+from actors.storage.small_file import SmallFile
+from actors.supervision.node import NodeActor
+from actors.supervision.node_view import NodeView
+from actors.supervision.runner import Runner, Task
+from raft.machines.kv import KeyValue
+from raft.machines.protocols import StateMachine
+from raft.machines.session_table import SessionLimits
+from raft.membership import Configuration
+from raft.storage.identity import Identity
+from transport_zmq.security.board_keys import BoardKeys
+from transport_zmq.sockets.network import Network
+from transport_zmq.wire.calls import Part
+from transport_zmq.wire.frame import Header
+from transport_zmq.wire.reports import Report
+
+if TYPE_CHECKING:
+    from actors.metrics.registry import Histogram
+    from actors.tracing.member import MemberTracing
+
+
+class MemberRunner(Runner, Protocol):
+    """Runs a member's node, and the tasks beside it."""
+
+    def start(self, node: NodeActor, tasks: Iterable[Task]) -> Stop:
+        """Run the node until it stops. The returned function ends the tasks, and waits for that."""
+
+
+class Disk(Storage, Protocol):
+    """The log and the snapshots of one run of a member."""
+
+    @property
+    def hangs_s(self) -> float:
+        """Seconds for which writes have been pending without any completing."""
+
+    def lock(self) -> object:
+        """Keep other members out before `load` does; raise `DirectoryInUse` if one is there."""
+
+    def settle(self) -> None:
+        """Sync all writes, once the node is down."""
+
+    def release(self) -> None:
+        """Let another member in."""
+
+
+class OpenNotes(Notes, Protocol):
+    """The notes of one run of a member."""
+
+    def close(self) -> None: ...
+
+
+class Directory(Protocol):
+    """A member's data directory: its disk, and the small files beside that."""
+
+    def identity(self) -> Identity | None:
+        """Return whose data this is, or None if there is none yet; raise `DirectoryInTheWay` for foreign files."""
+
+    def disk(self, first: Configuration | None, is_witness: bool, fsyncs: Histogram | None) -> Disk:
+        """Return the disk, still untouched. If it is new, `load` stores `first` and `is_witness` as its identity."""
+
+    def first_limits(self) -> SessionLimits:
+        """Return the session limits that apply until an entry in the log sets others."""
+
+    def notes(self) -> OpenNotes:
+        """Return the file in which a typed machine's results are noted."""
+
+    def file(self, name: str) -> SmallFile: ...
+
+    def read_addresses(self) -> dict[str, Entry]:
+        """Return the peers' addresses as of the last start."""
+
+    def write_addresses(self, entries: Mapping[str, Entry]) -> None:
+        """Store them durably, or raise `OSError`. This blocks."""
+
+    def in_background(self, write: Callable[[], None]) -> Callable[[float], object]:
+        """Start a write without blocking the loop; return a function that waits some seconds for its end."""
+
+    def write_crash_dump(self, dump: bytes) -> Path | None:
+        """Return where the dump is, or None if it could not be written."""
+
+
+class Peers(Transport, Protocol):
+    """The connections to the other members. They carry Raft messages, forwarded calls and reports.
+
+    `PeerTransport` documents each method. The defaults suit a network that only carries Raft messages, and has no
+    sockets, names or keys.
+    """
+
+    member: str
+    book: AddressBook
+
+    def listen(self) -> None:
+        """Open the peer port. What arrives before the node starts is dropped."""
+        return
+
+    def attach(
+        self,
+        node: NodeView,
+        on_call: Callable[[Header, Part], None],
+        on_report: Callable[[Header, Report | None], None],
+    ) -> None:
+        """Send in the name of a node from now on, and pass on the frames that are not for its mailbox."""
+        return
+
+    def release(self) -> None:
+        """Close the port and all connections."""
+        self.close()
+
+    # Whom to connect to
+
+    def follow(self, configuration: Configuration) -> None:
+        self.book.follow(configuration)
+
+    def follow_leader(self, leader: str | None) -> None:
+        self.book.leader = leader
+
+    def introduce(self, addresses: Mapping[str, str]) -> None:
+        return None
+
+    def set_client_address(self, address: str) -> None:
+        return None
+
+    def keys_changed(self) -> None:
+        return None
+
+    # Calls and reports
+
+    def signature(self) -> tuple[int, int]:
+        return 0, 0
+
+    def call_route(self, member: str) -> int:
+        return 0
+
+    def send_call(self, kind: int, member: str, stream: int, commit_index: int, frame: bytes, number: int = 0) -> bool:
+        return False
+
+    def send_report(self, member: str, address: str, report: Report) -> None:
+        return None
+
+    # What the connections show
+
+    @property
+    def address(self) -> str:
+        return self.book.own
+
+    @property
+    def boards_address(self) -> str:
+        return ""
+
+    @property
+    def connected(self) -> dict[str, bool]: ...
+
+    @property
+    def wire_version(self) -> int: ...
+
+    @property
+    def elsewhere(self) -> Collection[str]:
+        return ()
+
+    @property
+    def client_addresses(self) -> Mapping[str, str]:
+        return {}
+
+    def reached(self, member: str) -> str:
+        return ""
+
+    def silence_s(self, member: str) -> float:
+        return 0.0
+
+    def has_other_secret(self, member: str) -> bool:
+        return False
+
+    def unresolved(self, member: str) -> list[str]:
+        return []
+
+
+class Connect(Protocol):
+    """Creates the connections of one run of a member."""
+
+    def __call__(
+        self, network: Network, book: AddressBook, board_keys: BoardKeys | None, tracing: MemberTracing | None, /
+    ) -> Peers: ...
+
+
+@dataclass(frozen=True, kw_only=True)
+class Ports:
+    """The environment of a member. It holds nothing open, so a member can be assembled from it again and again.
+
+    Attributes:
+        clock: the monotonic clock, by which the node times out.
+        wall: the time of day, and the seeds of a typed machine's random numbers.
+        random_bits: returns a number with that many random bits.
+        new_machine, new_store: create the node's state machine, and the key-value store beside it.
+        watch_loop: starts a watchdog that reports when the loop is blocked.
+        observer: gets the node's events before any part of the member does.
+    """
+
+    loop: Loop
+    runner: MemberRunner
+    clock: Clock
+    wall: Wall
+    random_bits: Callable[[int], int]
+    directory: Directory
+    connect: Connect
+    new_machine: Callable[[], StateMachine]
+    new_store: Callable[[StateMachine], KeyValue | None] = store_beside
+    watch_loop: Callable[[], LoopWatch] | None = None
+    observer: Observer | None = None

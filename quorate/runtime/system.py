@@ -1,0 +1,142 @@
+"""The ports of a real process: gevent, the system's clocks, a directory on a disk, and ZeroMQ."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable, Mapping
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from gevent import get_hub
+
+from actors.address_book import AddressBook, Entry
+from actors.debugging.gil_watch import GilWatch
+from actors.debugging.loop_watch import LoopWatch
+from actors.runtime.default_loop import GEVENT
+from actors.runtime.timers import MonotonicClock, SystemWall
+from actors.storage import address_file, first_limits
+from actors.storage.directory import DirectoryStorage
+from actors.storage.notes_file import NotesFile
+from actors.storage.ownership import check_may_begin, identity_of
+from actors.storage.small_file import DirectoryFile
+from actors.supervision.runner import GeventRunner
+from quorate.daemon import crash_file
+from quorate.daemon.machines import MachineFactory
+from quorate.daemon.settings import Settings
+from raft.machines.protocols import StateMachine
+from raft.machines.session_table import SessionLimits
+from raft.membership import Configuration
+from raft.storage.identity import Identity
+from raft.storage.log import SEGMENT_BYTES, segment_bytes_for
+from transport_zmq.peers.transport import PeerTransport
+from transport_zmq.security.board_keys import BoardKeys
+from transport_zmq.sockets.network import Network
+from transport_zmq.wire.limits import Limits
+
+from .ports import Ports
+
+if TYPE_CHECKING:
+    from actors.metrics.registry import Histogram
+    from actors.tracing.member import MemberTracing
+    from transport_zmq.peers.boards import Boards
+
+ANSWER_TIMEOUTS = 2  # a connected board answers within this many election timeouts
+LIMITS = SessionLimits()  # not configurable: these apply until an entry in the log sets the limits
+
+
+def system_ports(settings: Settings) -> Ports:
+    """Return the ports with which a member runs on this thread's gevent loop."""
+    return Ports(
+        loop=GEVENT,
+        runner=GeventRunner(),
+        clock=MonotonicClock(),
+        wall=SystemWall(),
+        random_bits=secrets.randbits,
+        directory=DataDirectory(settings),
+        connect=partial(_connect, settings),
+        new_machine=partial(_new_machine, settings),
+        watch_loop=lambda: LoopWatch(GilWatch() if settings.is_embedded else None),
+    )
+
+
+class DataDirectory:
+    """The `Directory` at `data_dir`."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        self._path = settings.data_dir
+
+    def identity(self) -> Identity | None:
+        stored = identity_of(self._path)
+        if stored is None:
+            check_may_begin(self._path, besides=self._settings.files)
+        return stored
+
+    def disk(self, first: Configuration | None, is_witness: bool, fsyncs: Histogram | None) -> DirectoryStorage:
+        settings = self._settings
+        return DirectoryStorage(
+            self._path,
+            settings.name,
+            is_witness=is_witness,
+            policy=settings.sync,
+            first=first,
+            segment_bytes=segment_bytes_for(settings.config.max_entry_bytes) if settings.is_dev else SEGMENT_BYTES,
+            may_wait=True,
+            limits=LIMITS,
+            fsyncs=fsyncs,
+        )
+
+    def first_limits(self) -> SessionLimits:
+        return first_limits.read(self._path) or LIMITS
+
+    def notes(self) -> NotesFile:
+        return NotesFile(self._path)
+
+    def file(self, name: str) -> DirectoryFile:
+        return DirectoryFile(self._path, name)
+
+    def read_addresses(self) -> dict[str, Entry]:
+        return address_file.read(self._path)
+
+    def write_addresses(self, entries: Mapping[str, Entry]) -> None:
+        address_file.write(self._path, entries)
+
+    def in_background(self, write: Callable[[], None]) -> Callable[[float], object]:
+        wait: Callable[[float], object] = get_hub().threadpool.spawn(write).wait
+        return wait
+
+    def write_crash_dump(self, dump: bytes) -> Path | None:
+        return crash_file.write(self._path, dump)
+
+
+def _new_machine(settings: Settings) -> StateMachine:
+    return MachineFactory(settings.machine, settings.machine_source, settings.machine_class).make()
+
+
+def _connect(
+    settings: Settings,
+    network: Network,
+    book: AddressBook,
+    board_keys: BoardKeys | None,
+    tracing: MemberTracing | None,
+) -> PeerTransport:
+    return PeerTransport(
+        network,
+        settings.name,
+        None if settings.is_dev else str(settings.listen),
+        Limits.of(settings.config),
+        book=book,
+        boards=_boards(settings, network, board_keys),
+        probe_s=settings.election_timeout_ms / 1000,
+        tracing=tracing,
+    )
+
+
+def _boards(settings: Settings, network: Network, keys: BoardKeys | None) -> Boards | None:
+    if settings.listen_udp is None or keys is None:
+        return None
+    from transport_zmq.peers.boards import Boards  # only a member with boards needs their code
+
+    grace_ms = ANSWER_TIMEOUTS * settings.election_timeout_ms
+    return Boards(network, settings.name, settings.listen_udp, keys, grace_ms)
