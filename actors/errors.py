@@ -291,10 +291,18 @@ class SchemaDiffers(FatalError):
 
 
 class ReplayDiffers(FatalError):
-    """An edited class gives entries in the log another effect than they had before the restart (contract T5)."""
+    """Entries in the log have another effect than before the restart, so the member does not start (contract T5)."""
 
-    def __init__(self, machine: str, index: int, what: str) -> None:
-        super().__init__(
-            f"the code of {machine} has changed, and replaying entry {index} changes {what}; start the previous "
-            "release and stop it cleanly before you deploy this one, or set accept-changes to results"
-        )
+    def __init__(self, machine: str, index: int, what: str, *, has_code_changed: bool = True) -> None:
+        if has_code_changed:
+            super().__init__(
+                f"the code of {machine} has changed, and replaying entry {index} changes {what}; start the previous "
+                "release and stop it cleanly before you deploy this one, or set accept-changes to results"
+            )
+        else:
+            super().__init__(
+                f"replaying entry {index} changes {what}, so something that {machine} uses has changed, such as a "
+                "pattern, a file or a time zone, or it depends on the real time or on chance; start the previous "
+                "release in its environment and stop it cleanly before you deploy this one, or set accept-changes to "
+                "results, which may lose acknowledged writes"
+            )

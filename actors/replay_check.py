@@ -3,17 +3,23 @@
 A member notes a checksum of each result, its state digests, its schema and a fingerprint of its code. After a restart
 it checks the replay against these notes. They are never synced: after a power failure some may be missing, and the
 entries that they covered are then replayed unchecked.
+
+A replay that contradicts the notes is refused, whatever the fingerprint says: it misses data files, libraries and much
+else. The one exception is a command that merely returns the time or a random value; see `actors.second_replay`.
 """
 
 from __future__ import annotations
 
 import binascii
 import struct
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from actors.errors import ReplayDiffers
 from actors.log import logger
+from actors.machine import with_sessions
+from actors.second_replay import SecondReplay
 from raft.driver.ports import MachineWrapper
 from raft.entries import COMMAND
 from raft.errors import ReadFailed
@@ -54,18 +60,28 @@ class ReplayCheck(MachineWrapper):
         wall: the source of a `raft.members.wall_clock.WallClock`.
         notes: None to keep none.
         accepted: the losses that the user has accepted, from `ACCEPTABLE`.
+        make_spare: returns another `sessions` in its initial state; by default, around a copy of the typed machine.
 
     Raises:
         SchemaDiffers: the class does not fit the schema in the notes.
     """
 
     def __init__(
-        self, node: Node, machine: Any, sessions: Any, wall: Any, notes: Notes | None, accepted: Collection[str] = ()
+        self,
+        node: Node,
+        machine: Any,
+        sessions: Any,
+        wall: Any,
+        notes: Notes | None,
+        accepted: Collection[str] = (),
+        make_spare: Callable[[], Any] | None = None,
     ) -> None:
         super().__init__(machine)
         self.sessions, self.wall = sessions, wall
         if hasattr(machine, "snapshot"):
             self._snapshot, self.snapshot = machine.snapshot, self._whole_snapshot
+            self._restore = machine.restore
+            self.restore = self._recorded_restore
         self._node, self._apply, self._notes, self._accepted = node, machine.apply, notes, accepted
         self._hooks = hooks = self.sessions.hooks
         self._checksums = hooks.checksums
@@ -74,10 +90,11 @@ class ReplayCheck(MachineWrapper):
         self._frames: list[tuple[int, bytes]] = []  # the results in the file, with the last index of each frame
         self._unwritten: list[int] = []  # see `Checksums.outcomes`
         self._checksums.outcomes = self._unwritten
+        self._withheld: list[int] = []  # the same, from a replay that may yet be refused
         self._expected: dict[int, tuple[int, int]] = {}
         self._covered = 0  # the snapshot up to which the notes were trimmed
         self._generation = -1
-        self._contradicted: set[str] = set()
+        self._contradicted: set[str] = set()  # what the replay has changed, without being refused
         self._saw_skipped = self._has_started = False
         self._trial: Iterator[bytes] | None = None
         self._trial_ms: int | None = None
@@ -88,6 +105,7 @@ class ReplayCheck(MachineWrapper):
         # After a power failure the notes may go further than the log, and the leader sends those entries again.
         lost = ((term, index) for index, term in self._noted() if index > self._stored_index and term <= node.term)
         self._last_lost = max(lost, default=None)
+        self._last_noted = max((index for index, _ in self._noted()), default=0)
         if SCHEMA in accepted and len(node.configuration.members) == 1:
             hooks.schema.accepts_any = True
         if _SCHEMA in self._latest:
@@ -95,13 +113,27 @@ class ReplayCheck(MachineWrapper):
         log = node.log
         stored = map(log.entry, range(log.base_index + 1, log.last_index + 1))
         changes = (each for each in stored if each.data[:1] == set_schema(b"") and each.kind == COMMAND)
-        hooks.schema.foresee(
-            each.data[1:] for each in changes if log.configurations.at(each.index).feature_level >= SCHEMA_LEVEL
-        )
+        schemas = [each.data[1:] for each in changes if self._level_at(each.index) >= SCHEMA_LEVEL]
+        hooks.schema.foresee(schemas)
+        self._second: SecondReplay | None = None
+        if self._expected:
+            make_spare = make_spare or partial(with_sessions, hooks.initial_copy(), sessions.limits)
+            self._second = SecondReplay(partial(self._spare, make_spare, schemas))
         self._is_replaying = True
         self._oversize = self._check_size()
         self.sessions.on_digest = self._note_digest
         self._hold_level()
+
+    def _level_at(self, index: int) -> int:
+        return self._node.log.configurations.at(index).feature_level
+
+    def _spare(self, make: Callable[[], Any], schemas: list[bytes]) -> Any:
+        """Return a replica that reads the log as this member's does."""
+        spare = make()
+        spare.skipped = self.sessions.skipped
+        spare.follow_levels(self._level_at)
+        spare.hooks.schema.foresee(schemas)
+        return spare
 
     def _check_size(self) -> str:
         """Log and return why the class's schema does not fit into an entry, or return ""."""
@@ -118,19 +150,33 @@ class ReplayCheck(MachineWrapper):
 
     # Applying entries
 
+    def _recorded_restore(self, chunks: Iterable[bytes]) -> None:
+        self._restore(chunks if self._second is None else self._second.record_snapshot(chunks))
+
     def apply(self, entry: Entry) -> Any:
         """Apply an entry during the replay, and check its result. Later entries bypass this method.
 
         Raises:
-            ReplayDiffers: the result contradicts the notes, and the code has changed since they were written.
+            ReplayDiffers: the result or the state contradicts the notes, and the user has not accepted that.
         """
         count = len(self._unwritten)
         reply = self._apply(entry)
         outcomes = self._unwritten[count:]
         del self._unwritten[count:]  # a refused outcome must not be noted
+        if self._second is not None:
+            self._second.record(entry)
         if self._check(entry, (self._checksums.command, outcomes[2]) if outcomes else None):
-            self._unwritten += outcomes
+            self._withheld += outcomes
+        if entry.index >= self._last_noted:
+            self._compare_replays(entry.index)
+            if entry.index >= self._stored_index:
+                self._release_results()
         return reply
+
+    def _release_results(self) -> None:
+        """Let the replay's new results be noted. Those of a refused class would contradict the previous release."""
+        self._unwritten += self._withheld
+        self._withheld.clear()
 
     def _check(self, entry: Entry, latest: tuple[str, int] | None) -> bool:
         """Check an entry that this member may have applied before; return whether its result must be noted."""
@@ -141,6 +187,9 @@ class ReplayCheck(MachineWrapper):
         term, checksum = self._expected.pop(entry.index, (0, 0))
         if latest is not None and term == entry.term:
             if checksum == latest[1]:
+                return False
+            if self._is_unrepeatable(checksum, latest[1]):
+                self._warn_of_unrepeatable(latest[0])
                 return False
             self._contradict(entry.index, f"the result of {skipped or latest[0] or 'a call that the class rejects'}")
         if skipped and entry.index <= self._stored_index and not (self._has_skipped or SKIPPED in self._accepted):
@@ -160,17 +209,59 @@ class ReplayCheck(MachineWrapper):
         """Whether the replay has skipped a call. With a schema, the members have accepted the entries before it."""
         return self._saw_skipped and self._hooks.schema.schema is None
 
+    @property
+    def _accepts_results(self) -> bool:
+        return RESULTS in self._accepted or bool(self._hooks.schema.accepts_any)
+
+    @property
+    def _has_code_changed(self) -> bool:
+        return bool(self._latest.get(_CODE) != self._fingerprint)
+
+    @cached_property
+    def _fingerprint(self) -> bytes:
+        fingerprint: bytes = self._hooks.fingerprint
+        return fingerprint
+
+    def _is_unrepeatable(self, noted: int, replayed: int) -> bool:
+        """Whether the last command has returned another value because no two runs of it need agree."""
+        if self._second is None or self._accepts_results:
+            return False
+        # A call that is refused in one run, and succeeds in another, has changed more than its result.
+        if self._hooks.is_refusal(noted) or self._hooks.is_refusal(replayed):
+            return False
+        second = self._second.last_outcome()
+        if second.checksum is None or self._hooks.is_refusal(second.checksum):
+            return False
+        if second.checksum != replayed:
+            return True
+        # Two runs may see the same date, or roll the same number. If the code has changed, that is the likelier cause.
+        return second.reads_clock_or_randomness and not self._has_code_changed
+
+    def _warn_of_unrepeatable(self, command: str) -> None:
+        if command not in self._contradicted:
+            self._contradicted.add(command)
+            logger.bind(nondeterministic=command).warning(
+                "the replay changes the result of {} in {}, because it is not deterministic; use self.now(), "
+                "self.uuid() or self.random(), or take the value as an argument",
+                command,
+                self._hooks.name,
+            )
+
+    def _compare_replays(self, index: int) -> None:
+        """End the second replay. If a command has also stored what it returned, the state is not what callers saw."""
+        second = self._second
+        self._second = None
+        if second is not None and second.has_run:
+            self._contradict(index, self._hooks.state_difference(second.fields_table()))
+
     def _contradict(self, index: int, what: str) -> None:
         if not what:
             return
-        is_accepted = RESULTS in self._accepted or self._hooks.schema.accepts_any
-        has_changed = self._latest.get(_CODE) != self._hooks.fingerprint
+        if not self._accepts_results:
+            raise ReplayDiffers(self._hooks.name, index, what, has_code_changed=self._has_code_changed)
         if what not in self._contradicted:
             self._contradicted.add(what)
-            cause = "its code has changed" if has_changed else "it is not deterministic"
-            logger.error("replaying entry {} changes {} in {}, because {}", index, what, self._hooks.name, cause)
-        if has_changed and not is_accepted:
-            raise ReplayDiffers(self._hooks.name, index, what)
+            logger.error("replaying entry {} changes {} in {}; accept-changes allows it", index, what, self._hooks.name)
 
     def is_verified(self) -> bool:
         """Whether the class has replayed the stored log, and so has passed every note and every schema in it."""
@@ -241,7 +332,7 @@ class ReplayCheck(MachineWrapper):
         self._flush_ms = None
         if self._hooks.schema.generation != self._generation and self.is_verified():
             self._generation = self._hooks.schema.generation
-            self._note(_CODE, self._hooks.fingerprint)
+            self._note(_CODE, self._fingerprint)
             self._note(_SCHEMA, self._hooks.saved_schema())
         if self._unwritten:
             if self._notes is not None and not self._has_skipped:  # a note would vouch for the skipped entry
@@ -278,18 +369,20 @@ class ReplayCheck(MachineWrapper):
     def deadline(self, now: int) -> int | None:
         """Return when to write the notes, or to save the state on trial, which shows early if a snapshot would fail."""
         node = self._node
-        newest = node.snapshots.newest
-        if newest is not None and newest.index > self._covered:
-            self._trim(newest.index)
-        if self._flush_ms is None and self._unwritten:
-            self._flush_ms = now + FLUSH_MS
-        if self._is_replaying:
-            if not self.is_verified():
-                return self._flush_ms
+        if self._is_replaying and self.is_verified():
             self._is_replaying, self._expected = False, {}
+            self._second = None
+            self._release_results()
             vars(self)["apply"] = self._apply
             self._trial_ms = now if node.features.is_held else None
             self.sessions.state.wants_snapshot |= bool(self._contradicted)
+        if self._flush_ms is None and self._unwritten:
+            self._flush_ms = now + FLUSH_MS
+        if self._is_replaying:
+            return self._flush_ms
+        newest = node.snapshots.newest
+        if newest is not None and newest.index > self._covered:
+            self._trim(newest.index)
         if self._hooks.schema.generation != self._generation:
             self.flush()
         if self._trial_ms is None and node.log.applied_index != self._tried_index:

@@ -185,7 +185,7 @@ class Deploys:
         host.start(agrees=False)
         host.release = release
         if host.snapshot_index >= covered:  # the notes do not go back to an earlier snapshot
-            host.machine.inner._inside.edited = before.payments
+            type(host.machine.inner).edited = before.payments
         if type(host.machine.inner) is Undeclared:
             raise InvariantError("T4", f"{host.id} starts with a class that does not fit the schema")
 
@@ -214,7 +214,7 @@ def _why_not_ready(host: Host) -> str:
 
 
 def _has_rewritten_history(host: Host) -> bool:
-    return getattr(host.machine.inner._inside, "edited", 0) < 0
+    return getattr(host.machine.inner._inside, "has_rewritten_history", False)
 
 
 def _check_replay(host: Host) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 
 from actors.machine import make_machine, with_sessions
 from actors.replay_check import Notes, ReplayCheck
-from raft.entries import COMMAND, Entry
+from raft.entries import COMMAND
 from raft.errors import InvalidConfig
 from raft.log import Log
 from raft.machines.protocols import StateMachine
@@ -80,12 +80,12 @@ def member_state(
         done = stored.size if stored is not None else 0
         of = done + sum(entry.size_bytes for entry in entries)
         try:
-            apply = _checked(core, found, notes)
+            checked = _checked(core, found, notes)
             if stored is not None:
-                core.restore(stored.pieces())
+                checked.restore(stored.pieces())
             for entry in entries:
                 if entry.kind == COMMAND:
-                    apply(entry)
+                    checked.apply(entry)
                 done += entry.size_bytes
                 told(done, of)
             yield from core.snapshot()
@@ -131,10 +131,12 @@ def _made(machine: Callable[[], StateMachine] | None, limits: SessionLimits) -> 
     return core if isinstance(core, SnapshotSessionMachine) else None
 
 
-def _checked(core: SnapshotSessionMachine, found: Recovered, notes: Notes | None) -> Callable[[Entry], object]:
-    """Return `apply`. For a typed machine it checks the results, or an edited class would rewrite history."""
+def _checked(
+    core: SnapshotSessionMachine, found: Recovered, notes: Notes | None
+) -> SnapshotSessionMachine | ReplayCheck:
+    """Wrap a typed machine in a check of its results, or an edited class would rewrite history."""
     if core.hooks is None:
-        return core.apply
+        return core
     core.hooks.checksums.judge = lambda *verdict: False  # a member that has diverged can be read too
     node = Node(found.identity.node, None, restored=found.restored)
-    return ReplayCheck(node, core, core, wall=None, notes=notes).apply
+    return ReplayCheck(node, core, core, wall=None, notes=notes)

@@ -69,6 +69,28 @@ class Watchdog:
             )
 
 
+class Probe(Watchdog):
+    """Watches every call, and logs nothing.
+
+    Attributes:
+        has_found: whether the last call has reached the real clock or randomness.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.has_found = False
+
+    def watching(self, machine: str, name: str, is_silent: bool) -> AbstractContextManager[None]:
+        """Watch a call, unless the host's own profiler is running."""
+        self.has_found = False
+        if sys.getprofile() is not None:
+            return nullcontext()
+        return _Watch(sys._getframe(1), self._found)
+
+    def _found(self, location: str, source: str) -> None:
+        self.has_found = True
+
+
 class _Watch:
     """The profiler of one call. `found` maps source locations to what they reached."""
 

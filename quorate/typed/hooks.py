@@ -5,6 +5,8 @@ from __future__ import annotations
 from binascii import crc32
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from copy import deepcopy
 from dataclasses import fields, is_dataclass
 from datetime import datetime
 from typing import Any
@@ -12,14 +14,19 @@ from typing import Any
 from raft.errors import EntryTooLarge
 from raft.members.checksum_comparison import STATE
 
+from . import answers
 from .bytecode import fingerprint, mentions
 from .checksums import by_field, difference, state_table
+from .determinism import Probe
 from .encoding import LEVEL, Unacceptable
 from .errors import WrongState
 from .in_force import SchemaInForce
 from .packing import pack_state, unpack_request, unpacker
 from .replica import HELPERS, Replica, Replicated
 from .schema import COMMANDS
+
+# The checksum of a refusal covers only its code; see `Replica.apply`.
+_REFUSALS = {crc32(code.encode()) for code in (answers.REFUSED, answers.TOO_EARLY, answers.UNKNOWN, answers.UNFIT)}
 
 
 class Hooks:
@@ -84,13 +91,39 @@ class Hooks:
             self.checksums.check_state(index, table)
         return table
 
-    def state_difference(self, table: bytes) -> str:
-        """Name the fields in which the state differs from a table; "" if none does, or it cannot be read."""
+    def fields_table(self) -> bytes:
+        """Return the table of the fields as they are now; empty if the state cannot be read."""
         try:
             layout, fields = self.layout, self.by_field()[1]
         except WrongState:
-            return ""
-        return difference(STATE, state_table((1 << 15 | layout % (1 << 15)) << 48, fields), table, other="")
+            return b""
+        return state_table((1 << 15 | layout % (1 << 15)) << 48, fields)
+
+    def state_difference(self, table: bytes) -> str:
+        """Name the fields in which the state differs from a table; "" if none does, or it cannot be read."""
+        return difference(STATE, self.fields_table(), table, other="")
+
+    def is_refusal(self, checksum: int) -> bool:
+        """Whether a result's checksum is that of a call that was refused, or has failed."""
+        return checksum in _REFUSALS
+
+    def initial_copy(self) -> Replicated:
+        """Copy a machine that has applied nothing. Its class may need arguments, so it is not called."""
+        cls = type(self._machine)
+        copy = cls.__new__(cls)
+        fields = {name: getattr(self._machine, name) for name in cls._typed.attributes}
+        vars(copy).update(deepcopy(fields))
+        return copy
+
+    @contextmanager
+    def probing(self) -> Iterator[Probe]:
+        """Find out whether the last call in this context reaches the real clock or randomness."""
+        usual = self._replica.watchdog
+        probe = self._replica.watchdog = Probe()
+        try:
+            yield probe
+        finally:
+            self._replica.watchdog = usual
 
     def trial(self) -> Iterator[bytes]:
         """Yield a snapshot in the newest encoding."""

@@ -4,6 +4,11 @@ from __future__ import annotations
 
 from .mutation import Mutation, in_actors, in_core
 
+
+def _in_replay(name: str, before: str, after: str) -> Mutation:
+    return Mutation(name, (("actors/replay_check.py", before, after),), "tests/deploys/test_replays.py")
+
+
 DEPLOYS = (
     in_actors(
         "class not checked against the noted schema",
@@ -14,8 +19,23 @@ DEPLOYS = (
     in_actors(
         "edited class starts although it changes a replayed result",
         "replay_check",
-        "        if has_changed and not is_accepted:\n",
-        "        if has_changed and is_accepted:\n",
+        "        if not self._accepts_results:\n",
+        "        if self._accepts_results:\n",
+    ),
+    _in_replay(
+        "replay may contradict its notes if the fingerprint is unchanged",
+        "        if not self._accepts_results:\n",
+        "        if not self._accepts_results and self._has_code_changed:\n",
+    ),
+    _in_replay(
+        "replay excuses a result although the command has stored it",
+        "if second is not None and second.has_run:",
+        "if second is not None and not second.has_run:",
+    ),
+    _in_replay(
+        "replay that is refused notes its own results",
+        "self._withheld += outcomes\n",
+        "self._unwritten += outcomes\n",
     ),
     in_core(
         "clean stop does not ask for a snapshot",

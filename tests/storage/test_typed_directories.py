@@ -158,6 +158,21 @@ def test_local_cluster_refuses_to_rewrite_history_unless_that_is_accepted(data, 
     assert balance(doubled, data.parent, accept_changes="results") == 600
 
 
+@pytest.mark.contract("T5")
+@pytest.mark.parametrize("has_snapshot", [False, True])
+def test_command_that_returns_the_time_allows_a_backup_and_a_restart(monkeypatch, tmp_path, has_snapshot):
+    source = BANK.replace("{self.uuid()}", "{__import__('time').time_ns()}")
+    bank = release(monkeypatch, source + "\n    def __init__(self):\n        self.total = 5\n")
+    if has_snapshot:
+        with running(bank, tmp_path / "data") as (cluster, calls):
+            cluster.put("key", "value")
+            calls.deposit(0)
+    data = crashed(bank, tmp_path / "data")
+
+    assert quorate("backup", data, tmp_path / "monday.backup", *MACHINE).exit_code == 0
+    assert balance(bank, data.parent) == 305
+
+
 @pytest.mark.contract("T4")
 @pytest.mark.parametrize("snapshot_entries", [10_000, 2], ids=["log", "snapshot"])
 def test_class_with_the_name_of_the_store_is_refused_on_its_data(tmp_path, monkeypatch, snapshot_entries):

@@ -3,7 +3,6 @@
 from collections.abc import Generator
 from dataclasses import dataclass
 from datetime import datetime
-from functools import cache
 from typing import Annotated, Any
 from uuid import UUID
 
@@ -121,14 +120,14 @@ class Undeclared(_Bank):
     last: str
 
 
-@cache
 def edited(release: type[Any]) -> type[Any]:
-    """Return a release with an edited body: the payment with the number `_inside.edited` gets another result."""
+    """Return a release with an edited body: the payment with the number `Edited.edited` gets another result."""
 
     class Edited(release):  # type: ignore[misc]
         def receipt(self, balance: int) -> Receipt:
-            if self.payments + 1 == self._inside.edited:
-                balance = self._inside.edited = -1
+            if self.payments + 1 == getattr(Edited, "edited", None):
+                self._inside.has_rewritten_history = True
+                balance = -1
             return _Bank.receipt(self, balance)
 
     return Edited

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from actors.errors import ReplayDiffers, SchemaDiffers
@@ -302,8 +303,9 @@ class Host:
             machine.state.every_entries = COMPARE_ENTRIES
             machine.state.every_ms = world.setting.compare_ms
             if machine.hooks is not None:
+                spare = partial(self._spare_replica, version, self.release)
                 try:
-                    self.replay = ReplayCheck(self.node, machine, machine, self._wall, self.notes, self.accepted)
+                    self.replay = ReplayCheck(self.node, machine, machine, self._wall, self.notes, self.accepted, spare)
                 except SchemaDiffers as error:
                     if not self._may_refuse(error):
                         raise
@@ -337,6 +339,12 @@ class Host:
             world.network.places.started(self)
         world.leadership.begin(self.id, self.node.configuration)
         self.actor.launch()
+
+    def _spare_replica(self, version: int, release: type[Any] | None) -> SessionMachine:
+        """Return a replica for a second replay, which no check compares with the others."""
+        machine = self._world.application.machine(self.id, agrees=False, version=version, make=release)
+        side: Any = machine.side
+        return with_sessions(machine, self._world.setting.limits, make_store=lambda: side)
 
     def _on_timer(self, tick: object) -> None:
         behaviour = self.actor.behaviour if self.saves_batches and self.actor is not None else None

@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stdout
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -123,9 +124,14 @@ def _replay(machine: type[Machine], data: Path) -> list[Finding]:
 
 @contextmanager
 def _logged_into(findings: list[Finding]) -> Iterator[None]:
-    """Collect the errors that a member would log, although it starts."""
+    """Collect the errors and the nondeterminism that a member would log, although it starts."""
+
+    def collect(line: Any) -> None:
+        if line.record["level"].name != "WARNING" or "nondeterministic" in line.record["extra"]:
+            findings.append(("problem", line.record["message"]))
+
     logger = loguru_logger()
-    sink = logger.add(lambda line: findings.append(("problem", line.record["message"])), level="ERROR")
+    sink = logger.add(collect, level="WARNING")
     try:
         yield
     finally:
