@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from pykka import ActorDeadError
 
@@ -36,7 +36,17 @@ if TYPE_CHECKING:
 POLL_S = 0.1  # how often a refused request is retried while the leader stays the same, but may have become reachable
 
 _FOR_LEADER = (Propose, ChangeMembership, TransferLeadership)
-_DATA, _QUERY = attrgetter("data"), attrgetter("query")
+_DATA = attrgetter("data")
+_QUERY = attrgetter("query")
+
+
+class _OnApplied(Protocol):
+    def __call__(self, *, is_applied: bool) -> None: ...
+
+
+# A caller that waits for this replica: the index that it needs, when it stops waiting, and its callback. This is a
+# plain tuple, since creating a named one would cost every write at a follower a call.
+_Waiter = tuple[int, float, _OnApplied]
 
 
 class MemberLinks(RemoteLinks):
@@ -49,15 +59,15 @@ class MemberLinks(RemoteLinks):
         has_failed: whether `failure` returns an error.
     """
 
-    is_closing = has_failed = False
-
     def __init__(self, forwarding: MemberConnections, machine: Any, failure: Callable[[], Exception | None]) -> None:
         super().__init__(forwarding.network.loop, machine)
+        self.is_closing = False
+        self.has_failed = False
         self._failure = failure
         self._forwarding = forwarding
         self._own = forwarding.member
         self._batches: deque[_Batch] = deque()  # in the node's mailbox or log, oldest first
-        self._unapplied: deque[tuple[int, float, Callable[[bool], object]]] = deque()  # see `when_applied`
+        self._unapplied: deque[_Waiter] = deque()  # see `when_applied`
         self._alarm = Alarm(CHECK_INTERVAL_S, self._expire, self.loop)
         self._now_s = self.loop.now_s
         self.move(forwarding)
@@ -65,8 +75,11 @@ class MemberLinks(RemoteLinks):
     def move(self, forwarding: MemberConnections) -> None:
         """Continue through this process's own node, or through that of another process."""
         assert forwarding.actor is not None, "the node has started"
+        # The new node must still apply the writes that were answered through the last one (contract H3).
         forwarding.answered_index = max(forwarding.answered_index, self._forwarding.answered_index)
-        self._forwarding, self._actor, self._leader = forwarding, forwarding.actor, forwarding.actor.leader
+        self._forwarding = forwarding
+        self._actor = forwarding.actor
+        self._leader = forwarding.actor.leader
         self._port = forwarding.port if isinstance(forwarding, Forwarding) else None
         self._actor.signals.role.add(self._follow_node)
         self._actor.signals.down.add(self._note_failure)
@@ -117,15 +130,15 @@ class MemberLinks(RemoteLinks):
         if member is None or self.closed:
             return False
         # Requests for this node skip the client protocol, unless they need the client port's checks or its copying.
-        if member == self._own and (port := self._port) is not None:
+        port = self._port
+        if member == self._own and port is not None:
             batch = _Batch(messages, is_write, self._now_s() + ANSWER_S)
             requests = list(map(_DATA if is_write else _QUERY, messages))
             if is_write and port.tracing is None and all(map(BATCHABLE_COMMAND.fullmatch, requests)):
                 return self._tell(ProposeAll(requests, batch.reply), batch)
             if not is_write and all(map(_is_small_and_immutable, requests)):
-                return self._tell(
-                    ReadAll(requests, messages[0].consistency, batch.reply, port.translator.encode), batch
-                )
+                reads = ReadAll(requests, messages[0].consistency, batch.reply, port.translator.encode)
+                return self._tell(reads, batch)
         return self._forwarding.connection(member).start(messages)
 
     def connections(self, all_members: bool) -> list[NodeConnection]:
@@ -133,8 +146,10 @@ class MemberLinks(RemoteLinks):
         return list(map(self._forwarding.connection, members))
 
     async def about(self, deadline: Deadline) -> About:
+        """Describe the cluster's state machine. A witness has none, so it asks the other members."""
         while not self.closed:
-            if (own := self._forwarding.hello()).get("machine"):
+            own = self._forwarding.hello()
+            if own.get("machine"):
                 return About.of(own)
             for member in self.members()[1:]:
                 with suppress(RaftError, TimedOut):
@@ -157,24 +172,36 @@ class MemberLinks(RemoteLinks):
         return self._actor.has_state and not self._actor.has_applied(self._forwarding.answered_index)
 
     def when_applied(self, deadline: Deadline, done: Callable[[Exception | None], object]) -> None:
-        def callback(is_applied: bool) -> None:
-            when = "before it was closed" if self.closed else f"within {deadline.timeout_s:g} s"
-            done(None if is_applied else NotAppliedHere(self._own, when))
+        """Call `done` once this replica has applied every write that has been answered (contract H3)."""
+
+        def callback(*, is_applied: bool) -> None:
+            if is_applied:
+                done(None)
+            elif self.closed:
+                done(NotAppliedHere(self._own, "before it was closed"))
+            else:
+                done(NotAppliedHere(self._own, f"within {deadline.timeout_s:g} s"))
 
         if not self.is_behind():
             done(None)
         elif self.closed:
-            callback(False)
+            callback(is_applied=False)
         else:
-            self._unapplied.append((self._forwarding.answered_index, self._now_s() + deadline.left_s, callback))
+            due_s = self._now_s() + deadline.left_s
+            self._unapplied.append((self._forwarding.answered_index, due_s, callback))
             self._actor.signals.batch.add(self._follow_node)
             self._alarm.set()
 
     def _follow_node(self) -> None:
         """Follow the node when its leader changes, and after each batch while a caller waits for this replica."""
-        actor, unapplied = self._actor, self._unapplied
-        while unapplied and actor.has_applied(unapplied[0][0]):
-            unapplied.popleft()[2](True)
+        actor = self._actor
+        unapplied = self._unapplied
+        while unapplied:
+            index, _, callback = unapplied[0]
+            if not actor.has_applied(index):
+                break
+            unapplied.popleft()
+            callback(is_applied=True)
         if not self._unapplied:
             actor.signals.batch.discard(self._follow_node)
         if actor.leader != self._leader:
@@ -194,10 +221,12 @@ class MemberLinks(RemoteLinks):
         while self._batches:
             self._batches.popleft().fail("the member was closed meanwhile")
         while self._unapplied:
-            self._unapplied.popleft()[2](False)
+            _, _, callback = self._unapplied.popleft()
+            callback(is_applied=False)
         self._wake()
 
     def _tell(self, message: ProposeAll | ReadAll, batch: _Batch) -> bool:
+        """Put requests into the node's mailbox, and time them; return False if the node has stopped."""
         try:
             self._actor.tell_all([message])
         except ActorDeadError:
@@ -212,7 +241,8 @@ class MemberLinks(RemoteLinks):
 
     def _expire(self) -> None:
         """Time out overdue requests. One timer serves them all."""
-        now_s, batches = self._now_s(), self._batches
+        now_s = self._now_s()
+        batches = self._batches
         while batches and (not batches[0].left or batches[0].due_s < now_s):
             batch = batches.popleft()
             if not batch.is_write and batch.is_still_awaited(self._own):
@@ -220,20 +250,22 @@ class MemberLinks(RemoteLinks):
                 batches.append(batch)
             else:
                 batch.fail(f"{self._own} did not answer in time")
-        late = [each for each in self._unapplied if each[1] < now_s]
+        late = [callback for _, due_s, callback in self._unapplied if due_s < now_s]
         if late:
-            self._unapplied = deque(each for each in self._unapplied if each[1] >= now_s)
-            for _, _, callback in late:
-                callback(False)
+            self._unapplied = deque((index, due_s, each) for index, due_s, each in self._unapplied if due_s >= now_s)
+            for callback in late:
+                callback(is_applied=False)
         if batches or self._unapplied:
             self._alarm.set()
 
 
 def _is_small_and_immutable(query: Any) -> bool:
+    """Whether a query may skip the client port, which would check its size and copy it."""
     return query is None or (type(query) in (bytes, StoreBytes) and len(query) <= UNCHECKED_BYTES)
 
 
 def _only_removes(message: object, member: str) -> bool:
+    """Whether a request asks for this member's removal, and for nothing else."""
     changes = message.changes if isinstance(message, ChangeMembership) else ()
     return [(change.member, change.part) for change in changes] == [(member, REMOVED)]
 

@@ -35,8 +35,8 @@ MEMBER_LOGIC = (
     _bug(
         "a member's write waits for the commit, not for the state machine",
         "quorate/member/links",
-        "actor.has_applied(unapplied[0][0])",
-        "actor.commit_index >= unapplied[0][0]",
+        "not actor.has_applied(index)",
+        "actor.commit_index < index",
     ),
     _bug(
         "a restarted member serves local reads at once",

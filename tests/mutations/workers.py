@@ -12,7 +12,7 @@ def _bug(name, file, before, after, test=_RANDOM):
 WORKERS = (
     _bug("a copy that lags is read", "attachment", " and copy.index >= node.applied_index", ""),
     _bug("other code applies entries", "attachment", "if Edition(*node.edition).code != self._code:", "if False:"),
-    _bug("a process that never reads has a copy", "attachment", "elif self._wants_copy and not", "elif not"),
+    _bug("a process that never reads has a copy", "attachment", "_copying = Copying.UNWANTED", "_copying = Copying.WANTED"),
     _bug(
         "two processes share a token",
         "owner",
@@ -21,7 +21,7 @@ WORKERS = (
     ),
     _bug("jobs start before the others have returned", "owner", "return not is_busy and ", "return "),
     _bug("the youngest process runs the jobs", "owner", "chosen = min(", "chosen = max("),
-    _bug("a report counts as contact", "owner", "current_ms=node.current_ms", "current_ms=self.readiness[0]"),
+    _bug("a report counts as contact", "owner", "current_ms=node.current_ms", "current_ms=self.readiness.at_ms"),
     _bug("the old owner takes the member back", "states", " and has_turn\n", "\n"),
     _bug("a new owner is read in its replay", "process", "        if node.has_replayed:", "        if True:"),
     _bug("a process outlives its cluster", "process", "if not self._cluster:", "if True:", _SCRIPTED),

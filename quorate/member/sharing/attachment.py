@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from enum import Enum, auto
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
@@ -36,6 +37,18 @@ _NO_COPY = (
     "member {}: local reads in this process now ask the process that runs the member, which is slower, because {}"
 )
 
+# The fields of `View` that still hold when an owner is gone. Local reads depend on them during a takeover.
+_LASTING_FIELDS = ("current_ms", "has_state", "is_removed", "yield_reason")
+
+
+class Copying(Enum):
+    """How far a process has got in keeping a copy of the state."""
+
+    UNWANTED = auto()  # it has not read locally, so it spends no memory on a copy (contract H9)
+    WANTED = auto()  # it waits for an owner that has replayed its log, and has the same code
+    FOLLOWING = auto()  # it has asked the owner for its entries
+    GIVEN_UP = auto()  # the copy has failed; it tries again with the next owner
+
 
 class ReportedNode(View):
     """The member's node, as the owner has last reported it. It has what calls and local reads need of a `NodeView`.
@@ -52,6 +65,11 @@ class ReportedNode(View):
 
     def has_applied(self, index: int) -> bool:
         return self.applied_index >= index
+
+    def forget_owner(self) -> None:
+        """Reset the fields that only a running owner can vouch for."""
+        lasting = {name: getattr(self, name) for name in _LASTING_FIELDS}
+        vars(self).update(vars(View(**lasting)))
 
 
 class Attachment(MemberConnections, Receiver):
@@ -70,6 +88,7 @@ class Attachment(MemberConnections, Receiver):
     def __init__(
         self, settings: Settings, launcher: Launcher, code: bytes, jobs: BaseJobs, on_change: Callable[[], object]
     ) -> None:
+        # The connections need only these parts of a network, since their frames travel through the pipe.
         network: Any = SimpleNamespace(loop=launcher.loop, statistics=Statistics(), security=None)
         super().__init__(network, settings.name, ClientLimits.of(settings.config).frame_bytes)
         self.node = ReportedNode(settings.name)
@@ -77,45 +96,58 @@ class Attachment(MemberConnections, Receiver):
         self.refusal = ""
         self.schema = b""
         self.readable: Copy | None = None
-        self._launcher, self._loop = launcher, launcher.loop
-        self._code, self._jobs, self._on_change = code, jobs, on_change
-        self._hello: Message = ()
-        self._copy: Copy | None = None
-        self._chunks: list[bytes] = []
-        self._wants_copy = self._is_following = self._has_given_up = self._was_candidate = False
-        self._stop_restoring: Stop = str
-        self._advance_alarm = Alarm(ADVANCE_S, self._advance, self._loop)
+        self._launcher = launcher
+        self._loop = launcher.loop
+        self._code = code
+        self._on_change = on_change
+        self._hello: Message = ()  # sent once the owner's welcome has shown that the two can talk
+        self._leaving: list[PendingResult] = []  # the calls of `leave` that await an answer, oldest first
+
+        self._jobs = jobs
         self._tenure: Tenure | None = None
         self._ran = 0  # the last token with which this process was allowed to run jobs
-        self._leaving: list[PendingResult] = []
+        self._was_candidate = False  # whether it has ever had jobs; only then does it answer reports
+
+        self._copying = Copying.UNWANTED
+        self._copy: Copy | None = None
+        self._chunks: list[bytes] = []  # of the snapshot that is arriving
+        self._stop_restoring: Stop | None = None
+        self._advance_alarm = Alarm(ADVANCE_S, self._advance, self._loop)
 
     def attach(self, pipe: Pipe, edition: Edition, joined_ms: int) -> None:
-        self.pipe, self._hello = pipe, ("hello", edition, joined_ms)
+        """Use a new connection to an owner, which speaks first."""
+        self.pipe = pipe
+        self._hello = ("hello", edition, joined_ms)
         pipe.open(self)
 
-    def tell(self, *message: Any) -> bool:
+    def tell(self, *message: object) -> bool:
+        """Send the owner a message; return False if there is no owner, or it has stopped reading."""
         if self.pipe is None or self.pipe.backlog_bytes > MAX_BACKLOG_BYTES:
             return False
         self.pipe.send(message)
         return True
 
     def closed(self) -> None:
+        """The owner is gone. Fail what waits for it, but keep the copy: it serves local reads during the takeover."""
         if self.pipe is not None:
             self.pipe.close()
-        node = self.node
-        self.pipe, self._chunks, self._tenure = None, [], None
-        self._is_following = self._has_given_up = False
-        self._stop_restoring()
-        self._jobs.publish(None, False)
-        kept = "current_ms", "has_state", "is_removed", "yield_reason"
-        vars(node).update(vars(View(**{name: getattr(node, name) for name in kept})))
+        self.pipe = None
+        self._chunks = []
+        if self._copying is not Copying.UNWANTED:
+            self._copying = Copying.WANTED
+        self._cancel_restore()
+        self._tenure = None
+        self._jobs.publish(None, is_granted=False)
+        self.node.forget_owner()
         self.disconnect("the process that ran the member has ended")
         while self._leaving:
-            self._leaving.pop().answer(OutcomeUnknown("the process that ran the member ended meanwhile"), None)
-        node.signals.role.fire()
+            outcome = self._leaving.pop()
+            outcome.answer(OutcomeUnknown("the process that ran the member ended meanwhile"), None)
+        self.node.signals.role.fire()
         self._on_change()
 
     def on_welcome(self, version: int, name: str, schema: bytes, *_: object) -> None:
+        """Handle an owner's first message. A later release may send more arguments, along with another version."""
         self.schema = schema
         if version != VERSION:
             self.on_refused("a release of Quorate that cannot share it with this one; stop that process first")
@@ -129,14 +161,16 @@ class Attachment(MemberConnections, Receiver):
         self.closed()
 
     def on_view(self, changes: dict[str, Any]) -> None:
+        """Handle a report, which has the fields of `View` that have changed."""
         node = self.node
-        if changes.get("current_ms", 0) is None:
+        if "current_ms" in changes and changes["current_ms"] is None:
             del changes["current_ms"]  # the copy is as current as it was under the last owner
         vars(node).update(changes)
         if changes.get("encoded_configuration"):
             node.configuration = Configuration.decode(node.encoded_configuration)
         self._follow_state()
         self._follow_tenure()
+        self._report_jobs()
         self.follow_role()
         node.signals.role.fire()
         self._on_change()
@@ -148,13 +182,16 @@ class Attachment(MemberConnections, Receiver):
         return self.node
 
     def route(self, member: str) -> int:
-        return int(self._reported(member)[0])
+        route, _, _ = self._reported(member)
+        return int(route)
 
     def is_connected(self, member: str) -> bool:
-        return bool(self._reported(member)[1])
+        _, is_connected, _ = self._reported(member)
+        return bool(is_connected)
 
     def address(self, member: str) -> str:
-        return str(self._reported(member)[2])
+        _, _, address = self._reported(member)
+        return str(address)
 
     def hello(self) -> dict[str, Any]:
         return self.node.hello
@@ -167,7 +204,8 @@ class Attachment(MemberConnections, Receiver):
 
     async def leave(self, deadline: Deadline) -> None:
         """Have the owner remove the member from its cluster."""
-        self._leaving.append(outcome := self._loop.future())
+        outcome = self._loop.future()
+        self._leaving.append(outcome)
         self.tell("leave", deadline.left_s)
         try:
             await self._loop.outcome(outcome, deadline.left_s + ANSWER_S)
@@ -175,7 +213,9 @@ class Attachment(MemberConnections, Receiver):
             raise OutcomeUnknown("the process that runs the member did not answer in time") from None
 
     def on_left(self, error: Sequence[Any] | None) -> None:
-        self._leaving.pop(0).answer(None if error is None else error_in(Answer(*error)), None)
+        outcome = self._leaving.pop(0)
+        failure = None if error is None else error_in(Answer(*error))
+        outcome.answer(failure, None)
 
     def _reported(self, member: str) -> Sequence[Any]:
         return self.node.routes.get(member, (0, False, ""))
@@ -183,34 +223,47 @@ class Attachment(MemberConnections, Receiver):
     # Jobs
 
     def _follow_tenure(self) -> None:
-        node, jobs, tenure = self.node, self._jobs, self._tenure
-        token, expires_ms, is_runner = node.tenure or (0, 0, False)
-        is_news = is_runner and token > self._ran
-        if tenure is None or tenure.token != token or is_news or not tenure.holds(self._launcher.clock.now_ms()):
-            tenure = self._tenure = Tenure(token, expires_ms) if token else None
-            self._ran = token if is_news else self._ran  # a tenure that has ended here never resumes
-            jobs.publish(tenure, is_news)
-        else:
+        """Pass the reported tenure on to this process's jobs.
+
+        A tenure can expire here while the owner extends it, because a report is late. It never resumes (contract H7),
+        so each token is granted to the jobs only once.
+        """
+        token, expires_ms, is_runner = self.node.tenure or (0, 0, False)
+        is_new_grant = is_runner and token > self._ran
+        tenure = self._tenure
+        is_same = tenure is not None and tenure.token == token and not is_new_grant
+        if tenure is not None and is_same and tenure.holds(self._launcher.clock.now_ms()):
             tenure.expires_ms = expires_ms
-            jobs.publish(tenure, is_runner and jobs.has_tenure)
-        self._was_candidate |= jobs.is_willing or jobs.is_busy
+            self._jobs.publish(tenure, is_granted=is_runner and self._jobs.has_tenure)
+            return
+        self._tenure = Tenure(token, expires_ms) if token else None
+        if is_new_grant:
+            self._ran = token
+        self._jobs.publish(self._tenure, is_granted=is_new_grant)
+
+    def _report_jobs(self) -> None:
+        """Answer a report. The owner gives the jobs only to a process that keeps answering (contract H12)."""
+        jobs = self._jobs
+        if jobs.is_willing or jobs.is_busy:
+            self._was_candidate = True
         if self._was_candidate:
-            done = 0 if jobs.has_tenure else node.granted
+            done = 0 if jobs.has_tenure else self.node.granted
             self.tell("jobs", jobs.is_willing, jobs.is_busy, done)
 
     # The copy
 
     def ask_for_copy(self) -> bool:
         """Keep a copy from now on, whenever that is possible; return whether it is."""
-        if not self._wants_copy:
-            self._wants_copy = True
+        if self._copying is Copying.UNWANTED:
+            self._copying = Copying.WANTED
             self._follow_state()
-        return self._is_following
+        return self._copying is Copying.FOLLOWING
 
     def drop_copy(self) -> None:
-        self.readable = self._copy = None
+        self.readable = None
+        self._copy = None
         self._advance_alarm.cancel()
-        self._stop_restoring()
+        self._cancel_restore()
 
     def on_applied(self, index: int) -> None:
         self.node.applied_index = max(self.node.applied_index, index)
@@ -225,8 +278,10 @@ class Attachment(MemberConnections, Receiver):
         self._chunks.append(chunk)
 
     def on_snapshot(self, chunk: bytes, index: int, skipped: dict[int, int]) -> None:
-        chunks, self._chunks = [*self._chunks, chunk], []
-        if self._is_following:
+        """Handle the last chunk of a snapshot."""
+        chunks = [*self._chunks, chunk]
+        self._chunks = []
+        if self._copying is Copying.FOLLOWING:
             self.drop_copy()
             self._stop_restoring = self._loop.spawn(partial(self._restore, chunks, index, skipped))
 
@@ -234,12 +289,16 @@ class Attachment(MemberConnections, Receiver):
         self._give_up(f"the state cannot be saved: {problem}")
 
     async def _restore(self, chunks: list[bytes], index: int, skipped: dict[int, int]) -> None:
+        def new_copy() -> Copy:
+            machine, sessions = self._launcher.new_state()
+            return Copy(machine, sessions, chunks, index, skipped)
+
         pipe = self.pipe
         try:
             # In a thread, since this loop must go on renewing the process's leases.
-            copy = await self._loop.in_thread(lambda: Copy(*self._launcher.new_state(), chunks, index, skipped))
+            copy = await self._loop.in_thread(new_copy)
         except Exception as error:
-            self._stop_restoring = str
+            self._stop_restoring = None  # or `_give_up` would cancel this very task
             self._give_up(f"the state cannot be restored: {describe(error)}")
         else:
             if self.pipe is pipe:
@@ -248,22 +307,33 @@ class Attachment(MemberConnections, Receiver):
                 self._publish()
         chunks.clear()
 
+    def _cancel_restore(self) -> None:
+        stop = self._stop_restoring
+        self._stop_restoring = None
+        if stop is not None:
+            stop()
+
     def _follow_state(self) -> None:
+        """Begin to follow the owner's log if that is wanted and possible, and compare the copy with its report."""
         node = self.node
         if not node.has_replayed or not node.has_state:
             self._publish()
             return
         if Edition(*node.edition).code != self._code:
-            self.drop_copy()
-        elif self._wants_copy and not (self._is_following or self._has_given_up):
+            self.drop_copy()  # other code could misread the commands (contract H11)
+        elif self._copying is Copying.WANTED:
             copy = self._copy
-            self._is_following = self.tell("follow", NO_COPY if copy is None else copy.index + len(copy.unapplied))
+            last_index = NO_COPY if copy is None else copy.index + len(copy.unapplied)
+            if self.tell("follow", last_index):
+                self._copying = Copying.FOLLOWING
         self._advance(node.checksums)
 
     def _advance(self, checksums: Sequence[Any] = ()) -> None:
-        if (copy := self._copy) is not None:
+        copy = self._copy
+        if copy is not None:
             try:
-                if copy.advance():
+                has_work_left = copy.advance()
+                if has_work_left:
                     self._advance_alarm.set()
                 if checksums:
                     copy.verify(*checksums)
@@ -275,12 +345,16 @@ class Attachment(MemberConnections, Receiver):
 
     def _give_up(self, reason: str) -> None:
         logger.error(_NO_COPY, self.member, reason)
-        self._is_following, self._has_given_up, self._chunks = False, True, []
+        self._copying = Copying.GIVEN_UP
+        self._chunks = []
         self.drop_copy()
         self.tell("follow", None)
 
     def _publish(self) -> None:
-        node, copy = self.node, self._copy
+        """Let local reads use the copy, unless it lacks a write that may have returned (contract H4)."""
+        node = self.node
+        copy = self._copy
         is_current = copy is not None and copy.index >= node.applied_index
-        self.readable = copy if is_current and not (node.is_removed or node.yield_reason) else None
+        is_serving = not node.is_removed and not node.yield_reason
+        self.readable = copy if is_current and is_serving else None
         node.signals.batch.fire()

@@ -27,18 +27,22 @@ MESSAGE_BYTES = 1 << 17
 
 def feed(node: NodeView, index: int) -> Iterator[Message | None]:
     """Yield the messages for a copy at this index, or None while there is no news. A snapshot ends the feed."""
-    log, sessions = node.log, node.session_machine
+    log = node.log
+    sessions = node.session_machine
     assert sessions is not None
     while True:
         if not node.has_replayed or log.readable_index <= max(index, 0) or _is_lacking(sessions):
             yield None
         elif index < log.base_index:
-            break
+            break  # the log no longer has the next entry, or there is no copy yet
         else:
-            entries = log.slice(index + 1, min(log.readable_index - index, MESSAGE_ENTRIES), MESSAGE_BYTES)
-            index, at = entries[-1].index, log.configurations.at
+            count = min(log.readable_index - index, MESSAGE_ENTRIES)
+            entries = log.slice(index + 1, count, MESSAGE_BYTES)
+            index = entries[-1].index
+            at = log.configurations.at  # a copy has no log, so each row carries its feature level
             yield "entries", [(at(e.index).feature_level, e.index, e.term, e.kind, e.data, e.stamp_ms) for e in entries]
-    index, part = 0, bytearray()  # a machine without snapshots keeps its whole log
+    index = 0  # a machine without snapshots keeps its whole log
+    part = bytearray()
     if isinstance(sessions, SnapshotSessionMachine):
         index = log.readable_index
         for chunk in sessions.snapshot():
@@ -72,11 +76,13 @@ class Copy:
     def __init__(
         self, machine: Any, sessions: SessionMachine, chunks: Sequence[bytes], index: int, skipped: dict[int, int]
     ) -> None:
-        self.machine, self.index = machine, index
+        self.machine = machine
+        self.index = index
         self.store = machine if isinstance(machine, KeyValue) else None
         self.state_lock = StateLock()
         self.unapplied: deque[Sequence[Any]] = deque()
-        self._sessions, self._level = sessions, FEATURE_LEVEL
+        self._sessions = sessions
+        self._level = FEATURE_LEVEL  # that of the entry which is being applied
         sessions.skipped = skipped
         sessions.follow_levels(lambda index: self._level)
         if sessions.hooks is not None:
@@ -107,8 +113,10 @@ class Copy:
 
     def verify(self, index: int, results: dict[str, int], digest_index: int, digest: int | None) -> None:
         """Raise `StateDiffers` if the owner's `checksums` show that this copy has diverged."""
-        own = checksums(self._sessions, self.index)[1]
-        if index == self.index and (names := sorted(name for name in results if results[name] != own.get(name))):
-            raise StateDiffers(index, f"the results of {', '.join(names)}")
+        if index == self.index:  # checksums of different indexes cannot be compared
+            _, own, _, _ = checksums(self._sessions, self.index)
+            names = sorted(name for name in results if results[name] != own.get(name))
+            if names:
+                raise StateDiffers(index, f"the results of {', '.join(names)}")
         if digest is not None:
             self._sessions.state.expect(digest_index, digest)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from actors.client.deadline import Deadline
 from actors.runtime.gevent_actor import describe
@@ -32,6 +32,13 @@ UNREADY_POLL_S = 0.05
 REATTACH_MS = 500  # after a takeover, jobs wait this long for the other processes
 FEED_PAUSE_S = 0.0005  # between two messages of a long feed, which leaves the loop to the node
 MAX_ATTACHED = 1024
+
+
+class Readiness(NamedTuple):
+    """The result of a check: when it was made, and why the member was not ready, or ""."""
+
+    at_ms: int
+    why_not_ready: str
 
 
 @dataclass(eq=False)
@@ -61,7 +68,8 @@ class Owner:
         wake: called when `check` is due early, or the member should stop because it has a `successor` or `has_left`.
 
     Attributes:
-        readiness: when it was last checked, and why the member was not ready.
+        readiness: the result of the last `check`. It is replaced as a whole, so any thread may read it.
+        successor: the edition to which the member is being handed over, if any.
         runner: the process that may run jobs in `tenure`, if any.
     """
 
@@ -71,21 +79,27 @@ class Owner:
         edition: Edition,
         jobs: BaseJobs,
         joined_ms: int,
+        *,
         is_takeover: bool,
         wake: Callable[[], object],
     ) -> None:
         assert runtime.supervisor.node is not None
-        self.runtime, self.node, self.edition = runtime, runtime.supervisor.node, edition
+        self.runtime = runtime
+        self.node = runtime.supervisor.node
+        self.edition = edition
         self.successor: Edition | None = None
         self.has_left = False
         self.guests: list[Guest] = []
-        self.readiness = runtime.clock.now_ms(), "it is starting"
+        self.readiness = Readiness(runtime.clock.now_ms(), "it is starting")
         self.tenure: Tenure | None = None
         self.runner: Candidate | None = None
-        self._jobs, self._wake = jobs, wake
+        self._jobs = jobs
+        self._wake = wake
         self._own = Candidate(joined_ms)
-        self._granted = 0
-        self._grants_from_ms = runtime.clock.now_ms() + REATTACH_MS * is_takeover
+        self._granted = 0  # the last token that any process was given
+        self._grants_from_ms = runtime.clock.now_ms()
+        if is_takeover:
+            self._grants_from_ms += REATTACH_MS  # one of the others may still be running a job (contract H12)
         signals = self.node.signals
         signals.contact.add(self.node.staleness_ms)
         for signal in (signals.role, signals.contact, signals.down):
@@ -94,6 +108,7 @@ class Owner:
         self.assign_jobs()
 
     def accept(self, pipe: Pipe) -> None:
+        """Serve a process that has connected."""
         if len(self.guests) < MAX_ATTACHED:
             self.guests.append(Guest(self, pipe))
             self._wake()
@@ -103,24 +118,30 @@ class Owner:
 
     def check(self, waited_s: float = 0.0) -> float:
         """Bring the readiness, the jobs and the attached processes up to date; return when to do so again."""
-        self.readiness = self.runtime.clock.now_ms(), self.runtime.state.why_not_ready()
+        self.readiness = Readiness(self.runtime.clock.now_ms(), self.runtime.state.why_not_ready())
         for guest in self.guests:
             guest.candidate.silent_s += waited_s
         self.assign_jobs()
         self.report()
-        if self.readiness[1]:
+        if self.readiness.why_not_ready:
             return UNREADY_POLL_S
-        return min(self.runtime.settings.heartbeat_interval_ms / 1000, IDLE_POLL_S) if self.guests else IDLE_POLL_S
+        if self.guests:
+            # Reports carry the tenure's expiry and the time of the last contact, which each heartbeat advances.
+            return min(self.runtime.settings.heartbeat_interval_ms / 1000, IDLE_POLL_S)
+        return IDLE_POLL_S
 
     def report(self) -> None:
         for guest in self.guests:
             guest.report()
 
     def hand_over(self, successor: Edition) -> None:
-        if successor.supersedes(self.edition):
-            self.successor = max(successor, self.successor or successor)
-            self.check()
-            self._wake()
+        """A process has claimed the member. Report that first, so that the others leave the lock to it, then stop."""
+        if not successor.supersedes(self.edition):
+            return
+        if self.successor is None or successor > self.successor:
+            self.successor = successor
+        self.check()
+        self._wake()
 
     async def leave(self, deadline: Deadline) -> None:
         """Remove the member from its cluster. No process may run it afterwards, since it would join again."""
@@ -130,7 +151,7 @@ class Owner:
 
     def close(self) -> None:
         """Tell the attached processes how the member has ended, and disconnect them."""
-        self._jobs.publish(None, False)
+        self._jobs.publish(None, is_granted=False)
         for guest in list(self.guests):
             guest.report()
             guest.flush()
@@ -138,46 +159,65 @@ class Owner:
 
     def assign_jobs(self) -> None:
         """Follow the node's tenures, and give each to the longest-running process that can run jobs."""
-        jobs, own, settings = self._jobs, self._own, self.runtime.settings
-        own.is_willing, own.is_busy = jobs.is_willing, jobs.is_busy
+        jobs = self._jobs
+        own = self._own
+        settings = self.runtime.settings
+
+        # Choose among the processes that still answer (contract H12).
+        own.is_willing = jobs.is_willing
+        own.is_busy = jobs.is_busy
         present = [own]
         for guest in self.guests:
             if guest.candidate.silent_s * 1000 <= settings.election_timeout_ms:
                 present.append(guest.candidate)
-        chosen = min(filter(attrgetter("is_willing"), present), key=attrgetter("joined_ms"), default=None)
-        before = self.tenure, self.runner
-        node = None if jobs.is_closed or self.successor else self.runtime.actor
-        tenure = None if node is None else node.update_tenure(chosen is not None)
+        willing = filter(attrgetter("is_willing"), present)
+        chosen = min(willing, key=attrgetter("joined_ms"), default=None)
+
+        # Follow the node's tenure. A member that is about to stop has none (H7).
+        before = (self.tenure, self.runner)
+        is_stopping = jobs.is_closed or self.successor is not None
+        node = None if is_stopping else self.runtime.actor
+        tenure = None if node is None else node.update_tenure(has_jobs=chosen is not None)
+
+        # A token serves one process, once (H8). It is spent if the choice has changed, or if it has expired there.
         is_spent = self.runner is not chosen or (chosen is not None and chosen.done >= self._granted)
         if tenure is not None and tenure.token == self._granted and is_spent:
             tenure.end()  # the next process needs a greater token
             tenure = None
         if tenure is not self.tenure:
             self.runner = None
+
         if tenure is not None and chosen is not None and self.runner is None and self._may_grant(chosen, present):
-            self.runner, self._granted = chosen, tenure.token
+            self.runner = chosen
+            self._granted = tenure.token
             chosen.granted = 0 if chosen is own else tenure.token  # this process's `is_busy` is always current
         self.tenure = tenure
         if (tenure, self.runner) != before:
-            jobs.publish(tenure, self.runner is own)
+            jobs.publish(tenure, is_granted=self.runner is own)
             self.report()
+
         if tenure is None and node is not None and node.leader == settings.name:
             self.node.signals.batch.add(self.assign_jobs)  # it waits for the entry of its next tenure
         else:
             self.node.signals.batch.discard(self.assign_jobs)
 
     def _may_grant(self, chosen: Candidate, present: list[Candidate]) -> bool:
+        """Whether the jobs of all other processes have returned, and none is about to start with an earlier token."""
         is_busy = any(each.is_busy or each.done < each.granted for each in present if each is not chosen)
         return not is_busy and self.runtime.clock.now_ms() >= self._grants_from_ms
 
     def view(self, candidate: Candidate) -> View:
-        node, runtime, forwarding, tenure = self.node, self.runtime, self.runtime.forwarding, self.tenure
+        """Return the report for one attached process."""
+        node = self.node
+        runtime = self.runtime
+        forwarding = runtime.forwarding
+        tenure = self.tenure
         members = dict.fromkeys([forwarding.member, *node.configuration.members, node.leader or forwarding.member])
         return View(
             edition=self.edition,
             successor=self.successor or (),
-            at_ms=self.readiness[0],
-            why_not_ready=self.readiness[1],
+            at_ms=self.readiness.at_ms,
+            why_not_ready=self.readiness.why_not_ready,
             failure="" if runtime.failure is None else runtime.why_failed(),
             has_left=self.has_left,
             cluster=node.cluster,
@@ -202,16 +242,21 @@ class Guest(Receiver):
 
     def __init__(self, owner: Owner, pipe: Pipe) -> None:
         self.candidate = Candidate()
-        self._owner, self._pipe = owner, pipe
-        self._node, self._forwarding, self._loop = owner.node, owner.runtime.forwarding, owner.runtime.loop
-        self._code = b""
+        self._owner = owner
+        self._pipe = pipe
+        self._node = owner.node
+        self._forwarding = owner.runtime.forwarding
+        self._loop = owner.runtime.loop
+        self._code = b""  # the fingerprint of its machine; empty until it has said hello
         self._streams: dict[str, int] = {}  # by member
         self._feed: Iterator[Message | None] | None = None
-        self._outbox: list[Message] = []
-        self._told: dict[str, Any] = {}
-        self._told_index = 0
+        self._outbox: list[Message] = []  # results, which wait for the next `flush`
+        self._told: dict[str, Any] = {}  # the fields of the last report
+        self._told_index = 0  # the last applied index that it was sent
         self._awaited_index = 0  # covers every command that it has had answered
-        self._is_report_due = self._is_flush_due = self._is_closed = False
+        self._is_report_due = False
+        self._is_flush_due = False
+        self._is_closed = False
         self._more = Alarm(FEED_PAUSE_S, self.flush, self._loop)
         sessions = self._node.session_machine
         is_typed = sessions is not None and sessions.hooks is not None and self._node.has_replayed
@@ -221,8 +266,10 @@ class Guest(Receiver):
         )
 
     def on_hello(self, edition: Sequence[Any], joined_ms: int) -> None:
-        self._code, self.candidate.joined_ms = Edition(*edition).code, joined_ms
-        self._owner.edition = self._owner.edition.renewed_by(Edition(*edition))
+        theirs = Edition(*edition)
+        self._code = theirs.code
+        self.candidate.joined_ms = joined_ms
+        self._owner.edition = self._owner.edition.renewed_by(theirs)
         self._owner.check()
 
     def on_claim(self, edition: Sequence[Any]) -> None:
@@ -231,10 +278,13 @@ class Guest(Receiver):
     def on_jobs(self, is_willing: bool, is_busy: bool, done: int) -> None:
         candidate = self.candidate
         candidate.is_willing = is_willing and self._code == self._owner.edition.code
-        candidate.is_busy, candidate.done, candidate.silent_s = is_busy, done, 0.0
+        candidate.is_busy = is_busy
+        candidate.done = done
+        candidate.silent_s = 0.0
         self._owner.assign_jobs()
 
     def on_follow(self, index: int | None) -> None:
+        """Feed the process's copy from this index on, or with None no longer."""
         self._feed = None if index is None else feed(self._node, index)
         self._flush_soon()
 
@@ -247,10 +297,13 @@ class Guest(Receiver):
             forwarding.port.serve(f"{member} {stream}", member, frame, partial(self._answer, stream))
             return
         if self._streams.get(member) != stream:
+            # The process has a new connection to that member, so nothing awaits the answers of its last one.
             forwarding.relayed.pop(self._streams.get(member, 0), None)
-            self._streams[member], forwarding.relayed[stream] = stream, self._relay
-        if not forwarding.transport.send_call(CALLS, member, stream, 0, frame):
-            self.report()
+            self._streams[member] = stream
+            forwarding.relayed[stream] = self._relay
+        was_sent = forwarding.transport.send_call(CALLS, member, stream, 0, frame)
+        if not was_sent:
+            self.report()  # which has the current routes
 
     def on_leave(self, timeout_s: float) -> None:
         async def leave() -> None:
@@ -276,6 +329,7 @@ class Guest(Receiver):
         self._owner.assign_jobs()
 
     def report(self) -> None:
+        """Send a report with the next `flush`."""
         self._is_report_due = bool(self._code)  # once it has said hello
         self._flush_soon()
 
@@ -284,22 +338,34 @@ class Guest(Receiver):
         self._is_flush_due = False
         if self._is_closed:
             return
-        is_reading, index = not self._pipe.backlog_bytes, self._node.applied_index
+        is_reading = not self._pipe.backlog_bytes
+        index = self._node.applied_index
         messages = self._from_feed() if is_reading else []
+        # Results go even to a process that is not reading. The index must precede them, or it might read its copy
+        # without a write that has returned (contract H4).
         if index > self._told_index and (is_reading or self._outbox):
             self._told_index = index
             messages.append(("applied", index))
         if self._is_report_due and is_reading:
-            told, self._told = self._told, vars(self._owner.view(self.candidate))
-            messages.append(("view", {name: new for name, new in self._told.items() if told.get(name, ...) != new}))
-            self._is_report_due = False
-        messages, self._outbox = messages + self._outbox, []
+            messages.append(self._next_report())
+        messages += self._outbox
+        self._outbox = []
         if messages:
             self._pipe.send(*messages)
+        # Listening costs every batch a call, so do it only while the process waits for entries.
         if is_reading and (self._feed is not None or self._awaited_index > index):
             self._node.signals.batch.add(self._after_batch)
         else:
             self._node.signals.batch.discard(self._after_batch)
+
+    def _next_report(self) -> Message:
+        """Return a report with the fields that have changed since the last one."""
+        told = self._told
+        fields = vars(self._owner.view(self.candidate))
+        changes = {name: value for name, value in fields.items() if name not in told or told[name] != value}
+        self._told = fields
+        self._is_report_due = False
+        return "view", changes
 
     def _from_feed(self) -> list[Message]:
         if self._feed is None or self._owner.runtime.failure is not None:
@@ -310,8 +376,13 @@ class Guest(Receiver):
             message = "no_snapshot", describe(error)
         if message is None:
             return []
-        if message[0] != "entries" or message[1][-1][1] < self._node.applied_index:
-            self._more.set()
+        is_up_to_date = False
+        if message[0] == "entries":
+            _, rows = message
+            _, last_index, *_ = rows[-1]
+            is_up_to_date = last_index >= self._node.applied_index
+        if not is_up_to_date:
+            self._more.set()  # no batch may come to continue the feed
         return [message]
 
     def _after_batch(self) -> None:
@@ -324,8 +395,11 @@ class Guest(Receiver):
             self._loop.call_soon(self.flush)
 
     def _answer(self, stream: int, _: object, frame: bytes) -> str:
-        if self._is_closed or self._pipe.backlog_bytes > self._forwarding.frame_bytes:
-            return GONE if self._is_closed else FULL
+        """Take a frame of results from this member's client port, in place of a client's socket."""
+        if self._is_closed:
+            return GONE
+        if self._pipe.backlog_bytes > self._forwarding.frame_bytes:
+            return FULL
         self._relay(self._forwarding.member, Part(stream, self._node.commit_index, 0, len(frame), frame))
         return SENT
 

@@ -35,12 +35,15 @@ class Edition(NamedTuple):
     settings: bytes
 
     def matches(self, other: Edition) -> bool:
-        return self[1:] == other[1:]
+        """Whether the two would run the member in the same way, whenever they started."""
+        return self.code == other.code and self.settings == other.settings
 
     def supersedes(self, other: Edition) -> bool:
+        """Whether this edition is a deploy over the other: it differs, and has started later."""
         return self > other and not self.matches(other)
 
     def renewed_by(self, other: Edition) -> Edition:
+        """Return this edition, with the other's start if that is a later start of the same edition."""
         return max(self, other) if self.matches(other) else self
 
 
@@ -86,7 +89,8 @@ class Receiver:
 
     def receive_all(self, messages: Sequence[Message]) -> None:
         for kind, *arguments in messages:
-            if handle := getattr(self, f"on_{kind}", None):
+            handle = getattr(self, f"on_{kind}", None)
+            if handle is not None:  # otherwise the kind is from a later release
                 handle(*arguments)
 
     def drained(self) -> None:

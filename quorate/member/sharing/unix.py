@@ -29,7 +29,9 @@ from .protocol import Message, Pipe, Receiver
 
 READ_BYTES = 1 << 16
 ACCEPT_PAUSE_S = 0.1  # after running out of descriptors
-_READABLE, _WRITABLE = 1, 2  # libev's events
+# libev's events
+_READABLE = 1
+_WRITABLE = 2
 _NO_SIGPIPE = getattr(_socket, "MSG_NOSIGNAL", 0)
 
 _directories: set[tuple[int, int]] = set()  # the inodes of those that members of this process use
@@ -55,7 +57,8 @@ class UnixRendezvous:
             _directories.add(self._inode)
         except OSError:
             return  # the storage reports this, with the remedy
-        if (alias := Path(f"/proc/self/fd/{self._descriptor}")).is_dir():
+        alias = Path(f"/proc/self/fd/{self._descriptor}")
+        if alias.is_dir():
             self._path = alias / SOCKET  # a socket's path has at most 107 bytes
 
     def lock(self) -> bool:
@@ -74,7 +77,7 @@ class UnixRendezvous:
         self._listening.callback(_close, listener)
         try:
             if self._path.is_socket():
-                self._path.unlink()
+                self._path.unlink()  # left by an owner that was killed
             listener.bind(str(self._path))
             self._listening.callback(self._path.unlink)
             self._path.chmod(0o600)  # before anyone can connect
@@ -88,13 +91,15 @@ class UnixRendezvous:
             while True:
                 get_hub().wait(readable)
                 try:
-                    accept(UnixPipe(_new_socket(listener._accept()[0])))  # type: ignore[attr-defined]
+                    descriptor, _ = listener._accept()  # type: ignore[attr-defined]
+                    accept(UnixPipe(_new_socket(descriptor)))
                 except OSError:
                     await GEVENT.sleep(ACCEPT_PAUSE_S)
 
         readable: Any = get_hub().loop.io(listener.fileno(), _READABLE)
         self._listening.callback(readable.close)
-        self._listening.callback(GEVENT.spawn(serve))
+        stop_serving = GEVENT.spawn(serve)
+        self._listening.callback(stop_serving)
 
     def unlock(self) -> None:
         with suppress(OSError):  # the directory is gone
@@ -151,7 +156,7 @@ class UnixPipe:
             self._writable.start(self._resume)
 
     def close(self) -> None:
-        self._receiver = Receiver()
+        self._receiver = Receiver()  # which ignores the messages that have already been read
         if self._socket.fileno() >= 0:
             self._readable.close()
             self._writable.close()
@@ -159,7 +164,8 @@ class UnixPipe:
 
     def _write(self) -> None:
         try:
-            del self._backlog[: self._socket.send(self._backlog, _NO_SIGPIPE)]
+            sent_bytes = self._socket.send(self._backlog, _NO_SIGPIPE)
+            del self._backlog[:sent_bytes]
         except BlockingIOError:
             pass
         except OSError:
@@ -180,7 +186,9 @@ class UnixPipe:
         except BlockingIOError:
             return
         except (OSError, ValueError):
-            data, batches = b"", []
+            # A broken connection, or bytes that are not msgpack, count as the end.
+            data = b""
+            batches = []
         for messages in batches:
             self._receiver.receive_all(messages)
         if not data:
