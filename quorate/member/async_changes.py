@@ -28,6 +28,7 @@ class TaskChanges(Changes):
 
     async def stop(self) -> None:
         """Cancel all subscriptions, and wait for them to finish."""
+        # A callback that closes its member cannot wait for itself.
         running = {each: task for each, task in self._end().items() if task is not asyncio.current_task()}
         for task in running.values():
             task.cancel()
@@ -38,7 +39,7 @@ class TaskChanges(Changes):
                 report_late(subscription)
 
     def _launch_new(self) -> None:
-        if self._running is not None:
+        if self._running is not None:  # any thread may add a subscription
             self._loop.call_soon_threadsafe(self._create_tasks)
 
     def _create_tasks(self) -> None:
@@ -52,8 +53,9 @@ class TaskChanges(Changes):
         follower = Follower(subscription, signal)
         task = asyncio.current_task()
         assert task is not None
-        if subscription.runner is not None and subscription.runner.get_loop() is task.get_loop():
-            await asyncio.wait([subscription.runner])
+        previous = subscription.runner
+        if previous is not None and previous.get_loop() is task.get_loop():
+            await asyncio.wait([previous])  # it may have outlasted `close`, and calls never overlap (contract H5)
         subscription.runner = task
         while not signal.is_over:
             await self._in_background(follower.wait)
@@ -65,5 +67,5 @@ class TaskChanges(Changes):
                         await outcome
                 except (Exception, asyncio.CancelledError) as error:
                     if task.cancelling():
-                        raise
+                        raise  # from `stop`, and not from something that the callback has awaited
                     subscription.report(error)

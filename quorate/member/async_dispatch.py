@@ -46,14 +46,17 @@ class HostLoop(AsyncioLoop):
 
     @property
     def _loop(self) -> asyncio.AbstractEventLoop:  # type: ignore[override]
-        if self._process not in (None, this_process()):
+        is_inherited = self._process not in (None, this_process())
+        if is_inherited:
             self.bind()
             self._on_inherited()
         return self._bound
 
     def bind(self) -> None:
         """Adopt the running loop."""
-        self._bound, self._process, self.waits = AsyncioLoop()._loop, this_process(), _Waits()
+        self._bound = AsyncioLoop()._loop  # raises if no loop is running
+        self.waits = _Waits()
+        self._process = this_process()
 
 
 class _Waits:
@@ -71,10 +74,14 @@ class _Waits:
         work.when_done(lambda _: self._finish(woken))
         work.submit()
         if timeout is not None:
-            due_s = self._due_s[woken] = self._loop.time() + timeout
+            due_s = self._loop.time() + timeout
+            self._due_s[woken] = due_s
             self._sweep_by(due_s)
         try:
-            await (asyncio.shield(woken) if work.must_finish else woken)
+            if work.must_finish:
+                await asyncio.shield(woken)  # so that it can be awaited again after a cancellation
+            else:
+                await woken
         except asyncio.CancelledError:
             if work.must_finish:
                 await woken
@@ -85,26 +92,32 @@ class _Waits:
         return work.is_done
 
     def _finish(self, woken: asyncio.Future[None]) -> None:
+        """Note that a task's work is done. Runs on the background thread, as `_hand_back` does."""
         if not self._finished:
             get_hub().loop.run_callback(self._hand_back)
         self._finished.append(woken)
 
     def _hand_back(self) -> None:
-        finished, self._finished = self._finished, []
+        finished = self._finished
+        self._finished = []
         with suppress(RuntimeError):  # the loop is closed
             self._loop.call_soon_threadsafe(_wake, finished)
 
     def _sweep_by(self, due_s: float) -> None:
+        """Have the timer fire no later than this."""
         if self._timer is None or due_s < self._timer.when():
             if self._timer is not None:
                 self._timer.cancel()
             self._timer = self._loop.call_at(due_s, self._sweep)
 
     def _sweep(self) -> None:
-        self._timer, now_s = None, self._loop.time()
+        """Wake the tasks whose time is up."""
+        self._timer = None
+        now_s = self._loop.time()
         _wake([woken for woken, due_s in self._due_s.items() if due_s <= now_s])
         if self._due_s:
-            self._sweep_by(max(min(self._due_s.values()), now_s + SWEEP_S))
+            next_due_s = min(self._due_s.values())
+            self._sweep_by(max(next_due_s, now_s + SWEEP_S))
 
 
 def _wake(futures: list[asyncio.Future[None]]) -> None:

@@ -10,7 +10,7 @@ from functools import partial
 from actors.ports import Clock
 from raft.members.tenure import Tenure
 
-from .leadership import BaseJobs, BaseLost, Job, TenureWatch, name_of
+from .leadership import AnyLead, BaseJobs, BaseLost, Job, Routine, TenureWatch, name_of
 
 
 class AsyncLost(BaseLost):
@@ -61,10 +61,12 @@ class AsyncJobs(BaseJobs):
         """Cancel the jobs, and wait a limited time for them to return."""
         self._finished(asyncio.current_task())  # a job that closes its member cannot wait for itself
         self._watch.close()
-        supervisor, self._supervisor = self._supervisor, None
+        supervisor = self._supervisor
+        self._supervisor = None
         if supervisor is not None and not supervisor.done():
             await asyncio.wait([supervisor])
-        if not await _wait(self._watch, self._is_idle, self._stop_timeout_s):
+        have_returned = await _wait(self._watch, self._is_idle, self._stop_timeout_s)
+        if not have_returned:
             self._warn_of_stragglers()
 
     async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
@@ -73,7 +75,7 @@ class AsyncJobs(BaseJobs):
     def _lead(self, watch: TenureWatch, tenure: Tenure) -> AsyncLead:
         return AsyncLead(tenure.token, AsyncLost(watch, tenure))
 
-    def _spawn(self, job: Job, watch: TenureWatch, lead: AsyncLead) -> None:
+    def _spawn(self, job: Job | Routine, watch: TenureWatch, lead: AnyLead) -> None:
         task = asyncio.create_task(self._run(job, watch, lead), name=name_of(job))
         self._running[task] = job
         task.add_done_callback(self._finished)
@@ -82,11 +84,11 @@ class AsyncJobs(BaseJobs):
         for task in self._running:
             task.cancel()
 
-    async def attempt(self, job: Job, lead: AsyncLead) -> BaseException | None:
+    async def attempt(self, job: Job, argument: object) -> BaseException | None:
         task = asyncio.current_task()
         assert task is not None
         try:
-            await job(lead)
+            await job(argument)
         except asyncio.CancelledError as error:
             if task.cancelling():
                 raise
@@ -102,7 +104,7 @@ async def _wait(watch: TenureWatch, condition: Callable[[], object], timeout: fl
     for seconds in watch.sleeps(condition, timeout):
         woken = loop.create_future()
         with watch.woken_by(partial(_resolve, woken)):
-            if not condition():
+            if not condition():  # again: a notification before `woken_by` would have been missed
                 await asyncio.wait([woken], timeout=seconds)
     return bool(condition())
 

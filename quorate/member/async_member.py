@@ -75,7 +75,14 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
         **settings: Any,
     ) -> None:
         BaseMember.__init__(
-            self, machine, wait_ready, start_timeout, registry, settings, AsyncJobs, TaskChanges(in_background)
+            self,
+            machine,
+            wait_ready=wait_ready,
+            start_timeout=start_timeout,
+            registry=registry,
+            settings=settings,
+            new_jobs=AsyncJobs,
+            changes=TaskChanges(in_background),
         )
         self._loop = HostLoop(self._start_tasks)
         AsyncKeyValueCalls.__init__(self, AsyncMemberDispatcher(self._lifecycle, self._loop), self._loop)
@@ -125,7 +132,10 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
     async def start(self) -> None:
         """Start the member, as entering it does. See `Member.start`."""
         with self._lifecycle.starting():
-            (self._loop.check_runs_here if self._lifecycle.is_open else self._loop.bind)()
+            if self._lifecycle.is_open:  # a forked child has attached by itself
+                self._loop.check_runs_here()
+            else:
+                self._loop.bind()
             began_s = time.monotonic()
             if not self._lifecycle.settings.listen.is_literal:
                 await in_background(partial(self._lifecycle.wait_for_name, self._start_timeout))
@@ -161,10 +171,11 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
             await self._jobs.stop()
 
     def _on_inherited(self) -> None:
+        # On a loop, the check makes `HostLoop` adopt that loop, and start the tasks.
         with suppress(WrongLoop):  # they wait until it is used on a loop
             self._loop.check_runs_here()
 
     def _start_tasks(self) -> None:
-        self._lifecycle.started()
+        self._lifecycle.started()  # a forked child attaches first
         self._changes.start()
         self._jobs.start()

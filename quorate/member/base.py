@@ -51,6 +51,7 @@ class BaseMember(Generic[M_co]):
     def __init__(
         self,
         machine: Callable[[], Any] | None,
+        *,
         wait_ready: bool,
         start_timeout: float | None,
         registry: CollectorRegistry | None,
@@ -63,9 +64,10 @@ class BaseMember(Generic[M_co]):
         self._machine = machine
         self._waits_for_ready = wait_ready
         self._start_timeout = checked_timeout("start_timeout", start_timeout)
-        settled = settings_from(machine, settings)
-        self._jobs, self._changes = new_jobs(settled), changes
-        self._lifecycle = Lifecycle(settled, registry, self._jobs, changes, self._on_inherited)
+        resolved = settings_from(machine, settings)
+        self._jobs = new_jobs(resolved)
+        self._changes = changes
+        self._lifecycle = Lifecycle(resolved, registry, self._jobs, changes, self._on_inherited)
         self._state = LocalState(self._lifecycle.running)
 
     @property
@@ -135,7 +137,7 @@ class BaseMember(Generic[M_co]):
         request = found.encode(*args, **kwargs)
 
         def subscribe(callback: Callback) -> Callback:
-            self._lifecycle.current()
+            self._lifecycle.current()  # a forked child attaches first
             self._changes.add(Subscription(found, request, callback))
             return callback
 
@@ -176,7 +178,7 @@ class BaseMember(Generic[M_co]):
     def _schedule(self, timetable: Cron | Every, name: str | None, missed: str, function: Callback) -> Callback:
         from .schedule import Schedule
 
-        self._lifecycle.current()
+        self._lifecycle.current()  # a forked child attaches first
         calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
         self._jobs.add(Schedule(function, timetable, name, missed, self._jobs, calls, SystemWall().wall_ms))
         return function
@@ -190,9 +192,8 @@ class BaseMember(Generic[M_co]):
         return self._lifecycle.current() is not None and self._jobs.is_leader and self._lifecycle.is_open
 
     def __repr__(self) -> str:
-        return (
-            f"{type(self).__name__}({self.name}, {'ready' if self._lifecycle.is_here and self.ready else 'not ready'})"
-        )
+        is_ready = self._lifecycle.is_here and self.ready  # `ready` alone would make a forked child attach
+        return f"{type(self).__name__}({self.name}, {'ready' if is_ready else 'not ready'})"
 
     def __getstate__(self) -> NoReturn:
         raise TypeError("cannot pickle a member; import and start it in the other process, or give that one a Client")
@@ -224,7 +225,7 @@ def checked_timeout(name: str, seconds: float | None) -> float | None:
     """Return a timeout, after checking that it is None or a number of seconds."""
     if seconds is not None:
         try:
-            Deadline(seconds)
+            Deadline(seconds)  # for its check
         except InvalidConfig as error:
             raise InvalidConfig(name, seconds, f"{error.bound}, or None") from None
     return seconds

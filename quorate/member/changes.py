@@ -25,9 +25,7 @@ from raft.errors import ReadFailed, UsageError
 from .errors import MemberClosed, MemberFailed
 
 if TYPE_CHECKING:
-    from actors.supervision.node import NodeActor
-
-    from .local import LocalQuery
+    from .local import LocalQuery, Replica
     from .sharing.process import Process
 
 MIN_PAUSE_S = 0.01
@@ -69,7 +67,7 @@ class ChangeSignal:
         self._version: int | None = None  # None until the member has caught up, so that a replay goes unnoticed
         self._changed = Event()
         self._ended = Event()
-        process.moved.add(lambda: self.end() if process.is_over else self._notify())
+        process.moved.add(self._follow_process)
 
     def wait(self, seen: int | None, pause_s: float) -> int | None:
         """Pause, then wait for a version of the state other than `seen`, or for the run to end; return the version."""
@@ -85,16 +83,26 @@ class ChangeSignal:
         self._ended.set()
         self._notify()
 
+    def _follow_process(self) -> None:
+        if self._process.is_over:
+            self.end()
+        else:
+            self._notify()  # the waiters must listen to the new node
+
     def _look(self) -> None:
+        """Publish a new version, and stop listening to batches until a subscription waits again."""
         node = self._process.node
-        if node.has_replayed and node.current_ms is not None and node.applied_index not in (0, self._version):
+        has_caught_up = node.has_replayed and node.current_ms is not None
+        if has_caught_up and node.applied_index not in (0, self._version):
             self._version = node.applied_index
             node.signals.batch.discard(self._look)
             self._notify()
 
     def _notify(self) -> None:
+        """Wake those that wait now. Later ones get a new event."""
         if self._changed.linkcount():
-            changed, self._changed = self._changed, Event()
+            changed = self._changed
+            self._changed = Event()
             changed.set()
 
 
@@ -104,10 +112,10 @@ class Follower:
     def __init__(self, subscription: Subscription, signal: ChangeSignal) -> None:
         self._subscription = subscription
         self._signal = signal
-        self._seen: int | None = None
+        self._seen: int | None = None  # the version of the state that the query last ran on
         self._pause_s = 0.0
-        self._answer: object = UNCHANGED
-        self._problem = ""
+        self._answer: object = UNCHANGED  # the last one, still encoded, so the callback cannot have changed it
+        self._problem = ""  # the query's last error, which is logged only once
 
     def wait(self) -> None:
         """Wait on the member's loop until the query should run again, or the run is over."""
@@ -124,25 +132,32 @@ class Follower:
             answer = node.state_lock.read(self._timed, node, self._subscription.request)
             result = UNCHANGED if answer == self._answer else query.decode(node, answer)
         except (MemberClosed, MemberFailed):
-            self._seen, self._pause_s = None, RETRY_S  # an outdated process may recover
+            self._retry_later()  # an outdated process may recover
             return UNCHANGED
         except Exception as error:
             if isinstance(error, ReadFailed):
-                self._seen, self._pause_s = None, RETRY_S
+                self._retry_later()
             problem = describe(error)
             if problem != self._problem:
                 logger.error("the query of the on_change callback {} has failed: {}", self._subscription.name, problem)
             self._problem = problem
             return UNCHANGED
-        self._answer, self._problem = answer, ""
+        self._answer = answer
+        self._problem = ""
         return result
 
-    def _timed(self, node: NodeActor, request: Any) -> Any:
+    def _retry_later(self) -> None:
+        """The state was unavailable. Run the query again after a pause, even if nothing changes meanwhile."""
+        self._seen = None
+        self._pause_s = RETRY_S
+
+    def _timed(self, node: Replica, request: Any) -> Any:
         began_s = time.monotonic()
         try:
             return self._subscription.query.answer(node, request)
         finally:
-            self._pause_s = min(max(PAUSE_RATIO * (time.monotonic() - began_s), MIN_PAUSE_S), MAX_PAUSE_S)
+            took_s = time.monotonic() - began_s
+            self._pause_s = min(max(PAUSE_RATIO * took_s, MIN_PAUSE_S), MAX_PAUSE_S)
 
 
 class Changes:
@@ -166,8 +181,9 @@ class Changes:
 
     def open(self, process: Process) -> None:
         """Prepare for a new start. Runs on the background thread."""
-        self._signal, self._running = ChangeSignal(process), None
-        if self._process is not this_process():
+        self._signal = ChangeSignal(process)
+        self._running = None
+        if self._process is not this_process():  # a forked child must not wait for its parent's threads or tasks
             self._process = this_process()
             for subscription in self._subscriptions:
                 subscription.runner = None
@@ -177,7 +193,8 @@ class Changes:
 
     def _end(self) -> dict[Subscription, Any]:
         """End the run, and return the threads or tasks to wait for."""
-        running, self._running = self._running or {}, None
+        running = self._running or {}
+        self._running = None
         if self._signal is not None:
             self._signal.is_over = True  # at once; waking the waiters takes the background thread
             background.spawn(self._signal.end)
@@ -202,7 +219,8 @@ class ThreadChanges(Changes):
                     report_late(subscription)
 
     def _launch_new(self) -> None:
-        running, signal = self._running, self._signal
+        running = self._running
+        signal = self._signal
         if running is None or signal is None:
             return
         for each in self._subscriptions:
@@ -212,8 +230,9 @@ class ThreadChanges(Changes):
 
     def _run(self, subscription: Subscription, signal: ChangeSignal) -> None:
         follower = Follower(subscription, signal)
-        previous, subscription.runner = subscription.runner, threading.current_thread()
-        if previous is not None:
+        previous = subscription.runner
+        subscription.runner = threading.current_thread()
+        if previous is not None:  # its callback may have outlasted `close`, and calls never overlap (contract H5)
             previous.join()
         with suppress(background.Late):  # late only while the interpreter shuts down
             while not signal.is_over:

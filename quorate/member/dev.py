@@ -22,8 +22,12 @@ _OF_REAL_CLUSTERS = ("peers", "name", "listen", "advertise", "witness", "witness
 
 def selected_by(keyword: str | None) -> str:
     """Return the setting that has turned dev mode on, or "" if it is off."""
-    name = "dev" if keyword is not None else variable("dev")
-    text = keyword if keyword is not None else os.environ.get(name, "")
+    if keyword is not None:
+        name = "dev"
+        text = keyword
+    else:
+        name = variable("dev")
+        text = os.environ.get(name, "")
     try:
         return f"{name}={text}" if text and flag(text) else ""
     except Unreadable as error:
@@ -43,7 +47,9 @@ def options(given: Mapping[str, Given], machine: object, selector: str) -> dict[
         "data-dir": str(_default_directory(machine)),
         "snapshot-bytes": str(SNAPSHOT_BYTES),
     }
-    return {name: Given(texts[name], DEFAULT) for name in unset & texts.keys()} | {"join": Given("false", DEFAULT)}
+    chosen = {name: Given(text, DEFAULT) for name, text in texts.items() if name in unset}
+    chosen["join"] = Given("false", DEFAULT)  # whatever was given: there is no cluster to join
+    return chosen
 
 
 def finish(settings: Settings) -> Settings:
@@ -57,7 +63,10 @@ def finish(settings: Settings) -> Settings:
 
 def _default_directory(machine: object) -> Path:
     """Return a directory beside the machine's source, so that commands find it from any working directory."""
-    file = getattr(sys.modules.get(machine.__module__), "__file__", None) if isinstance(machine, type) else None
+    file = None
+    if isinstance(machine, type):
+        module = sys.modules.get(machine.__module__)
+        file = getattr(module, "__file__", None)
     name = "store" if machine is None else getattr(machine, "__name__", "machine")
     if file is None:
         return Path(f".{NAME}", name)

@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
 from actors.storage.real_disk import DirectoryInUse
 from raft.errors import FatalError, NoEffect, UsageError
 from transport_zmq.errors import ClientClosed
+
+if TYPE_CHECKING:
+    from quorate.daemon.member import MemberRuntime
 
 
 class MemberNotStarted(UsageError):
     """The member has not been started, neither in this process nor before it was forked."""
 
     def __init__(self, name: str, is_forked: bool = False) -> None:
+        where = " in this forked process" if is_forked else ""
         super().__init__(
-            f"member {name} has not been started{' in this forked process' * is_forked}; call member.start(), use it "
+            f"member {name} has not been started{where}; call member.start(), use it "
             "inside `with member` or `async with member`, or pass member.lifespan to the web framework"
         )
 
@@ -47,7 +51,7 @@ class MemberFailed(FatalError):
         self.__cause__ = cause
 
     @classmethod
-    def of(cls, runtime: Any) -> MemberFailed:
+    def of(cls, runtime: MemberRuntime) -> MemberFailed:
         """Return the error for a runtime that has failed."""
         return cls(runtime.settings.name, runtime.why_failed(), runtime.failure)
 

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from actors.log import MUTED, NAME, logger
 from actors.ports import Clock
@@ -45,18 +45,24 @@ class TenureWatch:
         self._clock = clock
         self._process = this_process()
         self._tenure: Tenure | None = None
-        self._granted: Tenure | None = None
-        self._waiters: dict[Callable[[], object], bool] = {}
+        self._granted: Tenure | None = None  # the same, if jobs may run in this process
+        self._waiters: dict[Callable[[], object], bool] = {}  # a set with an atomic `pop`; every value is True
 
-    def publish(self, tenure: Tenure | None, is_granted: bool) -> None:
+    def publish(self, tenure: Tenure | None, *, is_granted: bool) -> None:
         """Set the member's tenure, and whether its jobs run in this process. Runs on the background thread."""
-        before, granted = (self._tenure, self._granted), tenure if is_granted else None
-        self._tenure, self._granted = tenure, granted
-        if before != (tenure, granted):
-            for old, new in zip(before, (tenure, granted), strict=True):
-                if old is not None and old is not new:
-                    old.end()
-            self.notify()
+        granted = tenure if is_granted else None
+        old_tenure = self._tenure
+        old_granted = self._granted
+        if tenure is old_tenure and granted is old_granted:
+            return
+        self._tenure = tenure
+        self._granted = granted
+        # Jobs hold on to their tenure, and must see it as lost from now on (contract H7).
+        if old_tenure is not None and old_tenure is not tenure:
+            old_tenure.end()
+        if old_granted is not None and old_granted is not granted:
+            old_granted.end()
+        self.notify()
 
     def granted(self) -> Tenure | None:
         """Like `current`, if this process may run jobs in it."""
@@ -90,7 +96,7 @@ class TenureWatch:
         for seconds in self.sleeps(condition, timeout):
             alarm = background.new_alarm()
             with self.woken_by(alarm.ring):
-                if not condition():
+                if not condition():  # again: a notification before `woken_by` would have been missed
                     alarm.wait(seconds)
         return bool(condition())
 
@@ -103,11 +109,13 @@ class TenureWatch:
             if condition() or not seconds > 0:
                 return
             if tenure is not None:
-                seconds = min(seconds, MAX_SLEEP_S, max(0, tenure.expires_ms - self._clock.now_ms()) / 1000)
+                expires_in_s = max(0, tenure.expires_ms - self._clock.now_ms()) / 1000
+                seconds = min(seconds, MAX_SLEEP_S, expires_in_s)
             yield None if seconds == math.inf else seconds
 
     @contextmanager
     def woken_by(self, wake: Callable[[], object]) -> Iterator[None]:
+        """Have a function called exactly once: by the next `notify`, or else at the end of the block."""
         self._waiters[wake] = True
         try:
             yield
@@ -160,12 +168,22 @@ class Lead:
         return f"Lead(token={self.token}, lost={self.lost.is_set()})"
 
 
+class AnyLead(Protocol):
+    """A `Lead` or an `AsyncLead`."""
+
+    @property
+    def token(self) -> int: ...
+
+    @property
+    def lost(self) -> BaseLost: ...
+
+
 class Routine:
     """A job of the library's own. It is one coroutine for threads and tasks alike, and handles its own errors."""
 
     name: str
 
-    async def run(self, lead: Any) -> None:
+    async def run(self, lead: AnyLead) -> None:
         raise NotImplementedError
 
     def __repr__(self) -> str:
@@ -181,10 +199,10 @@ class BaseJobs:
     def __init__(self, settings: Settings) -> None:
         self._member = settings.name
         self._stop_timeout_s = settings.stop_timeout_ms / 1000
-        self._jobs: list[Any] = []
-        self._running: dict[Any, Job] = {}  # by thread or task; a job that ignores `stop` stays here
+        self._jobs: list[Job | Routine] = []
+        self._running: dict[Any, Job | Routine] = {}  # by thread or task; a job that ignores `stop` stays here
         self._watch = TenureWatch(MonotonicClock(), time.monotonic)
-        self._watch.close()
+        self._watch.close()  # a member that has not started is like one that is closed
 
     @property
     def is_leader(self) -> bool:
@@ -197,10 +215,12 @@ class BaseJobs:
 
     @property
     def is_willing(self) -> bool:
+        """Whether this process has jobs, and would run them."""
         return bool(self._jobs) and not self._watch.is_closed
 
     @property
     def is_busy(self) -> bool:
+        """Whether a job is running, even if its tenure has ended."""
         return bool(self._running)
 
     @property
@@ -210,12 +230,12 @@ class BaseJobs:
     def open(self, clock: Clock, now_s: Callable[[], float]) -> None:
         """Prepare for the tenures of a new start. Runs on the background thread."""
         if self._watch.is_inherited:
-            self._running = {}
+            self._running = {}  # those are the parent's jobs
         self._watch = TenureWatch(clock, now_s)
 
-    def publish(self, tenure: Tenure | None, is_granted: bool) -> None:
+    def publish(self, tenure: Tenure | None, *, is_granted: bool) -> None:
         """See `TenureWatch.publish`."""
-        self._watch.publish(tenure, is_granted)
+        self._watch.publish(tenure, is_granted=is_granted)
 
     def stop_at_exit(self, timeout_s: float) -> None:
         """End the tenure as the interpreter exits, and let the jobs return if they still can."""
@@ -250,28 +270,36 @@ class BaseJobs:
         """Wait until the condition holds; return False on timeout."""
         raise NotImplementedError
 
-    def _spawn(self, job: Job, watch: TenureWatch, lead: Any) -> None:
+    def _spawn(self, job: Job | Routine, watch: TenureWatch, lead: AnyLead) -> None:
         """Start `_run` concurrently, enter it in `_running`, and call `_finished` when it ends."""
         raise NotImplementedError
 
-    async def attempt(self, job: Job, lead: Any) -> BaseException | None:
-        """Call a job once, and return what it has raised."""
+    async def attempt(self, job: Job, argument: object) -> BaseException | None:
+        """Call a job once, with its lead or its tick, and return what it has raised."""
         raise NotImplementedError
 
     def _cancel(self) -> None:
         """Interrupt the running jobs, if that is possible."""
 
-    def _lead(self, watch: TenureWatch, tenure: Tenure) -> Any:
+    def _lead(self, watch: TenureWatch, tenure: Tenure) -> AnyLead:
         return Lead(tenure.token, Lost(watch, tenure))
 
     async def _supervise(self, watch: TenureWatch) -> None:
-        while await self._wait(watch, partial(self._can_begin, watch)) and not watch.is_closed:
-            if tenure := watch.granted():
-                await self._run_all(watch, self._lead(watch, tenure))
-                if not await self._wait(watch, lambda: watch.is_closed or self._is_idle(), self._stop_timeout_s):
-                    self._warn_of_stragglers()
+        """Run the jobs in each tenure that this process is granted, until the member closes."""
+        while True:
+            has_work = await self._wait(watch, partial(self._can_begin, watch))
+            if not has_work or watch.is_closed:
+                return
+            tenure = watch.granted()
+            if tenure is None:
+                continue  # it has expired since the wait
+            await self._run_all(watch, self._lead(watch, tenure))
+            have_returned = await self._wait(watch, lambda: watch.is_closed or self._is_idle(), self._stop_timeout_s)
+            if not have_returned:
+                self._warn_of_stragglers()
 
-    async def _run_all(self, watch: TenureWatch, lead: Any) -> None:
+    async def _run_all(self, watch: TenureWatch, lead: AnyLead) -> None:
+        """Start every job, also those that are added meanwhile, and cancel them when the tenure ends."""
         started = 0
         try:
             while not lead.lost:
@@ -282,7 +310,7 @@ class BaseJobs:
         finally:
             self._cancel()
 
-    async def _run(self, job: Job | Routine, watch: TenureWatch, lead: Any) -> None:
+    async def _run(self, job: Job | Routine, watch: TenureWatch, lead: AnyLead) -> None:
         """Run a job until it returns or its tenure ends, with exponential backoff after failures."""
         if isinstance(job, Routine):
             await job.run(lead)
@@ -294,17 +322,20 @@ class BaseJobs:
             if error is None:
                 return
             was_stable = watch.now_s() - started_s > MAX_BACKOFF_S
-            delay_s = MIN_BACKOFF_S if was_stable else min(max(2 * delay_s, MIN_BACKOFF_S), MAX_BACKOFF_S)
+            if was_stable:
+                delay_s = 0.0
+            delay_s = min(max(2 * delay_s, MIN_BACKOFF_S), MAX_BACKOFF_S)
             sequel = "its tenure has ended" if lead.lost else f"restarting it in {delay_s:g} s"
             self.report(job, error, sequel)
             del error  # its traceback keeps the job's variables alive
             await self.pause(lead, delay_s)
 
-    async def pause(self, lead: Any, seconds: float) -> None:
+    async def pause(self, lead: AnyLead, seconds: float) -> None:
         """Sleep, unless the tenure ends."""
         await self._wait(self._watch, lead.lost.is_set, seconds)
 
     def report(self, job: Job | Routine, error: BaseException, sequel: str) -> None:
+        """Log a job's exception with its traceback, and what happens next."""
         if not MUTED.get():
             details = self._member, name_of(job), describe(error), sequel
             logging.getLogger(NAME).error("member %s: the job %s raised %s; %s", *details, exc_info=error)
@@ -356,7 +387,8 @@ class Jobs(BaseJobs):
         """End the tenure, and wait a limited time for the jobs to return."""
         self._finished(threading.current_thread())  # a job that closes its member cannot wait for itself
         self._watch.close()
-        if not self._watch.wait(self._is_idle, self._stop_timeout_s):
+        have_returned = self._watch.wait(self._is_idle, self._stop_timeout_s)
+        if not have_returned:
             self._warn_of_stragglers()
 
     def stop_at_exit(self, timeout_s: float) -> None:
@@ -366,14 +398,14 @@ class Jobs(BaseJobs):
     def _ensure_supervisor(self) -> None:
         if not self._jobs or self._watch.is_inherited:
             return
-        with suppress(IndexError):
+        with suppress(IndexError):  # the member has not started, or has a supervisor already
             watch = self._unsupervised.pop()  # atomic, since any thread may add a job
             threading.Thread(target=lambda: run(self._supervise(watch)), name="quorate jobs", daemon=True).start()
 
     async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
         return watch.wait(condition, timeout)
 
-    def _spawn(self, job: Job, watch: TenureWatch, lead: Lead) -> None:
+    def _spawn(self, job: Job | Routine, watch: TenureWatch, lead: AnyLead) -> None:
         def work() -> None:
             try:
                 run(self._run(job, watch, lead))
@@ -386,9 +418,9 @@ class Jobs(BaseJobs):
         self._running[thread] = job
         thread.start()
 
-    async def attempt(self, job: Job, lead: Lead) -> BaseException | None:
+    async def attempt(self, job: Job, argument: object) -> BaseException | None:
         try:
-            job(lead)
+            job(argument)
         except BaseException as error:  # including SystemExit and gevent.Timeout
             return error
         return None

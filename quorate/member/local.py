@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable, Coroutine
 from functools import partial
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, TypeGuard
+from typing import TYPE_CHECKING, Any, Protocol, TypeGuard
 
 from actors.arguments import as_bytes
 from actors.client.deadline import Deadline
@@ -25,11 +25,33 @@ from raft.machines.kv import KeyValue
 from raft.machines.session_commands import StoreBytes
 
 if TYPE_CHECKING:
-    from actors.supervision.node import NodeActor
     from quorate.typed.machine import Machine
     from quorate.typed.requests import Declared
 
     from .sharing.process import Process
+
+
+class Replica(Protocol):
+    """What a local read needs: of this process's node, of its copy of the state, or of a stand-in that asks the owner.
+
+    Attributes:
+        machine: the user's state machine.
+        store: the key-value store, if the node knows which part of the state that is.
+        state_lock: keeps a read from seeing part of a command.
+    """
+
+    @property
+    def machine(self) -> Any: ...
+
+    @property
+    def store(self) -> _Readable | None: ...
+
+    @property
+    def state_lock(self) -> StateLock: ...
+
+
+class _Readable(Protocol):
+    def read(self, query: bytes, /) -> Any: ...
 
 
 class LocalState:
@@ -42,10 +64,15 @@ class LocalState:
     def __init__(self, running: Callable[[], Process]) -> None:
         self._running = running
 
-    def node(self) -> Any:
+    def node(self) -> Replica:
         """Return the node whose state machine may be read, or what stands in for it; else raise why there is none."""
         process = self._running()
-        return process.replica() or _in_background(process.find_replica) or _OwnersState(process)
+        replica: Replica | None = process.replica()
+        if replica is None:
+            replica = _in_background(process.find_replica)
+        if replica is None:
+            replica = _OwnersState(process)
+        return replica
 
 
 class _OwnersState:
@@ -55,13 +82,20 @@ class _OwnersState:
         def read(query: Any) -> Any:
             return _in_background(partial(process.read_at_owner, query))
 
-        has = {name: getattr(process.machine, name, None) for name in ("encode_result", "decode_result", "read")}
-        self.machine = SimpleNamespace(**{name: read if name == "read" else each for name, each in has.items() if each})
+        # It has only the methods that the real machine has, since a read looks for them.
+        self.machine = SimpleNamespace()
+        for name in ("encode_result", "decode_result"):
+            method = getattr(process.machine, name, None)
+            if method:
+                setattr(self.machine, name, method)
+        if getattr(process.machine, "read", None):
+            self.machine.read = read
         self.store = SimpleNamespace(read=lambda query: read(StoreBytes(query)))
         self.state_lock = StateLock()
 
 
 def _in_background(function: Callable[[Deadline], Coroutine[Any, Any, Any]]) -> Any:
+    """Run a coroutine of `Process` on its loop, and wait for it for as long as a read may."""
     try:
         return background.call(lambda: run(function(Deadline(READER_WAIT_S))), READER_WAIT_S + LATE_S)
     except background.Late:
@@ -83,11 +117,11 @@ class LocalQuery:
         """Return the request for these arguments."""
         raise NotImplementedError
 
-    def answer(self, node: NodeActor, request: Any) -> Any:
+    def answer(self, node: Replica, request: Any) -> Any:
         """Run the request, with the lock held, and return an immutable answer."""
         raise NotImplementedError
 
-    def decode(self, node: NodeActor, answer: Any) -> Any:
+    def decode(self, node: Replica, answer: Any) -> Any:
         """Return the caller's copy of an answer."""
         raise NotImplementedError
 
@@ -105,10 +139,10 @@ class _TypedQuery(LocalQuery):
     def encode(self, /, *args: Any, **kwargs: Any) -> bytes:
         return self._declared.encode(args, kwargs)
 
-    def answer(self, node: NodeActor, request: bytes) -> Any:
+    def answer(self, node: Replica, request: bytes) -> Any:
         return node.machine.read(request)
 
-    def decode(self, node: NodeActor, answer: bytes) -> Any:
+    def decode(self, node: Replica, answer: bytes) -> Any:
         return self._declared.answer(answer)
 
 
@@ -116,25 +150,27 @@ class _Read(LocalQuery):
     def encode(self, query: Any) -> Any:
         return query
 
-    def answer(self, node: NodeActor, request: Any) -> Any:
+    def answer(self, node: Replica, request: Any) -> Any:
         machine = node.machine
         if not callable(getattr(machine, "read", None)):
             raise NotReadable(type(machine).__name__)
-        return getattr(machine, "encode_result", result_codec.encode)(machine.read(request))
+        encode = getattr(machine, "encode_result", result_codec.encode)
+        return encode(machine.read(request))
 
-    def decode(self, node: NodeActor, answer: bytes) -> Any:
-        return getattr(node.machine, "decode_result", result_codec.decode)(answer)
+    def decode(self, node: Replica, answer: bytes) -> Any:
+        decode = getattr(node.machine, "decode_result", result_codec.decode)
+        return decode(answer)
 
 
 class _Get(LocalQuery):
     def encode(self, key: bytes | str) -> bytes:
         return kv_commands.get(as_bytes("key", key))
 
-    def answer(self, node: NodeActor, request: bytes) -> Any:
+    def answer(self, node: Replica, request: bytes) -> Any:
         store = node.machine if node.store is None else node.store  # the machine may be a wrapper of the store
         return store.read(request).value
 
-    def decode(self, node: NodeActor, answer: bytes | None) -> bytes | None:
+    def decode(self, node: Replica, answer: bytes | None) -> bytes | None:
         return answer
 
 

@@ -92,7 +92,16 @@ class Member(BaseMember[M_co], KeyValueCalls):
         registry: CollectorRegistry | None = None,
         **settings: Any,
     ) -> None:
-        BaseMember.__init__(self, machine, wait_ready, start_timeout, registry, settings, Jobs, ThreadChanges())
+        BaseMember.__init__(
+            self,
+            machine,
+            wait_ready=wait_ready,
+            start_timeout=start_timeout,
+            registry=registry,
+            settings=settings,
+            new_jobs=Jobs,
+            changes=ThreadChanges(),
+        )
         self._dispatcher = MemberDispatcher(self._lifecycle)
         KeyValueCalls.__init__(self, self._dispatcher)
 
@@ -129,7 +138,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
         Raises:
             InvalidConfig: the job is an `async def` function, or does not take one argument.
         """
-        self._lifecycle.current()
+        self._lifecycle.current()  # a forked child attaches first
         self._jobs.add(job)
         return job
 
@@ -157,7 +166,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
             if not self._lifecycle.settings.listen.is_literal:
                 background.call(partial(self._lifecycle.wait_for_name, self._start_timeout))
             try:
-                if not self._lifecycle.is_open:
+                if not self._lifecycle.is_open:  # a forked child may have attached by itself
                     background.call(self._lifecycle.start, must_finish=True)
                     self._start_threads()
                 background.call(partial(self._finish_start, began_s))
@@ -203,4 +212,5 @@ class Member(BaseMember[M_co], KeyValueCalls):
         self._changes.start()
         self._jobs.start()
 
-    _on_inherited = _start_threads
+    def _on_inherited(self) -> None:
+        self._start_threads()

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any
 
+from prometheus_client import CollectorRegistry
 from prometheus_client.core import Metric as Family
 
 from actors.metrics.prometheus import families
@@ -30,7 +30,7 @@ class _Collector:
 
     def collect(self) -> list[Family]:
         if self._process is not this_process():
-            return []
+            return []  # a forked child has inherited it, but not the members
         try:
             return background.call(lambda: families(self._readings()), COLLECT_S)
         except background.Late:
@@ -41,21 +41,26 @@ class _Collector:
             yield from source.read()
 
 
-_collectors: dict[tuple[Any, object], _Collector] = {}  # by registry and process; used only on the background thread
+# By registry and process. Only the background thread uses it.
+_collectors: dict[tuple[CollectorRegistry, object], _Collector] = {}
 
 
 @contextmanager
-def published(registry: Any, runtime: MemberRuntime) -> Iterator[None]:
+def published(registry: CollectorRegistry, runtime: MemberRuntime) -> Iterator[None]:
     """Publish a member's metrics in a registry until the block ends."""
     assert runtime.metrics is not None
-    key, source = (registry, this_process()), runtime.metrics.registry
-    if key not in _collectors:
-        _collectors[key] = _Collector()
-        registry.register(_collectors[key])
-    _collectors[key].sources.append(source)
+    key = (registry, this_process())
+    source = runtime.metrics.registry
+    collector = _collectors.get(key)
+    if collector is None:
+        collector = _Collector()
+        _collectors[key] = collector
+        registry.register(collector)
+    collector.sources.append(source)
     try:
         yield
     finally:
-        _collectors[key].sources.remove(source)
-        if not _collectors[key].sources:
-            registry.unregister(_collectors.pop(key))
+        collector.sources.remove(source)
+        if not collector.sources:
+            del _collectors[key]
+            registry.unregister(collector)

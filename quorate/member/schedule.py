@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, cast
 
 from actors.log import logger
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.daemon.schedules import MAX_SCHEDULES, PREFIX, Progress, as_datetime
 from raft.errors import InvalidConfig, QuorateError
 
-from .leadership import BaseJobs, Job, Lost, Routine
+from .leadership import AnyLead, BaseJobs, Job, Lost, Routine
 
 if TYPE_CHECKING:
     from .async_leadership import AsyncLost
@@ -41,7 +41,9 @@ class Tick:
     """
 
     def __init__(self, at: datetime, token: int, lost: Lost) -> None:
-        self.at, self.token, self.lost = at, token, lost
+        self.at = at
+        self.token = token
+        self.lost = lost
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.at.isoformat()}, token={self.token})"
@@ -67,7 +69,8 @@ class Schedule(Routine):
         wall_ms: Callable[[], int],
     ) -> None:
         jobs.check(function, "schedule", "tick")
-        name = getattr(function, "__name__", None) if name is None else name
+        if name is None:
+            name = getattr(function, "__name__", None)
         taken = [each.name for each in jobs.routines]
         if not (isinstance(name, str) and name.isprintable() and 0 < len(name) <= MAX_NAME) or name in taken:
             raise InvalidConfig("name", name, f"at most {MAX_NAME} characters that no other schedule has; pass name=")
@@ -75,83 +78,94 @@ class Schedule(Routine):
             raise InvalidConfig("schedule", name, f"one of at most {MAX_SCHEDULES}; put delayed jobs into a Queue")
         if missed not in POLICIES:
             raise InvalidConfig("missed", missed, '"one", "all" or "none"')
-        self.name, self._key = name, PREFIX + name.encode()
-        self._function, self._timetable, self._missed = function, timetable, missed
-        self._jobs, self._calls, self._wall_ms = jobs, calls, wall_ms
-        self._problem = ""
+        self.name = name
+        self._key = PREFIX + name.encode()
+        self._function = function
+        self._timetable = timetable
+        self._missed = missed
+        self._jobs = jobs
+        self._calls = calls
+        self._wall_ms = wall_ms
+        self._problem = ""  # the kind of error that was last logged
 
-    async def run(self, lead: Any) -> None:
-        idle_since_ms, grace_s = self._wall_ms(), GRACE_S
+    async def run(self, lead: AnyLead) -> None:
+        """Run the ticks of one tenure. Each round reads the progress again, since another tenure may change it."""
+        idle_since_ms = self._wall_ms()  # ticks that were due before this count as missed
+        grace_s = GRACE_S
         while not lead.lost:
             try:
                 stored = await self._calls.get(self._key, REQUEST_S)
                 found = Progress.decode(stored)
-                if (
-                    found
-                    and grace_s > 0
-                    and found.token != lead.token
-                    and (found.is_running or found.token > lead.token)
-                ):
-                    grace_s -= POLL_S  # an earlier tenure may record its tick, or this one be about to end
+                if grace_s > 0 and _belongs_to_another(found, lead.token):
+                    grace_s -= POLL_S
                     await self._jobs.pause(lead, POLL_S)
-                elif (planned := self._plan(found, idle_since_ms)) != found:
+                    continue
+                planned = self._plan(found, idle_since_ms)
+                if planned != found:
                     await self._calls.cas(self._key, stored, planned._replace(token=lead.token).encode(), REQUEST_S)
-                elif not await self._wait_for(planned, lead) or await self._run_tick(stored, planned, lead):
-                    idle_since_ms, self._problem = self._wall_ms(), ""
+                    continue
+                is_due = await self._wait_for(planned, lead)
+                if is_due:
+                    was_claimed = await self._run_tick(stored, planned, lead)
+                    if not was_claimed:
+                        continue
+                idle_since_ms = self._wall_ms()
+                self._problem = ""
             except QuorateError as error:
                 await self._back_off(lead, error)
                 idle_since_ms = self._wall_ms()
 
     def _plan(self, found: Progress | None, idle_since_ms: int) -> Progress:
         """Return the progress with the tick to wait for, given this deploy's timetable and this host's clock."""
-        timetable, now_ms = self._timetable, self._wall_ms()
+        timetable = self._timetable
+        now_ms = self._wall_ms()
         if found is None:
             return Progress(timetable.text, timetable.after(now_ms))
         if found.has_begun:
-            return found
+            return found  # a tick that has begun is never skipped
         next_ms = found.next_ms
         if found.when != timetable.text and next_ms > now_ms:
+            # A deploy has changed the timetable. A tick that was already due under the old one still runs.
             next_ms = timetable.after(max(now_ms, found.last_ms))
         if next_ms > timetable.after(now_ms + CORRECTION_MS):
             logger.warning("the clock has gone back by hours, so the schedule {} begins again from now", self.name)
             next_ms = timetable.after(now_ms)
-        if self._missed == "none" and next_ms < min(idle_since_ms, now_ms):
-            next_ms = timetable.after(min(idle_since_ms, now_ms) - 1)
-        return found if next_ms == found.next_ms <= now_ms else found._replace(when=timetable.text, next_ms=next_ms)
+        missed_before_ms = min(idle_since_ms, now_ms)
+        if self._missed == "none" and next_ms < missed_before_ms:
+            next_ms = timetable.after(missed_before_ms - 1)
+        if next_ms == found.next_ms and next_ms <= now_ms:
+            return found  # the stored tick is due, and keeps the timetable that it came from
+        return found._replace(when=timetable.text, next_ms=next_ms)
 
-    async def _wait_for(self, planned: Progress, lead: Any) -> bool:
+    async def _wait_for(self, planned: Progress, lead: AnyLead) -> bool:
         """Wait until the tick is due; return False if the tenure ends, or if the clock jumps."""
         before_ms = self._wall_ms()
-        while not lead.lost and abs((now_ms := self._wall_ms()) - before_ms) < JUMP_MS:
+        while not lead.lost:
+            now_ms = self._wall_ms()
+            if abs(now_ms - before_ms) >= JUMP_MS:
+                return False
             before_ms = now_ms
             if planned.has_begun or now_ms >= planned.next_ms:
                 return True
             await self._jobs.pause(lead, min(LOOK_S, (planned.next_ms - now_ms) / 1000))
         return False
 
-    async def _run_tick(self, stored: bytes | None, planned: Progress, lead: Any) -> bool:
+    async def _run_tick(self, stored: bytes | None, planned: Progress, lead: AnyLead) -> bool:
         """Claim a tick, run it, and record the outcome; return False if the progress has changed meanwhile."""
-        timetable, at_ms = self._timetable, planned.next_ms
+        at_ms = planned.next_ms
         if self._missed != "all" and not planned.has_begun:
-            at_ms = max(at_ms, timetable.latest(self._wall_ms()))
+            at_ms = max(at_ms, self._timetable.latest(self._wall_ms()))  # of several that are due, only the latest runs
         claim = planned._replace(next_ms=at_ms, token=lead.token, has_begun=True, is_running=True)
-        if not await self._calls.cas(self._key, stored, claim.encode(), REQUEST_S):
+        was_claimed = await self._calls.cas(self._key, stored, claim.encode(), REQUEST_S)
+        if not was_claimed:
             return False
-        outcome = claim._replace(is_running=False)
+        outcome = claim._replace(is_running=False)  # unless the tick finishes, the next tenure runs it again
         try:
             if not lead.lost:
-                kind = Tick if isinstance(lead.lost, Lost) else AsyncTick
-                tick = kind(as_datetime(at_ms, timetable.zone), lead.token, lead.lost)
+                tick = self._new_tick(at_ms, lead)
                 error = await self._jobs.attempt(self._function, tick)
                 if not lead.lost:  # otherwise it may have stopped early
-                    since_ms = at_ms if planned.when == timetable.text else max(at_ms, self._wall_ms())
-                    outcome = Progress(
-                        timetable.text,
-                        timetable.after(since_ms),
-                        lead.token,
-                        last_ms=at_ms,
-                        has_failed=error is not None,
-                    )
+                    outcome = self._finished(claim, has_failed=error is not None)
                 if error is not None:
                     self._jobs.report(self, error, f"its tick was due at {tick.at.isoformat()}")
             await self._record(claim, outcome, lead)
@@ -160,7 +174,20 @@ class Schedule(Routine):
             raise
         return True
 
-    async def _record(self, claim: Progress, outcome: Progress, lead: Any, is_last: bool = False) -> None:
+    def _new_tick(self, at_ms: int, lead: AnyLead) -> Tick:
+        kind = Tick if isinstance(lead.lost, Lost) else AsyncTick
+        return kind(as_datetime(at_ms, self._timetable.zone), lead.token, cast(Lost, lead.lost))
+
+    def _finished(self, claim: Progress, *, has_failed: bool) -> Progress:
+        """Return the progress after the claimed tick. An exception finishes it too, so it holds up no later one."""
+        timetable = self._timetable
+        at_ms = claim.next_ms
+        since_ms = at_ms
+        if claim.when != timetable.text:
+            since_ms = max(at_ms, self._wall_ms())  # a new timetable has missed nothing yet
+        return Progress(timetable.text, timetable.after(since_ms), claim.token, last_ms=at_ms, has_failed=has_failed)
+
+    async def _record(self, claim: Progress, outcome: Progress, lead: AnyLead, *, is_last: bool = False) -> None:
         """Replace the claim. This keeps trying during the tenure, which would otherwise run the tick again."""
         while True:
             try:
@@ -171,8 +198,16 @@ class Schedule(Routine):
                     return
                 await self._back_off(lead, error)
 
-    async def _back_off(self, lead: Any, error: QuorateError) -> None:
+    async def _back_off(self, lead: AnyLead, error: QuorateError) -> None:
+        """The store has failed a request. Log each kind of error once, and pause before the next try."""
         if not lead.lost and self._problem != type(error).__name__:
             self._problem = type(error).__name__
             logger.warning("the schedule {} waits, because it cannot store its progress: {}", self.name, error)
         await self._jobs.pause(lead, RETRY_S)
+
+
+def _belongs_to_another(found: Progress | None, token: int) -> bool:
+    """Whether an earlier tenure may still record its tick, or a later one has begun, so that this one is ending."""
+    if found is None or found.token == token:
+        return False
+    return found.is_running or found.token > token

@@ -10,7 +10,8 @@ from cronsim import CronSim, CronSimError
 from quorate.daemon.schedules import as_datetime
 from raft.errors import InvalidConfig
 
-MIN_SECONDS, MAX_SECONDS = 0.1, 366 * 86_400
+MIN_SECONDS = 0.1
+MAX_SECONDS = 366 * 86_400
 
 
 class Every:
@@ -49,21 +50,26 @@ class Cron:
         self._expression = " ".join(expression.split())
         self.text = f"{self._expression} {timezone}"
         try:
-            self.after(0)
+            self.after(0)  # parses the expression, and finds out whether it ever matches
         except (CronSimError, ValueError, StopIteration) as error:
             raise InvalidConfig("cron", expression, f"{bound} ({str(error).lower() or 'it never matches'})") from None
 
     def after(self, at_ms: int) -> int:
         times = CronSim(self._expression, as_datetime(at_ms, self.zone))
-        while (found_ms := 1000 * int(next(times).timestamp())) <= at_ms:
-            pass  # in a repeated hour, a later time of day may have passed already
-        return found_ms
+        while True:
+            found_ms = 1000 * int(next(times).timestamp())
+            if found_ms > at_ms:  # in a repeated hour, a later time of day may have passed already
+                return found_ms
 
     def latest(self, at_ms: int) -> int:
         # Searched forwards, so that both methods agree on the days when the clocks change.
         span_ms = 60_000
-        while (found_ms := self.after(at_ms - span_ms)) > at_ms:
+        found_ms = self.after(at_ms - span_ms)
+        while found_ms > at_ms:
             span_ms *= 2
-        while (later_ms := self.after(found_ms)) <= at_ms:
+            found_ms = self.after(at_ms - span_ms)
+        later_ms = self.after(found_ms)
+        while later_ms <= at_ms:
             found_ms = later_ms
+            later_ms = self.after(found_ms)
         return found_ms

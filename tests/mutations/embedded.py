@@ -29,8 +29,8 @@ EMBEDDED = (
     _bug(
         "on_change repeats an unchanged answer",
         "changes",
-        'self._answer, self._problem = answer, ""',
-        'self._problem = ""',
+        "self._answer = answer",
+        "pass",
         "tests/member/test_changes.py::test_write_that_leaves_the_answer_unchanged_causes_no_call",
     ),
     _bug(

@@ -13,5 +13,5 @@ SCHEDULES = (
     _bug("ticks are coalesced against the policy", 'self._missed != "all" and not', "not"),
     _bug("missed ticks run against the policy", 'self._missed == "none" and', "False and"),
     _bug("missed ticks are dropped against the policy", 'self._missed == "none" and', 'self._missed != "all" and'),
-    _bug("a successor does not wait for the record", "self._wall_ms(), GRACE_S", "self._wall_ms(), 0"),
+    _bug("a successor does not wait for the record", "grace_s = GRACE_S", "grace_s = 0"),
 )

@@ -12,7 +12,12 @@ def _bug(name, file, before, after, test=_RANDOM):
 WORKERS = (
     _bug("a copy that lags is read", "attachment", " and copy.index >= node.applied_index", ""),
     _bug("other code applies entries", "attachment", "if Edition(*node.edition).code != self._code:", "if False:"),
-    _bug("a process that never reads has a copy", "attachment", "_copying = Copying.UNWANTED", "_copying = Copying.WANTED"),
+    _bug(
+        "a process that never reads has a copy",
+        "attachment",
+        "_copying = Copying.UNWANTED",
+        "_copying = Copying.WANTED",
+    ),
     _bug(
         "two processes share a token",
         "owner",

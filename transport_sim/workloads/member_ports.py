@@ -15,7 +15,7 @@ from quorate.daemon.forwarding import Forwarding
 from quorate.daemon.membership import Membership
 from quorate.daemon.membership.origin import Parts
 from quorate.daemon.state import State
-from quorate.member.leadership import BaseJobs, Job, Lead, TenureWatch
+from quorate.member.leadership import AnyLead, BaseJobs, Job, Routine, TenureWatch
 from raft.driver.actor import Tick
 from raft.driver.requests import ChangeMembership, Propose, ProposeAll, Read, ReadAll
 from raft.events.observer import SnapshotFailed
@@ -302,7 +302,7 @@ class SimJobs(BaseJobs):
                 await self._loop.wait(woken, seconds)
         return bool(condition())
 
-    def _spawn(self, job: Job, watch: TenureWatch, lead: Lead) -> None:
+    def _spawn(self, job: Job | Routine, watch: TenureWatch, lead: AnyLead) -> None:
         async def work() -> None:
             await self._run(job, watch, lead)
             self._finished(work)
@@ -310,9 +310,9 @@ class SimJobs(BaseJobs):
         self._running[work] = job
         self._loop.spawn(work)
 
-    async def attempt(self, job: Job, lead: Lead) -> BaseException | None:
+    async def attempt(self, job: Job, argument: object) -> BaseException | None:
         try:
-            await job(lead)
+            await job(argument)
         except JobFailed as error:
             return error
         return None

@@ -101,7 +101,7 @@ class Owner:
         if is_takeover:
             self._grants_from_ms += REATTACH_MS  # one of the others may still be running a job (contract H12)
         signals = self.node.signals
-        signals.contact.add(self.node.staleness_ms)
+        signals.contact.add(self.node.staleness_ms)  # for its effect: it brings a leader's `current_ms` up to date
         for signal in (signals.role, signals.contact, signals.down):
             signal.add(self.assign_jobs)
         signals.role.add(self.report)
