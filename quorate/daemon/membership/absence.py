@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from typing import NamedTuple
 
 from actors.log import logger
 from raft.changes import REMOVED, Change
@@ -14,19 +15,30 @@ from .origin import Parts
 
 REPLACEMENT_S = 900  # a voter that joins can replace one that leaves within this time; after that, it was growth
 MIN_VOTERS = 3
-GRACE_TIMEOUTS = 5
+GRACE_TIMEOUTS = 5  # election timeouts for which a voter may be silent without a warning
 REWARN_S = 600
+
+
+class _Count(NamedTuple):
+    """Since when the cluster has had how many voters."""
+
+    since_s: float
+    voters: int
 
 
 class AbsentVoters:
     """Follows the number of voters on every member, since any may become the leader, and acts on the leader."""
 
     def __init__(self, parts: Parts, joining: Joining) -> None:
-        self._parts, self._actor, self._settings = parts, parts.actor, parts.settings
-        self._joining, self._now_s = joining, parts.loop.now_s
-        self._sizes: deque[tuple[float, int]] = deque()  # since when the cluster has had how many voters
+        self._parts = parts
+        self._actor = parts.actor
+        self._settings = parts.settings
+        self._now_s = parts.loop.now_s
+        self._joining = joining
+        self._counts: deque[_Count] = deque()  # the recent ones, oldest first
         self._size = 0
-        self._warned: tuple[list[str], float] = ([], 0.0)
+        self._warned_of: list[str] = []
+        self._warned_s = 0.0
 
     def look(self) -> None:
         """Call this every election timeout."""
@@ -37,11 +49,15 @@ class AbsentVoters:
         self._warn([id for id, ms in absent_ms.items() if ms >= grace_ms])
 
     def _remove_replaced(self, absent_ms: dict[str, int]) -> None:
-        after_ms, voters = self._settings.remove_absent_after_ms, self._actor.committed[1].voters
+        """Remove the voter that has been absent for longest, if the cluster has a voter more than its size."""
+        after_ms = self._settings.remove_absent_after_ms
+        _, committed = self._actor.committed
+        voters = committed.voters
+        size = self._lasting_size(voters)  # on every member, and also while nobody is absent
         overdue = [id for id in voters if absent_ms.get(id, 0) >= after_ms]
-        if len(voters) <= max(MIN_VOTERS, self._lasting_size(voters)) or not overdue:
+        if len(voters) <= max(MIN_VOTERS, size) or not overdue:
             return
-        if self._actor.configuration != self._actor.committed[1]:
+        if self._actor.configuration != committed:
             return  # a removal may be in flight
         member = max(overdue, key=absent_ms.__getitem__)
 
@@ -49,31 +65,47 @@ class AbsentVoters:
             if error is None:
                 logger.warning("removed {}, which had been replaced and absent for {:g} s", member, after_ms / 1000)
 
-        self._parts.forwarding.connection(self._settings.name).ask(ChangeMembership([Change(member, REMOVED)], done))
+        own = self._parts.forwarding.connection(self._settings.name)
+        own.ask(ChangeMembership([Change(member, REMOVED)], done))
 
     def _lasting_size(self, voters: tuple[str, ...]) -> int:
         """Record the number of voters, and return the cluster's size: only a change that has lasted alters that."""
-        now_s, sizes = self._now_s(), self._sizes
-        if not sizes:
+        now_s = self._now_s()
+        counts = self._counts
+        if not counts:
+            _, committed = self._actor.committed
+            self._size = len(committed.members)
             # An initial member with `join=True` is a learner for a moment, and replaces nobody.
             is_replacement = self._joining.is_newcomer and self._actor.was_outside
-            self._size = len(self._actor.committed[1].members) - is_replacement
-            sizes.append((now_s, self._size))
-        if sizes[-1][1] != len(voters):
-            sizes.append((now_s, len(voters)))
-        while len(sizes) > 1 and sizes[1][0] < now_s - REPLACEMENT_S - self._settings.remove_absent_after_ms / 1000:
-            sizes.popleft()
-        recent = [size for _, size in sizes]
-        self._size = max(min(recent), min(self._size, max(recent)))
+            if is_replacement:
+                self._size -= 1  # the size from before its own join
+            counts.append(_Count(now_s, self._size))
+        if counts[-1].voters != len(voters):
+            counts.append(_Count(now_s, len(voters)))
+
+        # Keep the counts that have held at some time within the period.
+        period_began_s = now_s - REPLACEMENT_S - self._settings.remove_absent_after_ms / 1000
+        while len(counts) > 1 and counts[1].since_s < period_began_s:
+            counts.popleft()
+
+        # The size moves only if all of them lie on one side of it.
+        recent = [count.voters for count in counts]
+        if self._size < min(recent):
+            self._size = min(recent)
+        elif self._size > max(recent):
+            self._size = max(recent)
         return self._size
 
     def _warn(self, absent: list[str]) -> None:
-        voters, now_s = len(self._actor.configuration.voters), self._now_s()
+        """Warn while absent voters leave no failure to spare: whenever they change, and every `REWARN_S`."""
+        now_s = self._now_s()
+        voters = len(self._actor.configuration.voters)
         present = voters - len(absent)
         if not absent or present > majority(voters) or self._actor.yield_reason:  # which has its own remedies
-            self._warned = ([], 0.0)
-        elif absent != self._warned[0] or now_s >= self._warned[1] + REWARN_S:
-            self._warned = (absent, now_s)
+            self._warned_of = []
+        elif absent != self._warned_of or now_s >= self._warned_s + REWARN_S:
+            self._warned_of = absent
+            self._warned_s = now_s
             command = "member.cluster.remove_member" if self._settings.is_embedded else "`quorate member remove`"
             remedy = f"remove it with {command}"
             if present < MIN_VOTERS:

@@ -24,14 +24,17 @@ class Census:
     """
 
     def __init__(self, parts: Parts, origin: Origin) -> None:
-        self._actor, self._origin, self._now_s = parts.actor, origin, parts.loop.now_s
+        settings = parts.settings
+        self._actor = parts.actor
+        self._origin = origin
+        self._now_s = parts.loop.now_s
         self._transport = parts.forwarding.transport
-        self._interval_s = parts.settings.election_timeout_ms / 1000 / QUESTIONS_PER_TIMEOUT
+        self._interval_s = settings.election_timeout_ms / 1000 / QUESTIONS_PER_TIMEOUT
         self._nonce = secrets.randbits(64) or 1  # an answer from before this start may predate a cluster
-        self._asked_s: dict[str, float] = {}
-        peers, witnesses = parts.settings.peers, parts.settings.witnesses
-        is_listed = parts.settings.name in peers
-        self.initial = Configuration(tuple(peers), witnesses=witnesses, addresses=peers) if is_listed else None
+        self._asked_s: dict[str, float] = {}  # when members of other clusters were last asked
+        self.initial: Configuration | None = None
+        if settings.name in settings.peers:
+            self.initial = Configuration(tuple(settings.peers), witnesses=settings.witnesses, addresses=settings.peers)
         self.answers: dict[str, Report] = {}
         self.seen_s: dict[str, float] = {}
 
@@ -39,7 +42,7 @@ class Census:
         """Ask for a report. Without an address, the one in the address book is used."""
         self.send(member, address, self._nonce, is_question=True)
 
-    def send(self, member: str, address: str = "", nonce: int = 0, is_question: bool = False) -> None:
+    def send(self, member: str, address: str = "", nonce: int = 0, *, is_question: bool = False) -> None:
         """Send this member's report."""
         actor = self._actor
         configuration = actor.configuration if actor.configuration.members else self.initial
@@ -47,8 +50,13 @@ class Census:
         self._transport.send_report(member, address, report)
 
     def meet(self, header: Header) -> None:
-        """Handle a frame from a member of a cluster, which may be another one."""
-        sender, now_s = header.sender, self._now_s()
+        """Handle a frame from a member of a cluster.
+
+        A member without a cluster notes the sender, which may run a release that sends no reports. A member of another
+        cluster asks for a report, from which `Yielding` can tell whether one of the two is an accident.
+        """
+        sender = header.sender
+        now_s = self._now_s()
         if not self._actor.cluster:
             if len(self.seen_s) < MAX_PEERS:
                 self.seen_s.setdefault(sender, now_s)

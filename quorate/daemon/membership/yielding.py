@@ -16,7 +16,7 @@ from transport_zmq.wire.reports import Report
 from .census import Census
 from .origin import Origin, Parts
 
-YOUNG_S = 600
+YOUNG_S = 600  # up to this age, a cluster yields to an initial member that belongs to an older one
 HOLD_TIMEOUTS = 15  # how long a report counts; this outlasts an election or a restart in the other cluster
 DECISION_TIMEOUTS = 3  # how long the other cluster may take to yield, before the meeting is logged
 RELOG_S = 600
@@ -37,41 +37,65 @@ class Yielding:
     """Judges the reports of other clusters, and shares its finding with the members of its own."""
 
     def __init__(self, parts: Parts, census: Census, origin: Origin) -> None:
-        self._actor, self._census, self._origin, self._now_s = parts.actor, census, origin, parts.loop.now_s
+        self._actor = parts.actor
+        self._census = census
+        self._origin = origin
+        self._now_s = parts.loop.now_s
         self._name = parts.settings.name
         self._timeout_s = parts.settings.election_timeout_ms / 1000
         self._hold_s = HOLD_TIMEOUTS * self._timeout_s
         self._confirmed_s = self._now_s()  # when another cluster last confirmed the origin's reason
         self._is_fresh = False  # whether that was in this run
-        self._relayed = ("", 0.0)  # the reason that a member of this cluster gave, and until when it counts
+        self._relayed = ""  # the reason that a member of this cluster gave
+        self._relayed_until_s = 0.0  # until when that counts
         self._log_at_s: dict[int, float] = {}  # by cluster id
         self._apply()
 
     def look(self) -> None:
         """Drop a reason whose cause has gone, and repeat any other to the members. Call this every election timeout."""
-        origin, configuration = self._origin, self._actor.configuration
-        if not (_never_joined(origin.holder, configuration) if origin.holder else self._is_confirmed):
+        origin = self._origin
+        if not self._has_cause:
             origin.set_reason("")
-        for member in configuration.members if origin.reason and (origin.holder or self._is_fresh) else ():
-            if member not in (self._name, origin.holder):
-                self._census.send(member)
+        # A reason that rests on another cluster's reports is repeated only once one has confirmed it in this run.
+        if origin.reason and (origin.holder or self._is_fresh):
+            for member in self._actor.configuration.members:
+                if member not in (self._name, origin.holder):
+                    self._census.send(member)
         self._apply()
 
     @property
-    def _is_confirmed(self) -> bool:
+    def _has_cause(self) -> bool:
+        """Whether the origin's reason still holds: its holder has not joined, or it was confirmed recently."""
+        if self._origin.holder:
+            return _never_joined(self._origin.holder, self._actor.configuration)
         return self._now_s() < self._confirmed_s + self._hold_s
 
     def judge(self, header: Header, report: Report) -> None:
         """Draw conclusions from a report, if both members have a cluster."""
         if not (header.cluster and self._actor.cluster):
             return
-        origin, own, sender = self._origin, self._actor.configuration, header.sender
         if header.cluster == self._actor.cluster:
-            if report.reason and report.configuration == own:  # an outdated member may not know that the cause is gone
-                self._relayed = (report.reason, self._now_s() + self._hold_s)
-                self._apply()
+            self._adopt_reason(report)
             return
-        age_s, other = origin.age_s, report.configuration
+        self._compare(header.sender, report)
+        if not self._actor.yield_reason:
+            self._log_meeting(header, _OTHER_YIELDS if report.reason else _BOTH_SERVE)
+
+    def _adopt_reason(self, report: Report) -> None:
+        """A member of this cluster has reported. Only some can decide to yield, and the others follow them."""
+        is_up_to_date = report.configuration == self._actor.configuration  # or it may not know that the cause is gone
+        if report.reason and is_up_to_date:
+            self._relayed = report.reason
+            self._relayed_until_s = self._now_s() + self._hold_s
+            self._apply()
+
+    def _compare(self, sender: str, report: Report) -> None:
+        """A member of another cluster has reported. Yield in the two cases of contract M19, if that one is older."""
+        origin = self._origin
+        own = self._actor.configuration
+        other = report.configuration
+        age_s = origin.age_s
+        # The report has a lower bound of that cluster's age, and the origin an upper bound of this one's.
         if age_s is not None and report.age_ms >= 1000 * age_s and not origin.holder:
             if age_s <= YOUNG_S and _never_joined(sender, own):
                 cause = f"its initial member {sender} holds the data of an older cluster"
@@ -79,23 +103,31 @@ class Yielding:
             elif report.is_live and other is not None and _is_displaced(own, other):
                 cause = f"an older cluster has a leader, and has other data directories for {', '.join(own.voters)}"
                 origin.set_reason(_YIELDS.format(cause, "stop the other cluster"))
-                self._confirmed_s, self._is_fresh = self._now_s(), True
+                self._confirmed_s = self._now_s()
+                self._is_fresh = True
             self._apply()
-        if not self._actor.yield_reason:
-            self._log_meeting(header, _OTHER_YIELDS if report.reason else _BOTH_SERVE)
 
     def _apply(self) -> None:
-        relayed, until_s = self._relayed
-        reason = self._origin.reason or (relayed if self._now_s() < until_s else "")
-        if reason != self._actor.yield_reason:
-            self._actor.set_yield_reason(reason)
-            logger.log("ERROR" if reason else "WARNING", "{}", reason or "this cluster no longer yields to another")
+        """Make the node yield for this member's own reason, or else for a relayed one, or no longer."""
+        reason = self._origin.reason
+        if not reason and self._now_s() < self._relayed_until_s:
+            reason = self._relayed
+        if reason == self._actor.yield_reason:
+            return
+        self._actor.set_yield_reason(reason)
+        if reason:
+            logger.error("{}", reason)
+        else:
+            logger.warning("this cluster no longer yields to another")
 
     def _log_meeting(self, header: Header, outcome: str) -> None:
+        """Log that two clusters have met, once the other has had time to yield, and then every `RELOG_S`."""
         now_s = self._now_s()
         if len(self._log_at_s) > MAX_PEERS:
             self._log_at_s.clear()
-        if now_s >= self._log_at_s.setdefault(header.cluster, now_s + DECISION_TIMEOUTS * self._timeout_s):
+        if header.cluster not in self._log_at_s:
+            self._log_at_s[header.cluster] = now_s + DECISION_TIMEOUTS * self._timeout_s
+        if now_s >= self._log_at_s[header.cluster]:
             self._log_at_s[header.cluster] = now_s + RELOG_S
             clusters = f"{header.cluster:x}, not {self._actor.cluster:x}"
             logger.error(
@@ -104,6 +136,7 @@ class Yielding:
 
 
 def _never_joined(member: str, configuration: Configuration) -> bool:
+    """Whether a member is listed, but bound to no disk. Only an initial member can be."""
     return member in configuration.members and member not in configuration.incarnations
 
 
@@ -111,4 +144,5 @@ def _is_displaced(own: Configuration, other: Configuration) -> bool:
     """Whether all voters of one cluster are a minority of another, which binds their ids to other disks."""
     voters = {*own.voters, *own.outgoing}
     is_minority = all(2 * len(voters.intersection(each)) < len(each) for each in other.voter_sets)
-    return is_minority and all(other.incarnations.get(id) not in (None, own.incarnations.get(id)) for id in voters)
+    has_other_disks = all(other.incarnations.get(id) not in (None, own.incarnations.get(id)) for id in voters)
+    return is_minority and has_other_disks
