@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, TypeGuard
 
 from raft.errors import InvalidConfig
+from raft.machines.capabilities import Capabilities
 from raft.machines.kv import KeyValue
 from raft.machines.protocols import SnapshotMachine, StateMachine
 from raft.machines.session_table import SessionLimits
@@ -65,7 +66,7 @@ def make_machine(factory: object) -> StateMachine:
     if not callable(factory):
         given = type(factory).__name__
         raise InvalidConfig(
-            "machine", factory, f"the class {given} itself" if hasattr(factory, "apply") else _EXPECTED_CLASS
+            "machine", factory, f"the class {given} itself" if _has(factory, "apply") else _EXPECTED_CLASS
         )
     machine: StateMachine = factory()
     if not _has(machine, "apply"):
@@ -118,24 +119,24 @@ def is_store(machine: object) -> bool:
     if isinstance(machine, KeyValue):
         return True
     # The name is not enough: a user's own `KeyValue` would get the store's commands, and might raise on every member.
-    could_wrap = hasattr(machine, "encode_result") and not hasattr(machine, "__quorate__")
-    return could_wrap and KeyValue.name in (declared_name(machine), type(machine).__name__)
+    can = Capabilities(machine)
+    could_wrap = can.method("encode_result") is not None and can.typed is None
+    return could_wrap and KeyValue.name in (can.declared_name, type(machine).__name__)
 
 
 def takes_snapshots(machine: StateMachine) -> TypeGuard[SnapshotMachine]:
     """Whether a machine implements the snapshot methods."""
-    return _has(machine, "snapshot") and _has(machine, "restore")
+    return Capabilities(machine).snapshots is not None
 
 
 def declared_name(machine: object) -> str:
     """Return the name that all versions of a machine share; empty if the machine is unversioned."""
-    return str(getattr(machine, "name", "")) if callable(getattr(machine, "use_version", None)) else ""
+    return str(Capabilities(machine).declared_name)
 
 
-def _has(machine: StateMachine, method: str) -> bool:
-    """Whether a machine has a method; a non-callable attribute does not count."""
-    return callable(getattr(machine, method, None))
+def _has(machine: object, method: str) -> bool:
+    return Capabilities(machine).method(method) is not None
 
 
 def _is_async(machine: StateMachine, method: str) -> bool:
-    return inspect.iscoroutinefunction(getattr(machine, method, None))
+    return inspect.iscoroutinefunction(Capabilities(machine).method(method))

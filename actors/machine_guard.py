@@ -6,7 +6,7 @@ Only the names of commands are shown, never their content.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import partial
 
 from actors.debugging.loop_watch import if_code_was_slow
@@ -15,6 +15,7 @@ from actors.log import logger
 from actors.storage.skipped import receipt
 from raft.driver.ports import MachineWrapper
 from raft.entries import Entry
+from raft.machines.capabilities import Capabilities
 from raft.machines.protocols import StateMachine
 from raft.machines.session_commands import HEADER_BYTES, PLAIN, STORE_KINDS, MalformedCommand, decode, numbers_in
 from raft.machines.session_table import Reply
@@ -43,7 +44,7 @@ class MachineGuard(MachineWrapper):
         self.receipt = ""
         self.apply_puts = sessions.apply_puts  # runs none of the user's code
         self._node = node
-        self._machine = machine
+        self._can = Capabilities(machine)
         self._sessions = sessions
         self._reported: dict[str, tuple[float, int]] = {}  # by kind: when last logged, and the count since
         if isinstance(sessions, SnapshotSessionMachine):
@@ -53,7 +54,7 @@ class MachineGuard(MachineWrapper):
     @property
     def name(self) -> str:
         """The machine's declared name, or else its class name."""
-        return str(getattr(self._machine, "name", "") or type(self._machine).__name__)[:MAX_CHARACTERS]
+        return self._can.display_name[:MAX_CHARACTERS]
 
     def apply(self, entry: Entry) -> Reply:
         """Apply an entry; an exception gets a note that names the command."""
@@ -92,7 +93,7 @@ class MachineGuard(MachineWrapper):
         """Return the command's name plus a comma for use in messages, if the state machine names its commands."""
         if entry.data[:1] in STORE_KINDS:
             return "a command of the key-value store, "
-        name_of: Callable[[bytes], object] | None = getattr(self._machine, "command_name", None)
+        name_of = self._can.command_name
         if name_of is None:
             return ""
         try:

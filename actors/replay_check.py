@@ -27,7 +27,9 @@ from raft.features import SCHEMA_LEVEL
 from raft.machines.session_commands import set_schema
 
 if TYPE_CHECKING:
+    from actors.ports import Wall
     from raft.entries import Entry
+    from raft.machines.sessions import SessionMachine
     from raft.node import Node
 
 RESULTS, SCHEMA, SKIPPED = ACCEPTABLE = ("results", "schema", "skipped")
@@ -70,11 +72,11 @@ class ReplayCheck(MachineWrapper):
         self,
         node: Node,
         machine: Any,
-        sessions: Any,
-        wall: Any,
+        sessions: SessionMachine,
+        wall: Wall | None,
         notes: Notes | None,
         accepted: Collection[str] = (),
-        make_spare: Callable[[], Any] | None = None,
+        make_spare: Callable[[], SessionMachine] | None = None,
     ) -> None:
         super().__init__(machine)
         self.sessions, self.wall = sessions, wall
@@ -83,8 +85,10 @@ class ReplayCheck(MachineWrapper):
             self._restore = machine.restore
             self.restore = self._recorded_restore
         self._node, self._apply, self._notes, self._accepted = node, machine.apply, notes, accepted
-        self._hooks = hooks = self.sessions.hooks
-        self._checksums = hooks.checksums
+        assert sessions.typed is not None
+        typed = sessions.typed
+        self.typed = typed
+        self._checksums = typed.checksums
         self._stored_index = node.log.last_index
         self._latest: dict[bytes, bytes] = {}  # the last note of each kind but results
         self._frames: list[tuple[int, bytes]] = []  # the results in the file, with the last index of each frame
@@ -107,17 +111,17 @@ class ReplayCheck(MachineWrapper):
         self._last_lost = max(lost, default=None)
         self._last_noted = max((index for index, _ in self._noted()), default=0)
         if SCHEMA in accepted and len(node.configuration.members) == 1:
-            hooks.schema.accepts_any = True
+            typed.schema.accepts_any = True
         if _SCHEMA in self._latest:
-            hooks.check_schema(self._latest[_SCHEMA])
+            typed.check_schema(self._latest[_SCHEMA])
         log = node.log
         stored = map(log.entry, range(log.base_index + 1, log.last_index + 1))
         changes = (each for each in stored if each.data[:1] == set_schema(b"") and each.kind == COMMAND)
         schemas = [each.data[1:] for each in changes if self._level_at(each.index) >= SCHEMA_LEVEL]
-        hooks.schema.foresee(schemas)
+        typed.schema.foresee(schemas)
         self._second: SecondReplay | None = None
         if self._expected:
-            make_spare = make_spare or partial(with_sessions, hooks.initial_copy(), sessions.limits)
+            make_spare = make_spare or partial(with_sessions, typed.initial_copy(), sessions.limits)
             self._second = SecondReplay(partial(self._spare, make_spare, schemas))
         self._is_replaying = True
         self._oversize = self._check_size()
@@ -132,17 +136,17 @@ class ReplayCheck(MachineWrapper):
         spare = make()
         spare.skipped = self.sessions.skipped
         spare.follow_levels(self._level_at)
-        spare.hooks.schema.foresee(schemas)
+        spare.typed.schema.foresee(schemas)
         return spare
 
     def _check_size(self) -> str:
         """Log and return why the class's schema does not fit into an entry, or return ""."""
         config = self._node.config
-        size = len(set_schema(self._hooks.schema.adoption([]))) + 8  # its generation may take up to 8 more bytes
+        size = len(set_schema(self.typed.schema.adoption([]))) + 8  # its generation may take up to 8 more bytes
         if size <= config.max_entry_bytes or config.feature_level < SCHEMA_LEVEL:
             return ""
         problem = (
-            f"the schema of {self._hooks.name} needs {size:,} bytes, but max_entry_bytes is "
+            f"the schema of {self.typed.name} needs {size:,} bytes, but max_entry_bytes is "
             f"{config.max_entry_bytes:,}; raise it on every member"
         )
         logger.error("{}. Until then, the schema cannot change and the feature level cannot rise", problem)
@@ -182,8 +186,8 @@ class ReplayCheck(MachineWrapper):
         """Check an entry that this member may have applied before; return whether its result must be noted."""
         digest = self._latest.get(_DIGEST, b"")
         if digest.startswith(_ENTRY.pack(entry.index, entry.term)):
-            self._contradict(entry.index, self._hooks.state_difference(digest[_ENTRY.size :]))
-        skipped = self._hooks.take_skipped()
+            self._contradict(entry.index, self.typed.state_difference(digest[_ENTRY.size :]))
+        skipped = self.typed.take_skipped()
         term, checksum = self._expected.pop(entry.index, (0, 0))
         if latest is not None and term == entry.term:
             if checksum == latest[1]:
@@ -198,7 +202,7 @@ class ReplayCheck(MachineWrapper):
                 "{} has skipped entry {}, a call of {} that its class cannot run; if that call once worked, its effect "
                 "is lost: start the class that wrote the log. This member holds the feature level back until then, or "
                 "until you set accept-changes to skipped",
-                self._hooks.name,
+                self.typed.name,
                 entry.index,
                 skipped,
             )
@@ -207,30 +211,29 @@ class ReplayCheck(MachineWrapper):
     @property
     def _has_skipped(self) -> bool:
         """Whether the replay has skipped a call. With a schema, the members have accepted the entries before it."""
-        return self._saw_skipped and self._hooks.schema.schema is None
+        return self._saw_skipped and self.typed.schema.schema is None
 
     @property
     def _accepts_results(self) -> bool:
-        return RESULTS in self._accepted or bool(self._hooks.schema.accepts_any)
+        return RESULTS in self._accepted or self.typed.schema.accepts_any
 
     @property
     def _has_code_changed(self) -> bool:
-        return bool(self._latest.get(_CODE) != self._fingerprint)
+        return self._latest.get(_CODE) != self._fingerprint
 
     @cached_property
     def _fingerprint(self) -> bytes:
-        fingerprint: bytes = self._hooks.fingerprint
-        return fingerprint
+        return self.typed.fingerprint
 
     def _is_unrepeatable(self, noted: int, replayed: int) -> bool:
         """Whether the last command has returned another value because no two runs of it need agree."""
         if self._second is None or self._accepts_results:
             return False
         # A call that is refused in one run, and succeeds in another, has changed more than its result.
-        if self._hooks.is_refusal(noted) or self._hooks.is_refusal(replayed):
+        if self.typed.is_refusal(noted) or self.typed.is_refusal(replayed):
             return False
         second = self._second.last_outcome()
-        if second.checksum is None or self._hooks.is_refusal(second.checksum):
+        if second.checksum is None or self.typed.is_refusal(second.checksum):
             return False
         if second.checksum != replayed:
             return True
@@ -244,7 +247,7 @@ class ReplayCheck(MachineWrapper):
                 "the replay changes the result of {} in {}, because it is not deterministic; use self.now(), "
                 "self.uuid() or self.random(), or take the value as an argument",
                 command,
-                self._hooks.name,
+                self.typed.name,
             )
 
     def _compare_replays(self, index: int) -> None:
@@ -252,16 +255,16 @@ class ReplayCheck(MachineWrapper):
         second = self._second
         self._second = None
         if second is not None and second.has_run:
-            self._contradict(index, self._hooks.state_difference(second.fields_table()))
+            self._contradict(index, self.typed.state_difference(second.fields_table()))
 
     def _contradict(self, index: int, what: str) -> None:
         if not what:
             return
         if not self._accepts_results:
-            raise ReplayDiffers(self._hooks.name, index, what, has_code_changed=self._has_code_changed)
+            raise ReplayDiffers(self.typed.name, index, what, has_code_changed=self._has_code_changed)
         if what not in self._contradicted:
             self._contradicted.add(what)
-            logger.error("replaying entry {} changes {} in {}; accept-changes allows it", index, what, self._hooks.name)
+            logger.error("replaying entry {} changes {} in {}; accept-changes allows it", index, what, self.typed.name)
 
     def is_verified(self) -> bool:
         """Whether the class has replayed the stored log, and so has passed every note and every schema in it."""
@@ -277,18 +280,18 @@ class ReplayCheck(MachineWrapper):
 
     def allows_snapshot(self, is_extra: bool) -> bool:
         """Whether a snapshot is safe. It would make the effects of a class that may yet be refused permanent."""
-        return self.is_verified() and not self._hooks.schema.is_lacking and not (is_extra and self._has_skipped)
+        return self.is_verified() and not self.typed.schema.is_lacking and not (is_extra and self._has_skipped)
 
     def _whole_snapshot(self) -> Iterable[bytes]:
         """Refuse a backup whose schema would have a field, but not its data."""
-        if self._hooks.schema.is_lacking:
+        if self.typed.schema.is_lacking:
             raise ReadFailed("this member's class lacks a part that is still in force")
         chunks: Iterable[bytes] = self._snapshot()
         return chunks
 
     def why_not_ready(self) -> str:
         """Return why the machine keeps this member from being ready, or ""."""
-        node, schema = self._node, self._hooks.schema
+        node, schema = self._node, self.typed.schema
         if where := next(filter(None, self._checksums.disputes.values()), ""):
             return f"it has diverged from the leader in {where}; see Diverged replicas in docs/runbook.md"
         if not self._has_started:
@@ -330,10 +333,10 @@ class ReplayCheck(MachineWrapper):
     def flush(self) -> None:
         """Write the results so far. The leader does this before it answers their callers."""
         self._flush_ms = None
-        if self._hooks.schema.generation != self._generation and self.is_verified():
-            self._generation = self._hooks.schema.generation
+        if self.typed.schema.generation != self._generation and self.is_verified():
+            self._generation = self.typed.schema.generation
             self._note(_CODE, self._fingerprint)
-            self._note(_SCHEMA, self._hooks.saved_schema())
+            self._note(_SCHEMA, self.typed.saved_schema())
         if self._unwritten:
             if self._notes is not None and not self._has_skipped:  # a note would vouch for the skipped entry
                 frame = _framed(_RESULTS + struct.pack(f"<{len(self._unwritten)}Q", *self._unwritten))
@@ -383,7 +386,7 @@ class ReplayCheck(MachineWrapper):
         newest = node.snapshots.newest
         if newest is not None and newest.index > self._covered:
             self._trim(newest.index)
-        if self._hooks.schema.generation != self._generation:
+        if self.typed.schema.generation != self._generation:
             self.flush()
         if self._trial_ms is None and node.log.applied_index != self._tried_index:
             self._trial_ms = now + TRIAL_MS * (1 + self._trial_bytes // TRIAL_BYTES)
@@ -400,7 +403,7 @@ class ReplayCheck(MachineWrapper):
             is_worthwhile = self.sessions.state.is_cheap() or self._node.features.is_held
             if self._node.snapshots.restoring is not None or not is_worthwhile:
                 return
-            self._trial, self._trial_bytes, self._trial_ms = self._hooks.trial(), 0, now
+            self._trial, self._trial_bytes, self._trial_ms = self.typed.trial(), 0, now
         try:
             self._trial_bytes += len(next(self._trial))
             return

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
 from raft.entries import Entry
+from raft.machines.protocols import TypedMachine
 from raft.machines.sessions import SnapshotSessionMachine
 
 
@@ -55,16 +56,17 @@ class SecondReplay:
         """Return the outcome of the entry that was just recorded."""
         last = self._entries.pop()
         spare = self._catch_up()
-        outcomes = spare.hooks.checksums.outcomes = []
-        with spare.hooks.probing() as probe:
+        typed = _typed(spare)
+        outcomes: list[int] = []
+        typed.checksums.outcomes = outcomes
+        with typed.probing() as probe:
             spare.apply(last)
-        spare.hooks.checksums.outcomes = None
+        typed.checksums.outcomes = None
         return Outcome(outcomes[2] if outcomes else None, probe.has_found)
 
     def fields_table(self) -> bytes:
         """Return the checksums of the fields after all recorded entries."""
-        table: bytes = self._catch_up().hooks.fields_table()
-        return table
+        return _typed(self._catch_up()).fields_table()
 
     def _catch_up(self) -> SnapshotSessionMachine:
         if self._spare is None:
@@ -76,11 +78,17 @@ class SecondReplay:
 
     def _start(self) -> SnapshotSessionMachine:
         spare = self._make()
+        typed = _typed(spare)
         # The first replica logs failures, and takes part in the comparisons between members.
-        spare.hooks.silence()
-        spare.hooks.checksums.judge = lambda *verdict: False
+        typed.silence()
+        typed.checksums.judge = lambda *verdict: False  # type: ignore[method-assign]
         spare.state.is_outdated = lambda index, stamp_ms: True
         if self._snapshot:
             spare.restore(self._snapshot)
             self._snapshot = []
         return spare
+
+
+def _typed(spare: SnapshotSessionMachine) -> TypedMachine:
+    assert spare.typed is not None
+    return spare.typed

@@ -122,7 +122,7 @@ class Recovery:
         configuration = leader.node.configuration
         full = [cluster.host(id) for id in configuration.members if id not in configuration.witnesses]
         is_uniform = len({type(host.machine.inner) for host in full}) == 1
-        if is_uniform and any(host.replay and not host.replay.sessions.hooks.schema.is_settled for host in full):
+        if is_uniform and any(host.replay and not host.replay.typed.schema.is_settled for host in full):
             if leader.node.features.level < SCHEMA_LEVEL:
                 return ""
         elif leader.machine.in_force == min(getattr(host.machine, "version", 0) for host in full):

@@ -26,6 +26,7 @@ from raft.events.observer import (
     SnapshotTaken,
     TransferEnded,
 )
+from raft.machines.capabilities import Capabilities
 from raft.machines.kv import KeyValue
 from raft.machines.protocols import StateMachine
 from raft.membership import Configuration
@@ -276,7 +277,7 @@ class CommandTimes:
 
     def measured(self, machine: StateMachine) -> StateMachine:
         """Wrap a state machine so that its commands are timed."""
-        return _Measured(machine, self._observe) if callable(getattr(machine, "command_name", None)) else machine
+        return machine if Capabilities(machine).command_name is None else _Measured(machine, self._observe)
 
     def samples(self) -> Iterator[Sample]:
         for name, durations in self._by_name.items():
@@ -311,8 +312,8 @@ class _Measured:
         return getattr(self._machine, name)
 
     def __quorate_setup__(self, level: int, is_first: bool) -> bytes | None:
-        setup = getattr(type(self._machine), "__quorate_setup__", None)
-        return None if setup is None else setup(self._machine, level, is_first)
+        setup = Capabilities(self._machine).setup
+        return None if setup is None else setup(level, is_first)
 
     def _name(self, command: bytes) -> str:
         try:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from actors.machine import make_machine, with_sessions
-from actors.replay_check import Notes, ReplayCheck
+from actors.machine import make_machine
+from actors.machine_stack import MachineStack, build_stack
+from actors.replay_check import Notes
 from raft.entries import COMMAND
 from raft.errors import InvalidConfig
 from raft.log import Log
@@ -68,19 +69,21 @@ def member_state(
         return stored.snapshot, stored.pieces()
     snapshot = described(found)
     limits, skipped = settings()
-    core = _made(machine, limits)
-    if core is None:
+    stack = None if machine is None else _stack(found, machine, limits, skipped, notes)
+    if stack is None or not isinstance(stack.sessions, SnapshotSessionMachine):
         raise MachineNeeded(covered, snapshot.index)
+    core = stack.sessions
+    checked = stack.replay or core  # or an edited class would rewrite history
     configurations = _log(found).configurations
     core.follow_levels(lambda index: configurations.at(index).feature_level)
-    core.skipped = skipped
     core.state.is_outdated = lambda index, stamp_ms: True  # there are no other replicas to compare with
+    if core.typed is not None:  # a member that has diverged can be read too
+        core.typed.checksums.judge = lambda *verdict: False  # type: ignore[method-assign]
 
     def content() -> Iterator[bytes]:
         done = stored.size if stored is not None else 0
         of = done + sum(entry.size_bytes for entry in entries)
         try:
-            checked = _checked(core, found, notes)
             if stored is not None:
                 checked.restore(stored.pieces())
             for entry in entries:
@@ -119,24 +122,17 @@ def _log(found: Recovered) -> Log:
     return Log.restored(found.restored, Configuration.decode(first) if first else Configuration.unknown())
 
 
-def _made(machine: Callable[[], StateMachine] | None, limits: SessionLimits) -> SnapshotSessionMachine | None:
-    if machine is None:
-        return None
+def _stack(
+    found: Recovered,
+    machine: Callable[[], StateMachine],
+    limits: SessionLimits,
+    skipped: dict[int, int],
+    notes: Notes | None,
+) -> MachineStack:
     try:
-        core = with_sessions(make_machine(machine), limits)
-    except InvalidConfig:
+        node = Node(found.identity.node, None, restored=found.restored)
+        return build_stack(node, make_machine(machine), limits, skipped=skipped, notes=notes)
+    except (DamagedStorage, InvalidConfig):
         raise
     except Exception as error:
         raise MachineFailed(error) from error
-    return core if isinstance(core, SnapshotSessionMachine) else None
-
-
-def _checked(
-    core: SnapshotSessionMachine, found: Recovered, notes: Notes | None
-) -> SnapshotSessionMachine | ReplayCheck:
-    """Wrap a typed machine in a check of its results, or an edited class would rewrite history."""
-    if core.hooks is None:
-        return core
-    core.hooks.checksums.judge = lambda *verdict: False  # a member that has diverged can be read too
-    node = Node(found.identity.node, None, restored=found.restored)
-    return ReplayCheck(node, core, core, wall=None, notes=notes)

@@ -22,6 +22,7 @@ from actors.runtime.gevent_actor import describe
 from raft.errors import FatalError, InvalidConfig, MachineDiffers
 from raft.features import FEATURE_LEVEL
 from raft.machines import sections
+from raft.machines.capabilities import Capabilities
 from raft.machines.kv import KeyValue
 from raft.machines.kv_commands import MalformedCommand, OutOfBounds
 from raft.machines.kv_history import FIRST_REVISION
@@ -209,7 +210,7 @@ def load(machine: NumberingMachine | SnapshotMachine, saved: Saved) -> SnapshotS
 
 
 def _can_skip_numbers(machine: StateMachine) -> TypeGuard[NumberingMachine]:
-    return all(callable(getattr(machine, method, None)) for method in ("skip_numbers", "snapshot", "restore"))
+    return Capabilities(machine).numbering is not None
 
 
 # Advances the revisions and lease ids of the store beside a state machine, in a snapshot and without that machine.

@@ -13,11 +13,12 @@ from typing import TYPE_CHECKING, Any
 
 from actors.debugging import insides
 from actors.errors import NodeStopped
-from actors.machine import store_beside, with_sessions
+from actors.machine import store_beside
 from actors.machine_guard import MachineGuard
+from actors.machine_stack import Monitors, build_stack
 from actors.metrics.node import NodeMetrics
 from actors.ports import Clock, Observer, Storage, Transport, Wall
-from actors.replay_check import Notes, ReplayCheck
+from actors.replay_check import Notes
 from actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, GeventInbox, describe
 from actors.runtime.timers import SystemWall
 from actors.tracing.ports import TracedMachine, TracedStorage
@@ -29,7 +30,6 @@ from raft.machines.kv import KeyValue
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.members.tenure import Tenure, Tenures
-from raft.members.witness import WitnessMachine
 from raft.membership import Configuration
 from raft.node import Node
 
@@ -105,33 +105,30 @@ class NodeActor(GeventActor, NodeView):
         self._on_down = on_down
         self._failure: str | None = None
         self._node = Node(id, configuration, config, restored, seed, clock.now_ms())
-        measured = machine
-        if metrics is not None and machine is not None:
-            measured = metrics.commands.measured(machine)
-        store = None if machine is None else new_store(machine)  # a wrapper would hide the machine's class
-        make_store = None if store is None else lambda: store
-        self._sessions = None if measured is None else with_sessions(measured, limits, wanted_limits, make_store)
-        applies: object = WitnessMachine()
-        self._guard: MachineGuard | None = None
-        if machine is not None and self._sessions is not None:
-            self._sessions.skipped = skipped
-            applies = self._guard = MachineGuard(id, machine, self._sessions)
-        self._store = machine if isinstance(machine, KeyValue) else None
-        if self._sessions is not None and self._sessions.side is not None:
-            self._sessions.side.active_level = lambda: self.feature_level
-            self._store = self._sessions.side.store
-        self._hooks = getattr(machine, "__quorate__", None)
-        if tracing is not None:
-            applies = TracedMachine(applies, tracing)
-        self._replay: ReplayCheck | None = None
-        if self._sessions is not None and self._sessions.hooks is not None:
-            wall = wall or SystemWall()
-            applies = self._replay = ReplayCheck(self._node, applies, self._sessions, wall, notes, accepted)
+        monitors = Monitors(
+            guard=MachineGuard,
+            measure=None if metrics is None else metrics.commands.measured,
+            trace=None if tracing is None else partial(TracedMachine, tracing=tracing),
+        )
+        self._stack = build_stack(
+            self._node,
+            machine,
+            limits,
+            wanted_limits=wanted_limits,
+            new_store=new_store,
+            skipped=skipped,
+            monitors=monitors,
+            wall=wall or SystemWall(),
+            notes=notes,
+            accepted=accepted,
+        )
+        self._sessions = self._stack.sessions
+        self._replay = self._stack.replay
         self.machine: Any = machine
         self.state_lock = StateLock()
         self._note_stored()
         self._restorer = runner.restorer(self.actor_ref, self.state_lock)
-        ports = (clock, self._timer, transport, storage, applies, observer, self._restorer)
+        ports = (clock, self._timer, transport, storage, self._stack.top, observer, self._restorer)
         self._raft = server_actor(self._node, *ports, runner.lateness(self), self.state_lock)
         self.on_receive = self._raft.on_receive  # type: ignore[method-assign]
         self.actor_inbox.may_wait = partial(can_defer, self._node)
@@ -150,7 +147,7 @@ class NodeActor(GeventActor, NodeView):
     @property
     def store(self) -> KeyValue | None:
         """The key-value store: the machine itself, or the one beside it. None for a witness or a wrapped store."""
-        return self._store
+        return self._stack.store
 
     def skip_election_timeout(self) -> None:
         """Campaign in the next batch. This is for a sole voter, which has no leader to wait for."""
@@ -164,12 +161,12 @@ class NodeActor(GeventActor, NodeView):
     @property
     def receipt(self) -> str:
         """The token that `quorate wal skip` needs if a failing command stopped this member; otherwise empty."""
-        return "" if self._guard is None else self._guard.receipt
+        return "" if self._stack.guard is None else self._stack.guard.receipt
 
     def check_command(self, command: bytes) -> None:
         """Raise `EntryTooLarge` if a command exceeds the state machine's decoding limits (contract A3)."""
-        if self._hooks is not None:
-            self._hooks.check(command)
+        if self._sessions is not None and self._sessions.typed is not None:
+            self._sessions.typed.check(command)
 
     @property
     def snapshot_failure(self) -> Exception | None:

@@ -35,6 +35,7 @@ from raft.events.observer import (
 )
 from raft.machines import kv_commands as store
 from raft.machines import session_commands as sessions
+from raft.machines.capabilities import Capabilities
 from raft.messages import Append, Message
 
 from .context import TraceContext
@@ -294,7 +295,7 @@ def command_name(machine: object, data: bytes) -> str:
             return _OF_CLUSTER[data[0]]
         command = sessions.decode(data)
         if command.kind in (sessions.PLAIN, sessions.SESSION):
-            if name_of := getattr(machine, "command_name", None):
+            if name_of := Capabilities(machine).command_name:
                 return one_line(str(name_of(command.payload))[:MAX_NAME_LENGTH]) or UNKNOWN
             if not is_store(machine):
                 return UNKNOWN

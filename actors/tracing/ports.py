@@ -9,6 +9,7 @@ from raft.driver.actor import Persisted, SnapshotSaved
 from raft.driver.ports import MachineWrapper
 from raft.driver.snapshot_schedule import SnapshotAborted
 from raft.entries import Entry
+from raft.machines.protocols import EntryMachine
 from raft.ready import Write
 from raft.snapshot import Snapshot
 
@@ -62,7 +63,7 @@ class _TracedReports:
 class TracedMachine(MachineWrapper):
     """Wraps a state machine, to trace the entries that it applies."""
 
-    def __init__(self, machine: Any, tracing: MemberTracing) -> None:
+    def __init__(self, machine: EntryMachine, tracing: MemberTracing) -> None:
         super().__init__(machine)
         self._apply = machine.apply
         self._tracing = tracing

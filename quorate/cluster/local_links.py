@@ -43,7 +43,7 @@ from raft.errors import (
     SilentVoters,
     UsageError,
 )
-from raft.machines import result_codec
+from raft.machines.capabilities import Capabilities
 from raft.machines.kv import KeyValue
 from raft.machines.session_commands import StoreBytes
 from raft.machines.session_table import SessionLimits
@@ -239,7 +239,7 @@ class LocalLinks(Links):
         run(take_last_snapshots(GEVENT, supervisors, deadline))
 
     def _require(self, method: str, error: type[Exception]) -> None:
-        if not callable(getattr(self.nodes.machine, method, None)):
+        if Capabilities(self.nodes.machine).method(method) is None:
             raise error(type(self.nodes.machine).__name__)
 
     def _check_change(self, change: object) -> None:
@@ -267,4 +267,4 @@ class LocalLinks(Links):
         return Change(id, change.part, change.address, node.storage.incarnation, node.witness, change.priority)
 
     def _decode_result(self, data: bytes) -> Any:
-        return getattr(self.nodes.machine, "decode_result", result_codec.decode)(data)
+        return Capabilities(self.nodes.machine).decode_result(data)

@@ -20,6 +20,7 @@ from quorate.daemon.state import VERSION
 from quorate.runtime.assembly import assemble
 from quorate.runtime.member import MemberRuntime
 from quorate.runtime.ports import Ports
+from raft.machines.capabilities import Capabilities
 from raft.machines.sessions import SessionMachine
 from transport_zmq.errors import CannotListen
 from transport_zmq.sockets.address import Address, is_board, resolve
@@ -51,8 +52,9 @@ class RealLauncher:
 
     def edition(self, machine: Any) -> Edition:
         settings, code = self._settings, VERSION.encode()
-        if hasattr(machine, "__quorate__"):
-            code += machine.__quorate__.fingerprint
+        typed = Capabilities(machine).typed
+        if typed is not None:
+            code += typed.fingerprint
         elif settings.machine_class is not None:
             from quorate.typed.bytecode import fingerprint  # a program without a machine need not load that package
 

@@ -21,6 +21,7 @@ from actors.supervision.state_lock import READER_WAIT_S, StateLock
 from quorate.client.dispatch.background import BLOCKED, LATE_S
 from raft.errors import ReadFailed, UsageError
 from raft.machines import kv_commands, result_codec
+from raft.machines.capabilities import Capabilities
 from raft.machines.kv import KeyValue
 from raft.machines.session_commands import StoreBytes
 
@@ -82,14 +83,10 @@ class _OwnersState:
         def read(query: Any) -> Any:
             return _in_background(partial(process.read_at_owner, query))
 
-        # It has only the methods that the real machine has, since a read looks for them.
-        self.machine = SimpleNamespace()
-        for name in ("encode_result", "decode_result"):
-            method = getattr(process.machine, name, None)
-            if method:
-                setattr(self.machine, name, method)
-        if getattr(process.machine, "read", None):
-            self.machine.read = read
+        can = Capabilities(process.machine)
+        self.machine = SimpleNamespace(
+            read=None if can.read is None else read, encode_result=can.encode_result, decode_result=can.decode_result
+        )
         self.store = SimpleNamespace(read=lambda query: read(StoreBytes(query)))
         self.state_lock = StateLock()
 
@@ -152,6 +149,7 @@ class _Read(LocalQuery):
 
     def answer(self, node: Replica, request: Any) -> Any:
         machine = node.machine
+        # Not through `Capabilities`: each further call shows in a read's time.
         if not callable(getattr(machine, "read", None)):
             raise NotReadable(type(machine).__name__)
         encode = getattr(machine, "encode_result", result_codec.encode)

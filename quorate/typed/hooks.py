@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from copy import deepcopy
 from dataclasses import fields, is_dataclass
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from raft.errors import EntryTooLarge
 from raft.members.checksum_comparison import STATE
@@ -25,12 +25,15 @@ from .packing import pack_state, unpack_request, unpacker
 from .replica import HELPERS, Replica, Replicated
 from .schema import COMMANDS
 
+if TYPE_CHECKING:
+    from raft.machines.protocols import TypedMachine
+
 # The checksum of a refusal covers only its code; see `Replica.apply`.
 _REFUSALS = {crc32(code.encode()) for code in (answers.REFUSED, answers.TOO_EARLY, answers.UNKNOWN, answers.UNFIT)}
 
 
 class Hooks:
-    """The value of a machine's `__quorate__` attribute."""
+    """The value of a machine's `__quorate__` attribute. It implements `raft.machines.protocols.TypedMachine`."""
 
     def __init__(self, machine: Replicated) -> None:
         self._machine = machine
@@ -198,6 +201,10 @@ class Hooks:
         if self.schema.view is not machine._typed:
             return ""  # a restore resets the fields that are not in force
         return first_difference({name: getattr(machine, name) for name in machine._typed.attributes}, vars(copy))
+
+
+if TYPE_CHECKING:
+    _IMPLEMENTS: type[TypedMachine] = Hooks  # the adapter finds it by name, so only this line checks the types
 
 
 def first_difference(original: Mapping[str, Any], restored: Mapping[str, Any]) -> str:

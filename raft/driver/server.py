@@ -125,7 +125,7 @@ class TypedActor(SharingActor):
         machine = ports[-2]
         sessions = machine.sessions
         snapshots.is_allowed = machine.allows_snapshot
-        self._wall_clock = WallClock(node, machine.wall, sessions.hooks.uses_clock)
+        self._wall_clock = WallClock(node, machine.wall, sessions.typed.uses_clock)
         first = [self._wall_clock, machine, SchemaChanges(node, sessions, machine.may_report_class)]
         duties = first + duties + [ChecksumComparison(node, sessions)]
         super().__init__(lock, node, *ports, snapshots=snapshots, duties=duties, **features)

@@ -13,12 +13,11 @@ version counts as version 1.
 
 from raft import errors
 
+from .capabilities import Capabilities
 from .session_commands import set_machine
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from .protocols import StateMachine
     from .snapshot_reader import Reader
 
@@ -40,13 +39,10 @@ class MachineVersion:
     """
 
     def __init__(self, machine: "StateMachine") -> None:
-        self._use: Callable[[int], None] | None = getattr(machine, "use_version", None)
-        self.name = ""
-        self.oldest = self.newest = 1
-        if self._use is not None:
-            self.name = getattr(machine, "name", "")
-            self.newest = getattr(machine, "version", 1)
-            self.oldest = getattr(machine, "oldest", 1)
+        can = Capabilities(machine)
+        self._use = can.use_version
+        self.name = can.declared_name
+        self.oldest, self.newest = can.versions
         self.in_force = self.oldest
         self.is_agreed = self.is_bootstrapped = False
         self.raised_index = 0

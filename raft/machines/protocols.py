@@ -5,8 +5,11 @@ Only type checkers read this module, so it may use `typing`, which MicroPython l
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager
 from typing import Any, Protocol
+
+from raft.entries import Entry
 
 
 class StateMachine(Protocol):
@@ -169,18 +172,128 @@ class Section(Protocol):
         """Replace the state with a section's content, or with the initial state if the snapshot has no such section."""
 
 
-class Hooks(Protocol):
-    """Internal hooks that a typed machine provides in its `__quorate__` attribute, beyond the interface above."""
+class EntryMachine(Protocol):
+    """A layer around the sessions. `raft.driver.ports.StateMachine` describes it, and its optional methods."""
+
+    def apply(self, entry: Entry) -> object: ...
+
+
+class ReplicatedSchema(Protocol):
+    """What the layers around a typed machine need of `quorate.typed.in_force.SchemaInForce`."""
+
+    generation: int
+    accepts_any: bool
 
     @property
-    def failures(self) -> int:
-        """The number of exceptions from commands and alarms that the machine has caught."""
+    def schema(self) -> object | None: ...
 
-    def use_level(self, level: int) -> bool:
-        """Adopt the next entry's feature level; return whether that changed the encoding of existing state."""
+    @property
+    def max_version(self) -> int: ...
 
-    def comparable(self) -> tuple[int, Iterable[bytes]]:
-        """Return a checksum of the field names, and the state in a canonical form for comparing replicas."""
+    @property
+    def is_known(self) -> bool: ...
+
+    @property
+    def is_lacking(self) -> bool: ...
+
+    @property
+    def is_settled(self) -> bool: ...
+
+    def foresee(self, payloads: Iterable[bytes]) -> None: ...
+
+    def wish(self) -> bytes: ...
+
+    def decide(self, wishes: Sequence[bytes], is_complete: bool, may_wait: bool) -> tuple[bytes, bool] | None: ...
+
+    def adoption(self, used: list[Any]) -> bytes: ...
+
+
+class ResultChecksums(Protocol):
+    """What the layers around a typed machine need of `quorate.typed.checksums.Checksums`."""
+
+    entry: Entry
+    command: str
+    results: dict[str, int]
+    outcomes: list[int] | None
+    has_news: bool
+    tables: dict[int, tuple[int, bytes]]
+    unreported: list[int]
+    disputes: dict[int, str]
+
+    def judge(self, kind: int, index: int, has_majority: bool, table: bytes) -> bool: ...
+
+    def report(self, kind: int, members: Iterable[str], one: bytes, other: bytes) -> None: ...
+
+
+class DeterminismProbe(Protocol):
+    """Tells whether a command has reached the real clock or randomness."""
+
+    has_found: bool
+
+
+class TypedMachine(Protocol):
+    """The internal interface of a typed machine, in its `__quorate__` attribute; see `quorate.typed.hooks`."""
+
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def schema(self) -> ReplicatedSchema: ...
+
+    @property
+    def checksums(self) -> ResultChecksums: ...
+
+    @property
+    def fingerprint(self) -> bytes: ...
+
+    @property
+    def uses_clock(self) -> bool: ...
+
+    @property
+    def failures(self) -> int: ...
+
+    # Entries
+
+    def check(self, command: bytes) -> None: ...
+
+    def use_level(self, level: int) -> bool: ...
+
+    def set_clock(self, entry: tuple[bytes, int]) -> None: ...
+
+    def change_schema(self, payload: bytes) -> bool: ...
+
+    def silence(self) -> None: ...
+
+    # Comparing replicas
+
+    def check_results(self, index: int) -> None: ...
+
+    def comparable(self) -> tuple[int, Iterable[bytes]]: ...
+
+    def state_table(self, index: int, digest: int) -> bytes: ...
+
+    # Checking a replay
+
+    def saved_schema(self) -> bytes: ...
+
+    def check_schema(self, saved: bytes) -> None: ...
+
+    def state_difference(self, table: bytes) -> str: ...
+
+    def fields_table(self) -> bytes: ...
+
+    def is_refusal(self, checksum: int) -> bool: ...
+
+    def initial_copy(self) -> Any: ...
+
+    def probing(self) -> AbstractContextManager[DeterminismProbe]: ...
+
+    def take_skipped(self) -> str: ...
+
+    def trial(self) -> Iterator[bytes]: ...
+
+
+Hooks = TypedMachine  # its name in release 0.3
 
 
 class IndexedWatcher(Protocol):

@@ -11,6 +11,7 @@ from raft.features import BASE_LEVEL, FEATURE_LEVEL, SCHEMA_LEVEL
 from raft.members.state_comparison import PROMPT_LEVEL
 
 from . import result_codec, revocations, sections
+from .capabilities import Capabilities
 from .chunks import chunks_of
 from .kv import DONE, KeyValue, Result
 from .kv_commands import put_in
@@ -55,7 +56,7 @@ if TYPE_CHECKING:
 
     from raft.entries import Entry
 
-    from .protocols import ReadableMachine, Section, SnapshotMachine, StateMachine, TimedMachine
+    from .protocols import Section, SnapshotMachine, StateMachine
     from .session_commands import Command
 
 
@@ -81,7 +82,7 @@ class SessionMachine:
         sections: the replicated state that has a section in the snapshot, by name.
         version: the version of the state machine.
         state: the digest of the state, for comparison with other members.
-        hooks: those of a typed machine (`quorate.typed.hooks`); None for another machine.
+        typed: the internal interface of a typed machine; None for another machine.
         on_digest: called with the index and the table of each digest of a typed machine's state.
         skipped: the term of each entry that an operator has skipped, by index.
         has_failed_in_time: whether `pass_time` has raised; if so, the failure was not caused by a command.
@@ -94,6 +95,7 @@ class SessionMachine:
         wanted: "SessionLimits | None" = None,
         side: "SideStore | None" = None,
     ) -> None:
+        can = Capabilities(machine)
         self._machine = machine
         self.side = side
         self.sections: dict[str, Section] = {SECTION: NoSideStore() if side is None else side}
@@ -105,33 +107,28 @@ class SessionMachine:
         self._level_at: Callable[[int], int] = lambda index: FEATURE_LEVEL
         self.skipped: dict[int, int] = {}
         self.has_failed_in_time = False
-        self.hooks: Any = getattr(machine, "__quorate__", None)
+        self.typed = can.typed
         self.on_digest: Callable[[int, bytes], None] = lambda index, table: None
-        self._use_level: Callable[[int], bool | None] | None = (
-            getattr(machine, "__quorate_level__", None) if self.hooks is None else self.hooks.use_level
-        )
+        self._use_level = can.use_level
         self._level = FEATURE_LEVEL  # the level last passed to the machine; matters only if it follows levels
         if self._use_level is not None:
             self._use_level(BASE_LEVEL)
             self._level = BASE_LEVEL
-        # Ask the class: a wrapper that delegates with `__getattr__` may not expect commands that no client has sent.
-        if hasattr(type(machine), "__quorate_setup__"):
-            self._setup_command: Callable[[int, bool], bytes | None] = machine.__quorate_setup__  # type: ignore[attr-defined]
+        if can.setup is not None:
+            self._setup_command = can.setup
             self.setup = self._setup
         self._usual = Reply(APPLIED, b"")  # the last reply: most commands have the same result
-        self._encode: Callable[[object], bytes] = getattr(machine, "encode_result", result_codec.encode)
+        self._encode = can.encode_result
         self._read: Callable[[Any], Any] = _no_reads
         self._watcher: Callable[[Any], Any] = _no_watches
-        if callable(getattr(machine, "read", None)):
-            readable: ReadableMachine = machine  # type: ignore[assignment]
-            self.read = self._read = readable.read
-        watcher = getattr(machine, "watcher", None)
-        if callable(watcher):
-            self.watcher = self._watcher = watcher
+        if can.read is not None:
+            self.read = self._read = can.read
+        if can.watcher is not None:
+            self.watcher = self._watcher = can.watcher
         self._pass_time: Callable[[int], None] | None = None
         self._due_ms: Callable[[], int | None] = lambda: None
-        if callable(getattr(machine, "pass_time", None)):
-            timed: TimedMachine = machine  # type: ignore[assignment]
+        timed = can.timed
+        if timed is not None:
             self._pass_time = timed.pass_time
             self._due_ms = timed.due_ms
             self.due = self._due
@@ -151,11 +148,11 @@ class SessionMachine:
         if self._level < FEATURE_LEVEL:
             self._follow_level(entry.index)
         numbers = numbers_in(entry.data)
-        hooks = self.hooks
-        if hooks is not None:
-            hooks.checksums.entry = entry
+        typed = self.typed
+        if typed is not None:
+            typed.checksums.entry = entry
             if numbers is None and entry.data and entry.data[0] == CLOCK:  # first: alarms that are due read the clock
-                hooks.set_clock((entry.data[1:], entry.stamp_ms))
+                typed.set_clock((entry.data[1:], entry.stamp_ms))
         if self._pass_time is not None:
             try:
                 self._pass_time(entry.stamp_ms)
@@ -173,7 +170,7 @@ class SessionMachine:
         reply = table.answer(session, sequence)
         if reply is None:
             result = self._machine.apply(entry.data[HEADER_BYTES:])
-            is_encoded = hooks is not None and type(result) is bytes
+            is_encoded = typed is not None and type(result) is bytes
             reply = Reply(APPLIED, result) if is_encoded else self._encoded(result)
             table.keep(session, sequence, reply)
         return reply
@@ -232,7 +229,7 @@ class SessionMachine:
     @property
     def failures(self) -> int:
         """The number of exceptions from commands and alarms that the machine has caught."""
-        return 0 if self.hooks is None else self.hooks.failures
+        return 0 if self.typed is None else self.typed.failures
 
     def _follow_level(self, index: int) -> None:
         level = self._level_at(index)
@@ -302,7 +299,7 @@ class SessionMachine:
         """Apply an entry that does not belong to a client session."""
         if entry.data[:1] == revocations.PREFIX and self._level_at(entry.index) >= revocations.REVOCATION_LEVEL:
             return self.revocations.apply(entry.data[1:])
-        if self.hooks is not None and entry.data[:1] in TYPED_KINDS:
+        if self.typed is not None and entry.data[:1] in TYPED_KINDS:
             return self._apply_to_typed(entry.data[0], entry.data[1:], entry.index)
         table = self._table
         has_version = False
@@ -347,13 +344,13 @@ class SessionMachine:
             return self.version.agree(entry.index, command.payload)
         if level < MACHINE_LEVEL:
             raise ValueError(f"this needs feature level {MACHINE_LEVEL}")
-        if command.kind == COMPARE and self.compares_checksums:
-            self.hooks.check_results(entry.index)
+        if command.kind == COMPARE and self.typed is not None and self.compares_checksums:
+            self.typed.check_results(entry.index)
         if command.kind == EXPECT:
             self.state.expect(int.from_bytes(command.payload[:8], "big"), int.from_bytes(command.payload[8:], "big"))
         elif self.state.is_outdated(entry.index, entry.stamp_ms):
             self.state.suspect()
-        elif self.hooks is not None and level >= PROMPT_LEVEL:
+        elif self.typed is not None and level >= PROMPT_LEVEL:
             self.state.begin(entry.index, self._comparable)
         else:
             self.state.begin(entry.index)
@@ -361,40 +358,43 @@ class SessionMachine:
 
     def max_version(self, level: int) -> int:
         """Return the highest machine version that may take effect: that of a typed machine must be in its schema."""
-        if self.hooks is None or level < SCHEMA_LEVEL:
+        if self.typed is None or level < SCHEMA_LEVEL:
             return 1 << 32
-        return int(max(self.version.in_force, self.hooks.schema.max_version))
+        return max(self.version.in_force, self.typed.schema.max_version)
 
     @property
     def compares_checksums(self) -> bool:
         """Whether replicas are compared as in `raft.members.checksum_comparison`."""
-        return self.hooks is not None and self.state.is_possible and self.hooks.schema.schema is not None
+        return self.typed is not None and self.state.is_possible and self.typed.schema.schema is not None
 
     def digest_done(self) -> bool:
         """Handle a state digest that is complete; return whether `checksum_comparison` reports it."""
-        if self.hooks is not None:
-            self.on_digest(self.state.index, self.hooks.state_table(self.state.index, self.state.value))
+        if self.typed is not None:
+            assert self.state.value is not None
+            self.on_digest(self.state.index, self.typed.state_table(self.state.index, self.state.value))
         return self.compares_checksums
 
     def _apply_to_typed(self, kind: int, payload: bytes, index: int) -> Reply:
         """Apply one of `TYPED_KINDS`. Raises `SchemaDiffers` or `StateDiffers` if this member must stop."""
+        assert self.typed is not None
         if kind != CLOCK and self._level_at(index) < SCHEMA_LEVEL:
             return Reply(INVALID, f"there is no kind {kind}")
         needs_snapshot = False
         if kind == SCHEMA:
-            needs_snapshot = self.hooks.change_schema(payload)
+            needs_snapshot = self.typed.change_schema(payload)
             self.state.suspect(index)  # a comparison that spans the change proves nothing
         elif kind == CHECK:
-            self.hooks.check_results(index)
+            self.typed.check_results(index)
         elif kind != CLOCK and len(payload) > 10:
             at = int.from_bytes(payload[1:9], "big")
-            needs_snapshot = self.hooks.checksums.judge(payload[0], at, payload[9] == 1, payload[10:])
+            needs_snapshot = self.typed.checksums.judge(payload[0], at, payload[9] == 1, payload[10:])
         if needs_snapshot:
             self.version.raised_index = index  # new members must get a snapshot instead of the earlier entries
         return Reply(APPLIED)
 
     def _comparable(self) -> "tuple[int, Iterable[bytes]]":
-        layout, content = self.hooks.comparable()
+        assert self.typed is not None
+        layout, content = self.typed.comparable()
         return layout, _chain(content, sections.snapshot(self.sections))
 
     def _due(self) -> "tuple[int, bytes] | None":
@@ -428,10 +428,10 @@ class SnapshotSessionMachine(SessionMachine):
     ) -> None:
         SessionMachine.__init__(self, machine, limits, wanted, side)
         self._snapshots = machine
-        if getattr(machine, "comparable", False) is True:
+        if Capabilities(machine).is_comparable:
             self.state = StateDigest(self.snapshot)
-        if self.hooks is not None:
-            self.state.failures = lambda: self.hooks.failures
+        if self.typed is not None:
+            self.state.failures = lambda: self.failures
 
     def snapshot(self) -> "Iterable[bytes]":
         """Serialize the current state for `restore`, as an iterable of bytes."""

@@ -11,6 +11,7 @@ from ..messages import Message, is_number
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from ..machines.sessions import SessionMachine
     from ..node import Node
 
 RESULTS, STATE = KINDS = (0, 1)
@@ -53,11 +54,12 @@ class ChecksumComparison:
         machine: the `SessionMachine` of a typed machine.
     """
 
-    def __init__(self, node: "Node", machine) -> None:
+    def __init__(self, node: "Node", machine: "SessionMachine") -> None:
+        assert machine.typed is not None
         node.extensions[ChecksumReport] = self
         self._node = node
         self._machine = machine
-        self._checksums = machine.hooks.checksums
+        self._checksums = machine.typed.checksums
         self._tallies = [_Tally() for _ in KINDS]
         self._term = 0  # the last term in which this leader proposed a check
         self._due_ms: "int | None" = None

@@ -13,6 +13,7 @@ from .machine_versions import MAX_PAUSE, other_replicas
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from ..machines.sessions import SessionMachine
     from ..node import Node
 
 # How long to wait, in election timeouts, for members that may be restarting with the same class.
@@ -47,11 +48,12 @@ class SchemaChanges:
         is_verified: returns whether the class has passed the checks of its replay.
     """
 
-    def __init__(self, node: "Node", machine, is_verified) -> None:
+    def __init__(self, node: "Node", machine: "SessionMachine", is_verified) -> None:
+        assert machine.typed is not None
         node.extensions[SchemaNote] = self
         self._node = node
         self._machine = machine
-        self._hooks = machine.hooks
+        self._typed = machine.typed
         self._is_verified = is_verified
         self._wishes: "dict[str, bytes]" = {}  # responses to the last poll
         self._round: object = None  # the term and generation that the times below belong to
@@ -60,7 +62,7 @@ class SchemaChanges:
 
     def deadline(self, now: int) -> "int | None":
         """Return when to poll, or to request a poll; None if there is nothing to change."""
-        schema = self._hooks.schema
+        schema = self._typed.schema
         if (schema.is_settled and not self._is_requested) or not self._can_report():
             return None
         if self._round != (self._node.term, schema.generation):
@@ -101,13 +103,13 @@ class SchemaChanges:
         if not self._can_report():
             return
         if node.leading is None:
-            self._send(note.sender, self._hooks.schema.wish())
+            self._send(note.sender, self._typed.schema.wish())
         elif note.wish:
             if self.deadline(now) is not None and note.sender in other_replicas(node):
                 self._wishes[note.sender] = note.wish
                 self._decide(now)
         else:
-            if not self._is_requested and self._hooks.schema.is_settled:
+            if not self._is_requested and self._typed.schema.is_settled:
                 self._round = None
             self._is_requested = True
             self.deadline(now)
@@ -122,7 +124,7 @@ class SchemaChanges:
         grace_ms = (REPLAYING_GRACE if is_replaying else ABSENT_GRACE) * node.config.election_timeout_ms
         may_wait = bool(silent) and now - self._began_ms < grace_ms
         wishes = [self._wishes[member] for member in others if member in self._wishes]
-        decision = self._hooks.schema.decide(wishes, not silent, may_wait)
+        decision = self._typed.schema.decide(wishes, not silent, may_wait)
         if not may_wait and (wishes or not is_replaying):
             self._is_requested = False
         if decision is None:

@@ -6,10 +6,12 @@ from contextlib import suppress
 
 import pytest
 
+from actors.machine import with_sessions
 from actors.machine_guard import MachineGuard
 from actors.machine_trial import try_snapshots
 from actors.storage.bootstrap import MachineFailed, restore
 from quorate import KeyValue, LocalCluster, Metrics, OutcomeUnknown, Unavailable
+from raft.machines.session_table import SessionLimits
 from tests.cluster.jobs import CONFIG, Jobs
 from tests.support.waiting import T, until
 
@@ -294,4 +296,4 @@ def test_machine_is_logged_by_name_even_if_command_name_raises(logged):
         with pytest.raises(OutcomeUnknown):
             cluster.propose(b"take one", T, session=False)
         assert "(command without a name (ValueError), entry " in logged[0]
-    assert MachineGuard.name.fget(type("Guard", (), {"_machine": Named()})) == "Laundry"
+    assert MachineGuard("n1", Named(), with_sessions(Named(), SessionLimits())).name == "Laundry"

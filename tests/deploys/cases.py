@@ -298,7 +298,7 @@ class Case:
         return bool(self.refusals)
 
     def _schema(self, id):
-        return self.cluster.host(id).replay.sessions.hooks.schema
+        return self.cluster.host(id).replay.typed.schema
 
     def _is_in_force(self, id, design):
         return self._schema(id).is_settled and self.cluster.host(id).machine.in_force == design.version

@@ -15,7 +15,7 @@ IDS = ("n1", "n2", "n3")
 
 
 def schema_of(cluster, id):
-    return cluster.host(id).replay.sessions.hooks.schema
+    return cluster.host(id).replay.typed.schema
 
 
 def is_settled(cluster):

@@ -55,12 +55,12 @@ def written():
         commands.append(data)
         sessions.apply(Entry(len(commands), 1, COMMAND, data, 1000 * len(commands)))
 
-    wish = sessions.hooks.schema.wish()
+    wish = sessions.typed.schema.wish()
     apply(set_clock(1_800_000_000_000, bytes(range(16))))
-    apply(set_schema(sessions.hooks.schema.decide([], is_complete=True, may_wait=False)[0]))
+    apply(set_schema(sessions.typed.schema.decide([], is_complete=True, may_wait=False)[0]))
     apply(plain(Desk._typed.calls["open"].encode((), {})))
     apply(check())
-    index, table = sessions.hooks.checksums.tables[0]
+    index, table = sessions.typed.checksums.tables[0]
     apply(verdict(0, index, False, table))
     return {"wish": [wish], "commands": commands, "snapshot": [b"".join(sessions.snapshot())]}
 

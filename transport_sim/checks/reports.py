@@ -90,7 +90,7 @@ class Reports:
         due.append(node.now if node.log.has_committed or reads.can_serve or bool(node.outbox.messages) else None)
         log_timer = host.actor and host.actor.behaviour._log_timer
         due.append(log_timer._deadline if log_timer else None)
-        due.append(node.now if host.replay and host.replay.sessions.hooks.checksums.unreported else None)
+        due.append(node.now if host.replay and host.replay.typed.checksums.unreported else None)
         for peer in () if node.leading is None else node.leading.progress.values():
             if peer.sent_commit < node.log.applied_index and peer.state == "replicate" and peer.may_send(node.config):
                 due.append(node.now + node.config.commit_delay_ms)

@@ -12,6 +12,7 @@ from operator import attrgetter
 from typing import Any
 
 from raft.machines import result_codec
+from raft.machines.capabilities import Capabilities
 from raft.machines.chunks import chunks_of
 
 APPLY = "apply"
@@ -59,14 +60,14 @@ def outputs(make: Callable[[], Any], steps: Sequence[Step], probes: Collection[i
     """Yield each command's encoded result, and a snapshot after each step in `probes`. An exception ends the series."""
     try:
         machine = make()
-        encode = getattr(machine, "encode_result", result_codec.encode)
+        encode = Capabilities(machine).encode_result
         for number, (method, argument) in enumerate(steps):
             result = attrgetter(method)(machine)(argument)
             if method == APPLY:
                 yield _encoded(encode, result)
             if number in probes:
-                hooks = getattr(machine, "__quorate__", None)
-                yield b"".join(chunks_of(machine.snapshot() if hooks is None else hooks.comparable()[1]))
+                typed = Capabilities(machine).typed
+                yield b"".join(chunks_of(machine.snapshot() if typed is None else typed.comparable()[1]))
     except Exception as error:
         yield f"{type(error).__name__}: {error}".encode()
 

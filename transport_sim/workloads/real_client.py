@@ -25,6 +25,7 @@ from quorate.client.store.calls import AsyncKeyValueCalls
 from raft.driver.requests import Propose
 from raft.errors import OutcomeUnknown, RaftError, UsageError
 from raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions, result_codec
+from raft.machines.capabilities import Capabilities
 from raft.machines.session_commands import CLOSING_LEVEL, StoreBytes, close, plain
 from raft.machines.session_table import APPLIED
 from transport_sim.cluster import Cluster
@@ -74,7 +75,7 @@ class RealClient(Ledger):
         self.in_flight: dict[object, Callable[[], None]] = {}
         self._cluster = cluster
         self._rng = rng = cluster.rng.fork(f"{name} calls")
-        self._decode = getattr(cluster.setting.application.example, "decode_result", result_codec.decode)
+        self._decode = Capabilities(cluster.setting.application.example).decode_result
         self._oracle = oracle
         self._scheduler = cluster.scheduler
         self._reads: list[Deadline] = []  # of the reads in flight

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from actors.machine import is_store, make_machine
+from raft.machines.capabilities import Capabilities
 from raft.machines.machine_version import MachineVersion
 from raft.machines.session_commands import STORE_KINDS, decode
 from raft.machines.side_store import new_store
@@ -142,7 +143,7 @@ class Application:
         return sender, f"store {shortened(repr(command))}" if proposal[:1] in STORE_KINDS else self.text_of(command)
 
     def _can(self, method: str) -> bool:
-        return callable(getattr(self.example, method, None))
+        return Capabilities(self.example).method(method) is not None
 
     def machine(
         self, owner: str = _MODEL, *, agrees: bool = True, version: int = MACHINES, make: Any = None
@@ -165,14 +166,15 @@ class Application:
         machine = self._machine(inner, owner, self._agreement if agrees else None, self.stopwatch, journal)
         if self.has_side_store:
             machine.side = RecordingStore(machine, self.make_store())
-        if hasattr(inner, "__quorate__") and isinstance(machine, SnapshotMachine):
+        can = Capabilities(inner)
+        if can.typed is not None and isinstance(machine, SnapshotMachine):
             machine.use_hooks(lambda: self.follows_levels)
             if agrees and owner == _MODEL:
                 machine.checks_restores = True
                 if self.waits_for_schema and machine.typed is not None:
                     machine.typed.change("assume", self.examples[0]._typed.extraction.schema.plain())  # type: ignore[attr-defined]
                 self.reference = inner
-        if callable(getattr(inner, "use_version", None)):
-            newest, oldest = getattr(inner, "version", 1), getattr(inner, "oldest", 1)
-            machine.has_versions(getattr(inner, "name", ""), oldest, newest, versions)
+        if can.use_version is not None:
+            oldest, newest = can.versions
+            machine.has_versions(can.declared_name, oldest, newest, versions)
         return machine

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from raft.machines import result_codec
+from raft.machines.capabilities import Capabilities
 
 MAX_COMMAND_LENGTH = 200
 """Maximum length of a formatted command, in characters."""
@@ -67,6 +67,6 @@ def _decoded(machine: Any, command: bytes, result: bytes | None) -> Any:
     try:
         if callable(getattr(machine, "decode_answer", None)):  # a typed machine
             return machine.decode_answer(command, result)
-        return getattr(machine, "decode_result", result_codec.decode)(result)
+        return Capabilities(machine).decode_result(result)
     except Exception:  # the result is an exception message
         return result.decode("utf-8", "replace")

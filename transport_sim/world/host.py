@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from actors.errors import ReplayDiffers, SchemaDiffers
 from actors.machine import with_sessions
+from actors.machine_stack import build_stack
 from actors.replay_check import SKIPPED, ReplayCheck
 from actors.storage.policy import ALWAYS, SyncPolicy
 from actors.supervision.leadership import Leadership
@@ -27,7 +28,6 @@ from raft.machines.session_table import SessionLimits
 from raft.machines.sessions import SessionMachine
 from raft.members.leader_loss import MemberDown
 from raft.members.state_comparison import PROMPT_LEVEL
-from raft.members.witness import WitnessMachine
 from raft.membership import Configuration
 from raft.messages import Message
 from raft.node import Node
@@ -290,30 +290,33 @@ class Host:
             self.machine.trouble = self._snapshot
         if world.application.sets_up and world.programs.has_setup(self.id):
             self.machine.use_setup()
-        wanted = world.setting.wanted_limits.get(self.id)
         side: Any = self.machine.side
-        make_store = None if side is None else lambda: side
-        limits = world.setting.limits
-        machine: Any = WitnessMachine() if self.is_witness else with_sessions(self.machine, limits, wanted, make_store)
         self.replay = None
-        self.sessions = machine if isinstance(machine, SessionMachine) else None
-        if isinstance(machine, SessionMachine):
-            if machine.side is not None:
-                machine.side.active_level = lambda: self.node.features.level
-            machine.state.every_entries = COMPARE_ENTRIES
-            machine.state.every_ms = world.setting.compare_ms
-            if machine.hooks is not None:
-                spare = partial(self._spare_replica, version, self.release)
-                try:
-                    self.replay = ReplayCheck(self.node, machine, machine, self._wall, self.notes, self.accepted, spare)
-                except SchemaDiffers as error:
-                    if not self._may_refuse(error):
-                        raise
-                    self.disk.crash(loses_power=False)
-                    self._replace_class(error)
-                    self.start()
-                    return
-                machine = self.replay
+        try:
+            stack = build_stack(
+                self.node,
+                None if self.is_witness else self.machine,
+                world.setting.limits,
+                wanted_limits=world.setting.wanted_limits.get(self.id),
+                new_store=lambda machine: side,
+                wall=self._wall,
+                notes=self.notes,
+                accepted=self.accepted,
+                make_spare=partial(self._spare_replica, version, self.release),
+            )
+        except SchemaDiffers as error:
+            if not self._may_refuse(error):
+                raise
+            self.disk.crash(loses_power=False)
+            self._replace_class(error)
+            self.start()
+            return
+        self.sessions = stack.sessions
+        self.replay = stack.replay
+        if stack.sessions is not None:
+            stack.sessions.state.every_entries = COMPARE_ENTRIES
+            stack.sessions.state.every_ms = world.setting.compare_ms
+        machine = stack.top
         self.timer = timer = SimTimer(world.scheduler, self._clock, self._on_timer)
         self._restorer = SimRestorer(world.scheduler, self._restore_duration_us, self.machine, self.tell)
         ports = (self.node, self._clock, timer, self, self.disk, machine, self)
@@ -626,7 +629,7 @@ class Host:
             self.disk.has_just_failed = False
         elif self.disk.has_failed:
             raise InvariantError("D2", f"{self.id} keeps running although its disk has failed")
-        if not self.may_upgrade and self.replay is not None and self.replay.sessions.hooks.schema.schema is not None:
+        if not self.may_upgrade and self.replay is not None and self.replay.typed.schema.schema is not None:
             self.may_upgrade = self.has_left_old_entries
         self._world.turn_ended(self)
         self.after_batch()

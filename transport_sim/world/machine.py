@@ -14,6 +14,7 @@ from typing import Any
 
 from actors.errors import SchemaDiffers
 from raft.machines import result_codec
+from raft.machines.capabilities import Capabilities
 from raft.machines.snapshot_reader import Reader
 from transport_sim.hash_seeds.replay import Journal, digest
 
@@ -104,17 +105,18 @@ class Machine:
         self._agreement = agreement
         self._journal = journal
         self._measure = (stopwatch or Stopwatch()).run
-        self._encode: Callable[[Any], bytes] = getattr(inner, "encode_result", result_codec.encode)
+        can = Capabilities(inner)
+        self._encode = can.encode_result
         self._moments = 0  # number of time updates, which may be part of the inner machine's state
-        self.comparable = getattr(inner, "comparable", False)
-        if callable(getattr(inner, "pass_time", None)):
+        self.comparable = can.is_comparable
+        if can.timed is not None:
             self.due_ms: Callable[[], int | None] = partial(self._measure, TIME, inner.due_ms)
             self.pass_time = self._pass_time
-        if callable(getattr(inner, "skip_numbers", None)):
+        if can.method("skip_numbers") is not None:
             self.skip_numbers: Callable[..., None] = inner.skip_numbers
-        if callable(getattr(inner, "watcher", None)):
+        if can.watcher is not None:
             self.watcher = self._watcher
-        if hasattr(inner, "__quorate_level__"):
+        if can.method("__quorate_level__") is not None:
             self.__quorate_level__ = self._use_level
 
     @property

@@ -32,6 +32,7 @@ from actors.tracing.context import TraceContext
 from raft.driver.requests import Backup, ChangeMembership, Propose, ProposeAll, ReadAll, TransferLeadership
 from raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed, TermNotCommitted
 from raft.machines import result_codec
+from raft.machines.capabilities import Capabilities
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.machines.side_store import is_store_query
@@ -254,7 +255,7 @@ class ClientPort:
         self.listen()
         self._actor = actor
         self._machine = machine
-        self.translator = Translator(getattr(machine, "encode_result", result_codec.encode))
+        self.translator = Translator(Capabilities(machine).encode_result)
         self._draining = False
         security, revocations = self._network.security, actor.revocations
         if security is not None and security.verifier is not None and revocations is not None:
@@ -543,7 +544,7 @@ class ClientPort:
         machine = self._machine
         if self._actor is None or self._draining:
             raise NodeStopped(self._member)
-        if machine is not None and not callable(getattr(machine, "snapshot", None)):
+        if machine is not None and Capabilities(machine).snapshots is None:
             raise TakesNoSnapshots(type(machine).__name__)
         if number in caller.pending:
             raise Refusal(MALFORMED, "another pending request has the same id")

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from actors.machine import declared_name, is_store
+from raft.machines.capabilities import Capabilities
 from raft.machines.protocols import StateMachine
 from raft.machines.session_table import SessionLimits
 from raft.status import Status
@@ -76,7 +77,7 @@ def greeting(
         "machine": None if machine is None else type(machine).__name__,
         "machine_name": declared_name(machine),
         "is_store": is_store(machine),
-        "is_typed": hasattr(machine, "__quorate__"),
+        "is_typed": Capabilities(machine).typed is not None,
         "window": limits.window,
         "timeout_ms": limits.timeout_ms,
         "frame_bytes": frame_bytes,

@@ -10,6 +10,7 @@ from pykka import ActorDeadError
 from actors.errors import NotWatchable
 from actors.supervision.node import NodeActor
 from raft.driver.blocking_queries import StopWaiting, WaitFor
+from raft.machines.capabilities import Capabilities
 from raft.machines.protocols import StateMachine
 from transport_zmq.errors import PortOverloaded
 from transport_zmq.pool import Pool
@@ -47,7 +48,7 @@ class Watches:
             NotWatchable: the state machine does not support waiting.
             PortOverloaded: there are too many watches.
         """
-        if machine is not None and not callable(getattr(machine, "watcher", None)):
+        if machine is not None and Capabilities(machine).watcher is None:
             raise NotWatchable(type(machine).__name__)
         limits = self._limits
         if caller.is_member:

@@ -16,7 +16,7 @@ from actors.runtime.loop import Loop, PendingResult, TimedOut
 from actors.runtime.native_threads import MAX_WAIT_S
 from quorate.client.links import DaemonRequest, EndpointAnswer, Links, Recipient
 from raft.errors import RaftError
-from raft.machines import result_codec
+from raft.machines.capabilities import Capabilities
 from raft.machines.kv import KeyValue
 from raft.machines.session_commands import STORE_LEVEL
 from raft.machines.session_table import SessionLimits
@@ -77,7 +77,7 @@ class RemoteLinks(Links, LeaderTracker):
         about = await self.about(deadline)
         if not isinstance(self._machine, AnyMachine | None) and not self._runs_own_machine(about):
             raise WrongMachine(str(about.machine), type(self._machine).__name__)
-        decode = getattr(self._machine, "decode_result", result_codec.decode)
+        decode = Capabilities(self._machine).decode_result
         return Recipient(decode, decode)
 
     async def find_store(self, requester: Requester, deadline: Deadline) -> Recipient:

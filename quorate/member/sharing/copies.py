@@ -57,12 +57,14 @@ def checksums(sessions: SessionMachine | None, index: int) -> Sequence[Any]:
     """Return the checksums of a typed machine's results as of this index, and the latest digest of the state."""
     if sessions is None:
         return ()
-    results = dict(sessions.hooks.checksums.results) if sessions.compares_checksums else {}
+    results = {}
+    if sessions.typed is not None and sessions.compares_checksums:
+        results = dict(sessions.typed.checksums.results)
     return index, results, sessions.state.index, sessions.state.value
 
 
 def _is_lacking(sessions: SessionMachine) -> bool:
-    return sessions.hooks is not None and sessions.hooks.schema.is_lacking
+    return sessions.typed is not None and sessions.typed.schema.is_lacking
 
 
 class Copy:
@@ -85,8 +87,8 @@ class Copy:
         self._level = FEATURE_LEVEL  # that of the entry which is being applied
         sessions.skipped = skipped
         sessions.follow_levels(lambda index: self._level)
-        if sessions.hooks is not None:
-            sessions.hooks.silence()  # the owner logs the commands that fail
+        if sessions.typed is not None:
+            sessions.typed.silence()  # the owner logs the commands that fail
         if isinstance(sessions, SnapshotSessionMachine):
             sessions.restore(chunks)
         if sessions.side is not None:

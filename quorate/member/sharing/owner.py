@@ -259,11 +259,10 @@ class Guest(Receiver):
         self._is_closed = False
         self._more = Alarm(FEED_PAUSE_S, self.flush, self._loop)
         sessions = self._node.session_machine
-        is_typed = sessions is not None and sessions.hooks is not None and self._node.has_replayed
+        typed = None if sessions is None else sessions.typed
+        schema = typed is not None and self._node.has_replayed and typed.saved_schema()
         pipe.open(self)
-        pipe.send(
-            ("welcome", VERSION, self._forwarding.member, is_typed and sessions and sessions.hooks.saved_schema())
-        )
+        pipe.send(("welcome", VERSION, self._forwarding.member, schema))
 
     def on_hello(self, edition: Sequence[Any], joined_ms: int) -> None:
         theirs = Edition(*edition)

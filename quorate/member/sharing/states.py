@@ -23,6 +23,7 @@ from actors.log import logger
 from actors.replay_check import SCHEMA
 from actors.storage.real_disk import DirectoryInUse
 from quorate.member.errors import in_use
+from raft.machines.capabilities import Capabilities
 from transport_zmq.errors import CannotListen
 
 from .owner import Owner
@@ -214,10 +215,10 @@ class Attached(State):
 
     def _check_schema(self) -> None:
         process = self.process
-        hooks = getattr(process.machine, "__quorate__", None)
+        typed = Capabilities(process.machine).typed
         schema = process.attachment.schema
-        if hooks is not None and schema and SCHEMA not in process.settings.accept_changes:
-            hooks.check_schema(schema)
+        if typed is not None and schema and SCHEMA not in process.settings.accept_changes:
+            typed.check_schema(schema)
 
     def _stay(self, theirs: Edition) -> None:
         process = self.process

@@ -1,0 +1,115 @@
+"""Builds the layers between a node and a user's state machine, for members, the simulator and offline backups.
+
+An entry passes through them from the top:
+
+    ReplayCheck      for a typed machine: compares a replay with the results that it had the first time
+    monitors         on a member: traces, and `MachineGuard`, which explains errors and slow calls
+    SessionMachine   applies each command once, and keeps the store beside the machine
+    monitors         on a member: the time of each kind of command
+    the machine
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from actors.machine import store_beside, with_sessions
+from actors.replay_check import Notes, ReplayCheck
+from raft.machines.kv import KeyValue
+from raft.members.witness import WitnessMachine
+
+if TYPE_CHECKING:
+    from actors.machine_guard import MachineGuard
+    from actors.ports import Wall
+    from raft.machines.protocols import EntryMachine, StateMachine
+    from raft.machines.session_table import SessionLimits
+    from raft.machines.sessions import SessionMachine
+    from raft.node import Node
+
+
+@dataclass(frozen=True)
+class Monitors:
+    """The layers that watch a member in real time. They change no result, and need gevent.
+
+    Attributes:
+        guard: wraps the sessions, given the node's id and the user's machine too.
+        measure: wraps the user's machine, to time its commands.
+        trace: wraps the guard, to trace the entries.
+    """
+
+    guard: Callable[[str, StateMachine, SessionMachine], MachineGuard]
+    measure: Callable[[StateMachine], StateMachine] | None = None
+    trace: Callable[[EntryMachine], EntryMachine] | None = None
+
+
+@dataclass(frozen=True)
+class MachineStack:
+    """The layers around one state machine. A witness has only `top`.
+
+    Attributes:
+        top: the layer that the node's actor applies entries to.
+        store: the key-value store: the machine itself, or the one beside it. None if the machine wraps a store.
+    """
+
+    top: EntryMachine
+    sessions: SessionMachine | None = None
+    store: KeyValue | None = None
+    guard: MachineGuard | None = None
+    replay: ReplayCheck | None = None
+
+
+def build_stack(
+    node: Node,
+    machine: StateMachine | None,
+    limits: SessionLimits,
+    *,
+    wanted_limits: SessionLimits | None = None,
+    new_store: Callable[[StateMachine], KeyValue | None] = store_beside,
+    skipped: dict[int, int] | None = None,
+    monitors: Monitors | None = None,
+    wall: Wall | None = None,
+    notes: Notes | None = None,
+    accepted: Collection[str] = (),
+    make_spare: Callable[[], SessionMachine] | None = None,
+) -> MachineStack:
+    """Wrap a fresh state machine for a node; `machine` is None for a witness.
+
+    Args:
+        limits, wanted_limits: see `with_sessions`.
+        new_store: returns the key-value store to keep beside the machine, if any.
+        skipped: the term of each entry that an operator has skipped, by index.
+        monitors: None where real time means nothing, as in the simulator.
+        wall, notes, accepted, make_spare: for a typed machine; see `ReplayCheck`.
+
+    Raises:
+        SchemaDiffers: the class of a typed machine does not fit the schema in the notes.
+    """
+    if machine is None:
+        return MachineStack(WitnessMachine())
+
+    beside = new_store(machine)  # before a wrapper hides the machine's class
+    make_store = None if beside is None else lambda: beside
+    measured = machine
+    if monitors is not None and monitors.measure is not None:
+        measured = monitors.measure(machine)
+    sessions = with_sessions(measured, limits, wanted_limits, make_store)
+    sessions.skipped = {} if skipped is None else skipped
+
+    store = machine if isinstance(machine, KeyValue) else None
+    if sessions.side is not None:
+        sessions.side.active_level = lambda: node.features.level
+        store = sessions.side.store
+
+    top: EntryMachine = sessions
+    guard = None
+    if monitors is not None:
+        guard = monitors.guard(node.id, machine, sessions)
+        top = guard if monitors.trace is None else monitors.trace(guard)
+
+    replay = None
+    if sessions.typed is not None:
+        replay = ReplayCheck(node, top, sessions, wall, notes, accepted, make_spare)
+        top = replay
+    return MachineStack(top, sessions, store, guard, replay)
