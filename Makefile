@@ -3,10 +3,10 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
-SOURCES := raft micro actors transport_zmq transport_sim quorate bench docs examples tests
+SOURCES := aliases raft micro actors transport_zmq transport_sim quorate bench docs examples tests
 
 .DEFAULT_GOAL := help
-.PHONY: help demo boards test test-system test-long test-extended versions record nightly bench-memory lint types architecture docs clean
+.PHONY: help demo boards test test-system test-long test-extended versions record nightly bench-memory lint types architecture docs clean build/installed
 
 help: ## Show what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -80,19 +80,27 @@ lint: $(VENV)/.dev ## Check style
 	@find $(SOURCES) -name '*.py' -exec awk \
 		'FNR == 801 { print "warning: " FILENAME " has more than 800 lines; does it still have one job?" }' {} +
 
-types: $(VENV)/.dev ## Check types
-	$(BIN)/mypy
-	$(BIN)/mypy ops/terraform/modules/cluster/machine/files/*.py
+# Tools that only read files cannot know that `quorate.raft` is in raft/, so they get the layout of an installation.
+build/installed: $(VENV)/.docs
+	@PYTHONDONTWRITEBYTECODE= $(BIN)/python setup.py --quiet build_py --build-lib $@
+	@rm -rf $@/bench && cp -Rp bench $@
+	@cp -R $@/raft-stubs $@/raft # for the imports of micro/: mypy reads stub-only packages only from site-packages
 
-architecture: $(VENV)/.dev ## Check which package imports which
-	$(BIN)/lint-imports --no-logo
+MYPY := cd build/installed && ../../$(BIN)/mypy --config-file ../../pyproject.toml --cache-dir ../../.mypy_cache
 
-docs: $(VENV)/.docs ## Build the manual and the API reference into build/site
+types: $(VENV)/.dev build/installed ## Check types
+	$(MYPY)
+	$(MYPY) ../../ops/terraform/modules/cluster/machine/files/*.py
+
+architecture: $(VENV)/.dev build/installed ## Check which package imports which
+	cd build/installed && ../../$(BIN)/lint-imports --no-logo --no-cache ../../pyproject.toml
+
+docs: $(VENV)/.docs build/installed ## Build the manual and the API reference into build/site
 	$(BIN)/mkdocs build --strict
 
 clean: ## Remove everything that was built or downloaded
 	rm -rf $(VENV) .python .micropython .prometheus .statsd .kubernetes .helm .containers .terraform-tests .machines build dist *.egg-info
-	rm -rf .firmware .gateway .patroni .pytest_cache .ruff_cache .mypy_cache .import_linter_cache .hypothesis
+	rm -rf .firmware .gateway .patroni .pytest_cache .ruff_cache .mypy_cache .hypothesis
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(VENV)/.run: INSTALLED := .run
@@ -104,7 +112,7 @@ $(VENV)/.dev: EXTRAS := [dev]
 $(VENV)/.dev: INSTALLED := .run .test .docs .dev
 
 # An editable install knows the packages of the moment, so a new package asks for a new install too.
-$(VENV)/.run $(VENV)/.test $(VENV)/.docs $(VENV)/.dev: setup.cfg pyproject.toml $(wildcard */__init__.py) | $(BIN)/python
+$(VENV)/.run $(VENV)/.test $(VENV)/.docs $(VENV)/.dev: setup.cfg setup.py pyproject.toml $(wildcard */__init__.py) | $(BIN)/python
 	@echo 'Installing quorate$(EXTRAS) into $(VENV)'
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.$(EXTRAS)'
 	@touch $(addprefix $(VENV)/,$(INSTALLED))

@@ -55,8 +55,8 @@ plugins:
   - mkdocstrings:
       handlers:
         python:
+          paths: [build/installed] # see the Makefile
           options:
-            preload_modules: [raft, actors, transport_sim, transport_zmq]
             docstring_options: {warnings: false} # the core imports nothing, so some of its arguments have no type
             docstring_section_style: list
             filters: ["!^_", "!^(check_thread|in_background|run_here)$"] # plumbing for the recipes

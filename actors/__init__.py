@@ -3,12 +3,9 @@
 Start reading at `supervision/node.py`, which assembles one member.
 """
 
-from quorate.compat import forward_exports
+DISTRIBUTION = "quorate-raft"  # distinguishes this package from a program's own `actors`
 
-DISTRIBUTION = "quorate-raft"  # distinguishes this package from others with the same import name
+if __name__ == "actors":  # imported from a checkout by its old name
+    from quorate.compat import replace_module
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from quorate import *  # noqa: F403
-else:
-    __getattr__ = forward_exports(__name__)
+    replace_module(__name__)

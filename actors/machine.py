@@ -40,7 +40,7 @@ def import_machine(name: str) -> Callable[[], Any]:
     """
     module_name, _, class_name = name.partition(":")
     if not (module_name and class_name):
-        raise InvalidConfig("machine", name, "MODULE:NAME, as in actors:KeyValue or my_module:MyMachine")
+        raise InvalidConfig("machine", name, "MODULE:NAME, as in quorate:KeyValue or my_module:MyMachine")
     folder = str(Path.cwd())
     if folder not in sys.path:
         sys.path.append(folder)  # appended last, so that a local file cannot shadow an installed module

@@ -15,10 +15,10 @@ from pathlib import Path
 import click
 import gevent
 
+from quorate import RaftError
 from quorate.cli.options import PathType
 from quorate.client.client import Client
 from quorate.daemon.local_daemons import DaemonProcess, signals_as_exceptions, three
-from raft.errors import RaftError
 
 from .peers.system import VALUE_BYTES, home
 from .probe import peak_rss_bytes

@@ -84,8 +84,8 @@ class Flash:
         """
         from .recovery import recover
 
-        del sys.modules["micro.recovery"]
-        sys.modules["micro"].recovery = None  # type: ignore[attr-defined]  # the last reference to the module
+        if sys.modules.pop("micro.recovery", None):  # on CPython it has another name, and may stay
+            sys.modules["micro"].recovery = None  # type: ignore[attr-defined]  # the last reference to the module
         stored = self._wal
         self._snapshots = recover(self.files, stored, self._reserve)
         self._report_space(self._ring.used_bytes)

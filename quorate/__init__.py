@@ -18,8 +18,12 @@ Names are imported on first use, so `import quorate` is fast.
 
 from importlib import import_module as _import_module
 
-from . import compat as _compat  # noqa: F401  # installs the old import paths
+from . import compat as _compat
 from . import errors
+from . import layout as _layout
+
+_layout.install()
+_compat.install()
 
 DISTRIBUTION = "quorate-raft"  # distinguishes this package from others with the same name
 
@@ -93,9 +97,6 @@ def __getattr__(name: str) -> object:
         return _import_module(f"quorate.{name}")
     if name not in _MODULE_OF:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    for package in map(_import_module, ("raft", "actors")):  # a user's own modules may shadow these names
-        if getattr(package, "DISTRIBUTION", None) != DISTRIBUTION:
-            raise ImportError(f"{package.__file__} hides the package {package.__name__!r} of Quorate: rename it")
     value = globals()[name] = getattr(_import_module(_MODULE_OF[name]), name)
     return value
 

@@ -1,266 +1,181 @@
 """Old import paths, so that programs written for an earlier release keep working. Quorate does not use them.
 
-A module that `import` cannot find is looked up in `MOVED` and replaced by an empty module that forwards to the new
-one. Importing `quorate`, `actors`, `storage` or a transport installs that lookup; `raft` cannot, as it imports nothing.
+Up to 0.3.0, `raft`, `actors` and the other `SHORT_NAMES` were top-level packages. Each is now a small file from
+`aliases/`, which calls `replace_module`. From then on a finder serves their modules, and those in `old_names.MOVED`.
+
+A module that only gained the prefix `quorate.` is the same object under both names, so patching either patches both.
+Any other old name, and any package, is an empty module that forwards attribute lookups. A forwarding package has no
+folder, so no other finder can load one of our files a second time through it.
 """
 
+import os
 import sys
 from importlib import import_module
-from importlib.machinery import ModuleSpec
+from importlib.machinery import ModuleSpec, PathFinder
+
+from . import layout
+from .old_names import EXPORTED, MOVED, RENAMED, moved_modules
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from types import ModuleType
+    from collections.abc import Callable, Sequence
+    from types import CodeType, ModuleType
 
-MOVED = {
-    ("", "raft"): "storage",
-    ("actors", "actors.client"): "session_client stale_read waiter=blocking_query",
-    ("actors", "actors.runtime"): "interrupts=sigint loop references threads=affinity timers",
-    ("actors", "actors.supervision"): "handing_over=supervisor leadership node restorer supervisor",
-    ("actors", "quorate"): "recipes",
-    ("actors", "quorate.cli"): "commands",
-    ("actors", "quorate.cli.demo"): "demo=in_process",
-    ("actors", "quorate.client"): (
-        "kv_access=store.calls kv_calls=store.calls leases=store.leases ranges=store.types "
-        "transactions=store.transactions watches=store.watches"
-    ),
-    (
-        "actors",
-        "quorate.cluster",
-    ): "cluster=local_cluster fault_calls=local_cluster local_nodes local_transport member_calls=local_cluster",
-    ("actors", "raft.machines"): (
-        "chunks=snapshot_reader kv kv_commands kv_contents=kv_snapshot kv_history kv_leases kv_order=kv_ranges "
-        "kv_transactions results=result_codec session_commands session_table sessions"
-    ),
-    ("actors.client", "quorate.client"): (
-        "async_kv=store.calls async_kv_calls=store.calls awaited=store.calls kv_access=store.calls "
-        "kv_calls=store.calls leases=store.leases ranges=store.types transactions=store.transactions "
-        "watches=store.watches"
-    ),
-    ("actors.cluster", "actors.supervision"): "leadership node restorer supervisor",
-    ("actors.cluster", "quorate.cli.demo"): "demo=in_process",
-    ("actors.cluster", "quorate.cluster"): "background_cluster=local_cluster local_cluster local_nodes local_transport",
-    ("actors.commands", "quorate.cli"): "number_range=options output path_type=options",
-    (
-        "actors.commands",
-        "quorate.cli.commands",
-    ): "backup common=offline founding=offline opened=offline recover restore snapshot wal",
-    ("actors.recipes", "quorate.client"): "keeper=store.lease_keepalive lease_keepalive=store.lease_keepalive",
-    ("actors.recipes", "quorate.recipes"): (
-        "barrier clients counter election errors front_waiter=wait_queue holders line=wait_queue lock prefix_cache "
-        "turn=holders view=prefix_cache wait_queue=holders"
-    ),
-    ("actors.runtime", "actors.runtime"): "home=affinity",
-    ("actors.storage", "actors.storage"): (
-        "content=transfers entries=address_file findings=directory founding=bootstrap numbers=new_cluster "
-        "pace=directory places=factories reading=real_disk upkeep=batches"
-    ),
-    ("quorate", "quorate.cli"): "command_line=main standard_error",
-    ("quorate.client", "quorate.client"): (
-        "client_core=core cluster_connections=connections.cluster kv_calls=store.calls "
-        "kv_types=store.types transactions=store.transactions watches=store.watches"  # pickles of results name these
-    ),
-    ("quorate.cluster", "quorate.cluster"): "local_core=local_links",
-    ("quorate.member", "quorate.daemon.membership"): "joining",
-    ("raft", "raft"): (
-        "election_messages=messages log_messages=messages losses=leader message=messages news=commit_notice "
-        "room=disk_space round_messages=messages succession=leadership_transfer transfer=leadership_transfer "
-        "rare_errors=errors upgrade=features"
-    ),
-    ("raft", "raft.driver"): (
-        "actor blocking_queries due=log_timer log_timer machine_reads ports requests restoring "
-        "routine=deferred_responses saving=snapshot_schedule waiting=blocking_queries"
-    ),
-    (
-        "raft",
-        "raft.events",
-    ): "debug_events=observer event=observer info_events=observer null_tracer tracer watch=tracer",
-    ("raft", "raft.members"): (
-        "eligibility founder=bootstrap identity lost=leader_loss machine_versions recovery removal "
-        "restraint=eligibility state_comparison witness"
-    ),
-    ("storage", "raft.storage"): (
-        "ballot closing codec disk errors files fingerprint identity log recovery renewal scan segment snapshots store "
-        "walk"
-    ),
-    ("transport_sim", "quorate.cli"): "commands=sim",
-    ("transport_sim", "transport_sim"): "forks=workers heirs=neighbour trial=user_test",
-    ("transport_sim", "transport_sim.checks"): (
-        "ages audit chains=committed committed conditions=liveness cost durability health invariants levels liveness "
-        "mandates=membership_requests parts quorums session_model situations spotter=coverage standing=removals "
-        "transfers"
-    ),
-    ("transport_sim", "transport_sim.faults"): (
-        "aim=targeted_faults climate=fault_profile injector lasting lull=idle_period operator partitions replacement "
-        "rolling usurper=lease_attack"
-    ),
-    ("transport_sim", "transport_sim.soaking"): "journal runner soak",
-    ("transport_sim", "transport_sim.workloads"): "caller=real_client links processes requests",
-    ("transport_sim", "transport_sim.world"): (
-        "accidents=byte_disk agreement alarms=stored_disk application byte_disk chance=rng clock=runtime delays disk "
-        "disk_worker faulty_disk host ledger=rng loop machine network outcomes=trials past=initial_state places "
-        "programs restorer roll=membership runtime scheduler shadow=checker_state space=disk stored_disk "
-        "stored_space=stored_disk traffic"
-    ),
-    ("transport_sim.commands", "quorate.cli.sim"): (
-        "check convert explain explore numbers=options refusal=options replay run shrink soak storage=options "
-        "summary=run"
-    ),
-    ("transport_sim.explore", "transport_sim.explore"): (
-        "crew=walk lanes=space pasts=space together=world worker_pool=walk"
-    ),
-    ("transport_sim.hash_seeds", "transport_sim.hash_seeds"): "succession=comparison",
-    ("transport_sim.histories", "transport_sim.histories"): "prospects=pruning",
-    ("transport_sim.traces", "transport_sim.replay"): "replaying shrinking",
-    ("transport_sim.workloads", "transport_sim.workloads"): (
-        "asker=pipelining caller=real_client product_client=pipelining proposer=hostile_client reader=hostile_client "
-        "session_client=hostile_client"
-    ),
-    ("transport_sim.world", "transport_sim.world"): "roll=membership",
-    ("transport_zmq", "quorate"): "daemon",
-    ("transport_zmq", "quorate.cli"): "bench commands demo",
-    ("transport_zmq", "quorate.client"): (
-        "admin_calls=admin async_admin_calls=admin async_client async_kv=store.calls async_kv_calls=store.calls "
-        "asyncio_loop=dispatch.asyncio_loop client client_calls=core link=connections.node links=connections.cluster "
-        "pipeline"
-    ),
-    ("transport_zmq", "quorate.daemon"): "local_daemons maelstrom",
-    ("transport_zmq", "transport_zmq.peers"): "peer",
-    ("transport_zmq", "transport_zmq.security"): "allow_list allow_list_file keys",
-    (
-        "transport_zmq",
-        "transport_zmq.server",
-    ): "caller=client_session client_port client_room=admission report=node_info translation watches",
-    ("transport_zmq", "transport_zmq.sockets"): (
-        "address alarm allocated client_connection client_listener connection inbound lane=channel listener monitor "
-        "network watcher"
-    ),
-    ("transport_zmq", "transport_zmq.wire"): "client_answers client_codec codec frame framing limits versions",
-    ("transport_zmq.bench", "quorate.cli.bench"): "histogram load run",
-    ("transport_zmq.client", "quorate.client"): (
-        "admin_calls=admin async_admin_calls=admin async_client async_kv=store.calls async_kv_calls=store.calls "
-        "asyncio_loop=dispatch.asyncio_loop background_client=async_client backup=connections.backup client "
-        "client_core=core cluster_connections=connections.cluster moving_waiter=dispatch "
-        "node_connection=connections.node pipeline sides=dispatch thread_sides=dispatch.threads"
-    ),
-    ("transport_zmq.commands", "quorate.cli"): "tables=console",
-    ("transport_zmq.commands", "quorate.cli.commands"): (
-        "asking backup bench boards cas config debug delete get keys member put serve settings_options status transfer "
-        "watch"
-    ),
-    ("transport_zmq.daemon", "quorate.daemon"): (
-        "advice client_addresses crash_file disk_watch errors event_history host_names http http_connections "
-        "local_daemons logs machines member member_addresses metrics options page process server_sent_events service "
-        "settings settings_file signals state streams=server_sent_events systemd ticker=event_history "
-        "whereabouts=member_addresses"
-    ),
-    ("transport_zmq.demo", "quorate.cli.demo"): "board_process boards micropython=board_process play report",
-    ("transport_zmq.maelstrom", "quorate.daemon.maelstrom"): (
-        "desk=request_handler envelope lin_kv=request_handler lines=service member request_handler service "
-        "settings=service transport=member"
-    ),
-}
-"""The modules that moved from one package to another: `name`, or `old=new` if the name changed too."""
+DISTRIBUTION = "quorate-raft"
+SHORT_NAMES = (*layout.PACKAGES, "storage")
 
-RENAMED = {
-    "actors.cluster.local_cluster:SETTLE_S": "quorate.cluster.local_links:FLUSH_S",
-    "quorate.client.client_core:AnyMachine": "quorate.client.connections.remote:AnyMachine",
-    "quorate.client.client_core:ClientCore": "quorate.client.core:Core",
-    "quorate.client.client_core:EndpointAnswer": "quorate.client.links:EndpointAnswer",
-    "quorate.client.client_core:LinkedCore": "quorate.client.core:Core",
-    "quorate.client.client_core:TARGET_S": "quorate.client.connections.remote:TARGET_S",
-    "quorate.cluster.local_core:LocalCore": "quorate.cluster.local_links:LocalLinks",
-    "raft.actor:RoomLeft": "raft.driver.actor:SpaceLeft",
-    "transport_zmq.client.cluster_connections:MOST_PROBE_S": "quorate.client.connections.cluster:MAX_PROBE_S",
-    "transport_zmq.client.cluster_connections:SETTLE_S": "quorate.client.connections.cluster:CONNECT_GRACE_S",
-}
-"""The names that a moved module had, and its successor lacks."""
-
-EXPORTED = {
-    "actors": (
-        "AlreadyRunning BackupFile Batch Change ChangeRefused ClientTracing ClusterClosed CommandRefused Compacted "
-        "Config DamagedBackup DirectoryInTheWay EntryTooLarge Event FileIsThere GeventActor GeventFuture InvalidChange "
-        "InvalidCommand InvalidConfig InvalidGroups Item KeyValue LEARNER LastVoter Lease LeaseExpired LocalCluster "
-        "MachineNeeded MemberStatus Metrics NoMoreNodes NoSpace NodeStopped NotCaughtUp NotImportable NotKeyValue "
-        "NotLeader NotReadable NotRunning NotWatchable NothingToBackUp OutOfBounds Outcome OutcomeUnknown Overloaded "
-        "Page ProposalRefused REMOVED RaftError ResultNotKept SessionExpired SessionLimits StaleRead StateMachine "
-        "TakesNoSnapshots TooManyLeases Transaction TransferFailed TransferRefused Unavailable UnknownNode "
-        "UnsupportedResult VOTER Watch WitnessMajority WrongThread backup_directory import_snapshot recover restore"
-    ),
-    "transport_sim": "Result SimClient Simulation SimulationFailed Violation shrink",
-    "transport_zmq": (
-        "ADMIN Address AllowList AnotherCluster AsyncClient BackupCutOff CLIENT CannotListen Client ClientClosed "
-        "ClientLimits ClientPort EndpointStatus Grant InsecureBind InvalidAddress InvalidAllowList KeyFileError "
-        "KeyFileExposed KeyPair Limits Network NotAdmitted NotAnswerable NotConnected NotUnderstood PEER PeerTransport "
-        "Pipeline PortOverloaded REASONS Refusal RoutingObserver Security Statistics TransportError Unauthorized "
-        "WrongLoop WrongMachine"
-    ),
-}
-"""The names of `quorate` that these packages export too."""
+_OLD_PACKAGES = frozenset(package for package, _ in MOVED if package)
 
 
-def moved_modules() -> dict[str, str]:
-    """Return a mapping from the old name of each moved module to its current name."""
-    return {
-        f"{old_package}.{name.partition('=')[0]}".lstrip("."): f"{new_package}.{name.rpartition('=')[2]}"
-        for (old_package, new_package), names in MOVED.items()
-        for name in names.split()
-    }
+def install() -> None:
+    """Let `import` find the old paths."""
+    # First, because in a checkout the short names are also real folders.
+    sys.meta_path.insert(0, _Finder())
+
+
+def replace_module(name: str) -> None:
+    """Replace the module that is being imported by a short name with the program's own, or else with our alias."""
+    from importlib.util import module_from_spec
+
+    spec = _top_level_spec(name)
+    module = module_from_spec(spec)
+    sys.modules[name] = module
+    if spec.loader is not None:
+        spec.loader.exec_module(module)
 
 
 def forward_module(old: str) -> "Callable[[str], object]":
-    """Return the `__getattr__` of a module that moved."""
-    module = import_module(moved_modules()[old])
-
-    def find(name: str) -> object:
-        if renamed := RENAMED.get(f"{old}:{name}"):
-            home, _, new = renamed.partition(":")
-            return getattr(import_module(home), new)
-        if name == "__all__" and not hasattr(module, name):
-            return [name for name in vars(module) if not name.startswith("_")]
-        if (name.startswith("__") and name != "__all__") or not hasattr(module, name):
-            raise AttributeError(f"module {old!r} has no attribute {name!r}")
-        return getattr(module, name)
-
-    return find
+    """Return the `__getattr__` of an old module or package."""
+    return _Forwarder(old, import_module(_home_of(old))).find
 
 
-def forward_exports(package: str) -> "Callable[[str], object]":
-    """Return the `__getattr__` of a package in `EXPORTED`."""
-    names = EXPORTED[package].split()
+forward_exports = forward_module  # its name for packages, up to 0.3.0
 
-    def find(name: str) -> object:
-        if name == "__all__":
-            return ["DISTRIBUTION", *names]
-        if name in names:
-            return getattr(import_module("quorate"), name)
-        from importlib.util import find_spec
 
-        if name.startswith("_") or find_spec(f"{package}.{name}") is None:
-            raise AttributeError(f"module {package!r} has no attribute {name!r}")
-        return import_module(f"{package}.{name}")
-
-    return find
+def _home_of(old: str) -> str:
+    return moved_modules().get(old, f"quorate.{old}")
 
 
 class _Finder:
-    """The last finder on `sys.meta_path`, and the loader for the modules that it finds."""
+    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        if name in SHORT_NAMES:
+            return _top_level_spec(name)
+        top = name.partition(".")[0]
+        if top == "quorate":
+            return _moved_spec(name)
+        if top in SHORT_NAMES and getattr(sys.modules.get(top), "DISTRIBUTION", None) == DISTRIBUTION:
+            return _moved_spec(name) or _prefixed_spec(name)
+        return None
 
-    _PACKAGES = frozenset(package for package, _ in MOVED if package)
 
-    def find_spec(self, name: str, path: object = None, target: object = None) -> "ModuleSpec | None":
-        if name.rpartition(".")[0] not in self._PACKAGES or name not in moved_modules():
-            return None
-        if name.startswith("storage.") and path:  # a program's own package, since ours has no folder
-            return None
-        return ModuleSpec(name, self, is_package=name in self._PACKAGES)  # type: ignore[arg-type]  # duck-typed loader
+def _top_level_spec(name: str) -> ModuleSpec:
+    own = _programs_own(name)
+    if own is not None:
+        return own
+    return _forwarding_spec(name, is_package=True)
+
+
+def _moved_spec(name: str) -> ModuleSpec | None:
+    if name.rpartition(".")[0] not in _OLD_PACKAGES or name not in moved_modules():
+        return None
+    return _forwarding_spec(name, is_package=name in _OLD_PACKAGES)
+
+
+def _prefixed_spec(name: str) -> ModuleSpec | None:
+    """Return the spec of a module that has only gained the prefix `quorate.`; None if there is no such module."""
+    *folders, leaf = name.split(".")
+    found = PathFinder.find_spec(leaf, [os.path.join(layout.HOME, *folders)])
+    if found is None or found.origin is None:
+        return None
+    if found.submodule_search_locations is not None:
+        return _forwarding_spec(name, is_package=True)
+    return ModuleSpec(name, _SameModuleLoader(found.origin), origin=found.origin)  # type: ignore[arg-type]
+
+
+def _forwarding_spec(name: str, is_package: bool) -> ModuleSpec:
+    return ModuleSpec(name, _ForwardingLoader(), is_package=is_package)  # type: ignore[arg-type]
+
+
+def _programs_own(name: str) -> ModuleSpec | None:
+    """Return what `import` would find for a short name without Quorate, unless that is a folder without code."""
+    elsewhere = [entry for entry in sys.path if not _is_ours(PathFinder.find_spec(name, [entry]))]
+    for finder in sys.meta_path:
+        if isinstance(finder, _Finder) or not hasattr(finder, "find_spec"):  # that of an old `six` has none
+            continue
+        spec = finder.find_spec(name, elsewhere if finder is PathFinder else None)
+        if spec is None or _is_ours(spec):
+            continue
+        if spec.origin is not None or _has_code(spec.submodule_search_locations or ()):
+            return spec
+    return None
+
+
+def _is_ours(spec: ModuleSpec | None) -> bool:
+    """Whether this is an alias or a checkout's folder, of this installation or of another one."""
+    if spec is None or spec.origin is None or not os.path.isfile(spec.origin):
+        return False
+    with open(spec.origin, "rb") as file:
+        return f'\nDISTRIBUTION = "{DISTRIBUTION}"'.encode() in file.read()
+
+
+def _has_code(folders: "Sequence[str]") -> bool:
+    return any(name.endswith(".py") for folder in folders for *_, names in os.walk(folder) for name in names)
+
+
+class _SameModuleLoader:
+    def __init__(self, file: str) -> None:
+        self._file = file
 
     def create_module(self, spec: ModuleSpec) -> None:
         return None
 
     def exec_module(self, module: "ModuleType") -> None:
+        sys.modules[module.__name__] = import_module(f"quorate.{module.__name__}")
+
+    def get_code(self, name: str) -> "CodeType":
+        """Return the module's code, for `python -m`."""
+        with open(self._file, "rb") as file:
+            return compile(file.read(), self._file, "exec")
+
+
+class _ForwardingLoader:
+    def create_module(self, spec: ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: "ModuleType") -> None:
+        home = import_module(_home_of(module.__name__))
+        module.__doc__ = home.__doc__
+        module.__file__ = home.__file__
         vars(module)["__getattr__"] = forward_module(module.__name__)
 
 
-sys.meta_path.append(_Finder())
+class _Forwarder:
+    """Looks up the attributes of an old module."""
+
+    def __init__(self, old: str, home: "ModuleType") -> None:
+        self._old = old
+        self._home = home
+        self._exported = EXPORTED.get(old, "").split()
+
+    def find(self, name: str) -> object:
+        if name == "__all__":
+            return self._public_names()
+        if name in self._exported:
+            return getattr(import_module("quorate"), name)
+        renamed = RENAMED.get(f"{self._old}:{name}")
+        if renamed is not None:
+            home, _, new = renamed.partition(":")
+            return getattr(import_module(home), new)
+        if not name.startswith("__") and hasattr(self._home, name):
+            return getattr(self._home, name)
+        # The exporting packages used to import their modules, so programs reach those as attributes.
+        module = f"{self._old}.{name}"
+        if self._exported and not name.startswith("_") and (_moved_spec(module) or _prefixed_spec(module)):
+            return import_module(module)
+        raise AttributeError(f"module {self._old!r} has no attribute {name!r}")
+
+    def _public_names(self) -> list[str]:
+        if self._exported:
+            return ["DISTRIBUTION", *self._exported]
+        defined = [name for name in vars(self._home) if not name.startswith("_")]
+        return list(getattr(self._home, "__all__", defined))

@@ -24,7 +24,7 @@ class QuorateError(PortableError):
         """Make tracebacks show our errors under their public import path."""
         super().__init_subclass__(**options)
         package = cls.__module__.split(".")[0]
-        if package in ("raft", "actors", "transport_sim", "transport_zmq", "quorate") and cls.__name__[0] != "_":
+        if package in ("quorate", __name__.split(".")[0]) and cls.__name__[0] != "_":
             cls.__module__ = "quorate"
 
     @classmethod

@@ -3,12 +3,9 @@
 Start reading at `simulation.py`. docs/simulate.md explains how to test your own state machine and clients.
 """
 
-from quorate.compat import forward_exports
+DISTRIBUTION = "quorate-raft"  # distinguishes this package from a program's own `transport_sim`
 
-DISTRIBUTION = "quorate-raft"  # identifies this package among others of the same name
+if __name__ == "transport_sim":  # imported from a checkout by its old name
+    from quorate.compat import replace_module
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from quorate import *  # noqa: F403
-else:
-    __getattr__ = forward_exports(__name__)
+    replace_module(__name__)

@@ -160,7 +160,7 @@ def simulation(request: pytest.FixtureRequest) -> Callable[..., list[Result]]:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
     """Bypass the log's queue in a test that uses `caplog`, so that it sees each record at once."""
-    log = sys.modules.get("actors.log")
+    log = sys.modules.get("quorate.actors.log")
     with pytest.MonkeyPatch.context() as patch:
         if "caplog" in getattr(item, "fixturenames", ()) and hasattr(log, "is_direct"):
             patch.setattr(log, "is_direct", True)

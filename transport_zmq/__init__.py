@@ -3,12 +3,9 @@
 Start reading at `peers/transport.py` or `server/client_port.py`; `wire/` defines the bytes.
 """
 
-from quorate.compat import forward_exports
+DISTRIBUTION = "quorate-raft"  # distinguishes this package from a program's own `transport_zmq`
 
-DISTRIBUTION = "quorate-raft"  # tells this package apart from others with the same import name
+if __name__ == "transport_zmq":  # imported from a checkout by its old name
+    from quorate.compat import replace_module
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from quorate import *  # noqa: F403
-else:
-    __getattr__ = forward_exports(__name__)
+    replace_module(__name__)

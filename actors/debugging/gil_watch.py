@@ -23,7 +23,7 @@ BUSY_REPORT_INTERVAL_S = 3600.0
 MAX_THREADS = 3  # stacks per report
 
 # A thread whose innermost frame is in one of these packages is waiting, or is one of ours.
-_IDLE = frozenset(("threading", "selectors", "queue", "concurrent", "gevent", "actors"))
+_IDLE = ("threading.", "selectors.", "queue.", "concurrent.", "gevent.", "quorate.actors.")
 
 
 class GilWatch:
@@ -71,6 +71,6 @@ class GilWatch:
         stacks = [
             stack_of(frame)
             for thread, frame in sys._current_frames().items()
-            if thread != self._member_thread and str(frame.f_globals.get("__name__")).partition(".")[0] not in _IDLE
+            if thread != self._member_thread and not f"{frame.f_globals.get('__name__')}.".startswith(_IDLE)
         ]
         return "; ".join(stacks[:MAX_THREADS]) or "none any more"

@@ -6,8 +6,7 @@ import sys
 from types import CodeType, FrameType, TracebackType
 
 MAX_CALLS = 25
-_OWN = ("raft", "actors", "micro", "quorate", "transport_sim", "transport_zmq")
-_OF_LIBRARIES = {*_OWN, "gevent", "greenlet", "pykka", *sys.stdlib_module_names}
+_OF_LIBRARIES = {"quorate", "gevent", "greenlet", "pykka", *sys.stdlib_module_names}
 
 
 def stack_of(frame: FrameType | None) -> str:

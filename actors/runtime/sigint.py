@@ -86,7 +86,7 @@ def _close_unstarted_coroutine(frame: FrameType | None) -> None:
     Python handles signals on entering a function, before any `try` in it. The traceback would then keep the coroutine
     alive until the program has caught the interrupt, and Python would blame the program for never awaiting it.
     """
-    if frame is not None and frame.f_globals.get("__name__", "").startswith(("actors.", "quorate.", "transport_zmq.")):
+    if frame is not None and frame.f_globals.get("__name__", "").startswith("quorate."):
         coroutine = frame.f_locals.get("coroutine")
         if isinstance(coroutine, CoroutineType) and getcoroutinestate(coroutine) == CORO_CREATED:
             coroutine.close()

@@ -40,7 +40,7 @@ class MachineNeeded(StorageError):
     def __init__(self, covered: int, last: int) -> None:
         super().__init__(
             f"the log ends at entry {last:,}, but the newest snapshot ends at {covered:,}: name the cluster's state "
-            "machine, so that the later commands can be applied (for the key-value store: --machine actors:KeyValue, "
+            "machine, so that the later commands can be applied (for the key-value store: --machine quorate:KeyValue, "
             "or machine=KeyValue in Python)" + (", or use quorate snapshot export to leave them out" if covered else "")
         )
         self.covered = covered

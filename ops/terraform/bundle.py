@@ -32,7 +32,7 @@ EPOCH = 315532800  # 1980-01-01, the first day that a wheel can name
 LOAD_MACHINE = """
 import sys
 from quorate.daemon.machines import MachineFactory
-from raft.errors import PortableError
+from quorate.raft.errors import PortableError
 try:
     MachineFactory(sys.argv[1], "state_machine")
 except PortableError as error:

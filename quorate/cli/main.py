@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import importlib
-import importlib.util
 import io
 import keyword
 import sys
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from quorate import layout
 from quorate.cli import output
 from quorate.cli.standard_error import hide_secrets
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
 DISTRIBUTION = "quorate-raft"
-PACKAGES = ("quorate", "raft", "micro", "actors", "transport_sim", "transport_zmq")
+PACKAGES = ("quorate", *layout.PACKAGES)  # released programs may import this name
 OURS = f'DISTRIBUTION = "{DISTRIBUTION}"'
 COMMANDS = {
     "backup": "Back up a cluster, or one member, to a file.",
@@ -72,9 +72,9 @@ INTERRUPTED = 130  # the shell's exit code for Ctrl-C
 
 def main() -> None:
     """Run the command line; the entry point of the installed command."""
-    shadow = _shadowed_package()
-    if shadow is not None:
-        sys.stderr.write(f"quorate: {shadow}\n")
+    problem = _why_overwritten()
+    if problem is not None:
+        sys.stderr.write(f"quorate: {problem}\n")
         sys.exit(2)
     hide_secrets()
     try:
@@ -113,22 +113,12 @@ def _advice(error: click.ClickException) -> str:
     return f"To pass it as a value, put -- before the arguments: {error.ctx.command_path} -- {values}\n"
 
 
-def _shadowed_package() -> str | None:
-    """Return an error if a Quorate package is shadowed or overwritten by another with the same name."""
-    home = Path(__file__).resolve().parents[2]
-    for name in PACKAGES:
-        spec = importlib.util.find_spec(name)
-        found = Path(spec.origin).resolve() if spec is not None and spec.origin is not None else None
-        if found == home / "quorate" / "__init__.py" and OURS not in found.read_text(encoding="utf-8"):
-            return f"another distribution named quorate has overwritten {found}; uninstall both, then install this one"
-        if found != home / name / "__init__.py" or OURS not in found.read_text(encoding="utf-8"):
-            return (
-                f"the package {name!r} that Python finds is not quorate's: {found} shadows the one in {home}.\n"
-                "Rename or move that file, or take its folder off PYTHONPATH. If another distribution installed it,\n"
-                "install quorate in a virtual environment of its own: python3 -m venv .venv, then from quorate's\n"
-                "sources .venv/bin/pip install ."
-            )
-    return None
+def _why_overwritten() -> str | None:
+    """Return an error if another distribution has installed its own `quorate` package over ours."""
+    file = Path(__file__).resolve().parents[1] / "__init__.py"
+    if OURS in file.read_text(encoding="utf-8"):
+        return None
+    return f"another distribution named quorate has overwritten {file}; uninstall both, then install this one"
 
 
 class _Subcommands(click.Group):

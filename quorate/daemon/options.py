@@ -255,7 +255,7 @@ def class_name(text: str) -> str:
     module, colon, name = text.partition(":")
     if colon and name.isidentifier() and all(part.isidentifier() for part in module.split(".")):
         return text
-    raise Unreadable("package.module:Class, for example actors:KeyValue", text)
+    raise Unreadable("package.module:Class, for example quorate:KeyValue", text)
 
 
 def integer(smallest: int, largest: int) -> Callable[[str], int]:
@@ -518,7 +518,11 @@ OPTIONS = (
         "Maximum size of the replies kept for all sessions, in bytes; at the limit, the largest sessions' are evicted.",
     ),
     Option(
-        "machine", class_name, "actors:KeyValue", "MODULE:CLASS", "Class of the state machine, the same on all members."
+        "machine",
+        class_name,
+        "quorate:KeyValue",
+        "MODULE:CLASS",
+        "Class of the state machine, the same on all members.",
     ),
     Option(
         "accept-changes",

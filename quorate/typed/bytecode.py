@@ -23,7 +23,7 @@ ANYTHING = "__dict__"
 
 MAX_PIECES = 200_000  # of a fingerprint; bounds the walk through a large library or table
 
-_LIBRARIES = sys.stdlib_module_names | {"quorate", "raft", "actors", "pydantic", "loguru"}
+_LIBRARIES = sys.stdlib_module_names | {"quorate", "pydantic", "loguru"}
 _CONSTANTS = (type(None), int, float, str, bytes, Decimal, date, timedelta, Enum)
 _ALARMS = {"alarm", "cancel_alarm"}
 _LOADS = ("LOAD_FAST", "LOAD_DEREF", "STORE_FAST_LOAD_FAST")
@@ -116,7 +116,7 @@ def _referents(value: Any) -> Iterator[Any]:
                 yield cell.cell_contents
         names = sorted({name for code in _nested(value.__code__) for name in code.co_names})
         for found in map(value.__globals__.get, names):
-            is_module = isinstance(found, ModuleType) and found.__name__.partition(".")[0] not in _LIBRARIES
+            is_module = isinstance(found, ModuleType) and _is_users_module(found.__name__)
             yield from map(vars(found).get, names) if is_module else (found,)
     elif isinstance(value, type):
         for base in filter(_is_users, value.__mro__):
@@ -149,4 +149,9 @@ def _nested(code: CodeType) -> Iterator[CodeType]:
 
 
 def _is_users(thing: Any) -> bool:
-    return str(thing.__module__).partition(".")[0] not in _LIBRARIES
+    return _is_users_module(str(thing.__module__))
+
+
+def _is_users_module(name: str) -> bool:
+    # The simulator's own machines play the part of a user's.
+    return name.partition(".")[0] not in _LIBRARIES or name.startswith("quorate.transport_sim.")

@@ -19,7 +19,10 @@ def modules(root):
     """Return the source files by module name, without `quorate.py`: the manual of 229e916 means the command."""
     files = [file for package in PACKAGES for file in (root / package).rglob("*.py") if file.stem != "__main__"]
     files += root.glob("storage.py")
-    return {".".join(file.relative_to(root).with_suffix("").parts).removesuffix(".__init__"): file for file in files}
+    found = {".".join(file.relative_to(root).with_suffix("").parts).removesuffix(".__init__"): file for file in files}
+    if (root / "aliases").is_dir():  # after 0.3.0, the other packages are installed under `quorate`
+        found |= {f"quorate.{name}": file for name, file in found.items() if not name.startswith("quorate")}
+    return found
 
 
 def named(root, known):

@@ -11,7 +11,7 @@ import pytest
 import quorate
 from quorate import FatalError, LocalCluster, NoEffect, OutcomeUnknown, QuorateError, TookEffect, errors
 
-PACKAGES = ("raft", "actors", "transport_sim", "transport_zmq", "quorate")
+PACKAGES = ("quorate.raft", "quorate.actors", "quorate.transport_sim", "quorate.transport_zmq", "quorate")
 BRANCHES = (NoEffect, OutcomeUnknown, TookEffect, FatalError)
 
 

@@ -7,15 +7,17 @@ from pathlib import Path
 
 import pytest
 
-from quorate.compat import moved_modules
+from quorate.compat import SHORT_NAMES
+from quorate.old_names import moved_modules
 
-RELEASES = sorted((Path(__file__).parents[1] / "golden" / "api" / "modules").glob("*.txt"))
+CHECKOUT = Path(__file__).parents[2]
+RELEASES = sorted((CHECKOUT / "tests" / "golden" / "api" / "modules").glob("*.txt"))
 
 
 def test_moved_modules_forward_every_name():
     for old, new in moved_modules().items():
         module = import_module(old)
-        assert not hasattr(module, "__file__") or old == "storage", f"{old} still exists"
+        assert module.__file__ == import_module(new).__file__, f"{old} still exists"
         for name in module.__all__:
             assert getattr(module, name) is getattr(import_module(new), name)
 
@@ -44,29 +46,48 @@ def test_modules_that_a_manual_named_keep_their_names(release):
         "from transport_sim import Simulation, shadow",
         "from raft.observer import CampaignWon, ESSENTIAL",
         "import quorate; from raft.actor import RaftActor",
+        "import raft.quorum; from quorate.raft import quorum; assert raft.quorum is quorum",
+        "from raft.config import Config; import quorate; assert Config is quorate.Config",
+        "from micro.board import Refused; from quorate.micro import board; assert Refused is board.Refused",
+        "import micro.flash; from quorate.raft.ready import Restored; assert micro.flash.Restored is Restored",
+        "import actors; assert actors.errors.NodeStopped is actors.NodeStopped",
     ],
 )
-def test_old_import_works_in_a_fresh_interpreter(program, tmp_path):
-    subprocess.run([sys.executable, "-c", program], cwd=tmp_path, check=True, timeout=60)
+@pytest.mark.parametrize("is_in_checkout", [False, True], ids=["elsewhere", "in the checkout"])
+def test_old_import_works_in_a_fresh_interpreter(program, is_in_checkout, tmp_path):
+    folder = CHECKOUT if is_in_checkout else tmp_path
+    subprocess.run([sys.executable, "-c", program], cwd=folder, check=True, timeout=60)
 
 
 @pytest.mark.system
+def test_module_runs_as_a_script_under_its_old_name(tmp_path):
+    command = [sys.executable, "-m", "micro.build", "--sources", "boards"]
+    subprocess.run(command, cwd=tmp_path, check=True, timeout=120, capture_output=True)
+
+    assert (tmp_path / "boards" / "micro" / "main.py").exists()
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("first", ["pass", "import quorate"])
 @pytest.mark.parametrize(
     ("file", "program"),
     [
-        ("storage/uploads.py", "from storage.uploads import OWN; assert not find_spec('storage.log')"),
-        ("later/storage.py", "from storage import OWN"),
-        ("later/storage/__init__.py", "import storage; storage.OWN"),
-        ("storage/data.txt", "from storage.log import Log"),
-        ("storage/data.txt", "sys.meta_path.append(type('Old', (), {'find_module': lambda *_: None})); import storage"),
+        ("NAME/uploads.py", "from NAME.uploads import OWN; assert not find_spec('NAME.errors')"),
+        ("later/NAME.py", "from NAME import OWN"),
+        ("later/NAME/__init__.py", "import NAME; NAME.OWN; assert not find_spec('NAME.errors')"),
+        ("NAME/data.txt", "import NAME; NAME.DISTRIBUTION"),
+        ("NAME/data.txt", "sys.meta_path.append(type('Old', (), {'find_module': lambda *_: None})); import NAME"),
     ],
 )
-def test_storage_steps_aside_for_a_programs_own_code(file, program, tmp_path):
-    (tmp_path / file).parent.mkdir(parents=True)
-    (tmp_path / file).write_text("OWN = True", encoding="utf-8")
-    path = [str(Path(__file__).parents[2]), "later"]
-    before = f"import sys; from importlib.util import find_spec; sys.path += {path}; "
-    subprocess.run([sys.executable, "-c", before + program], cwd=tmp_path, check=True, timeout=60)
+def test_short_names_step_aside_for_a_programs_own_code(first, file, program, tmp_path):
+    for name in SHORT_NAMES:
+        own = tmp_path / file.replace("NAME", name)
+        own.parent.mkdir(parents=True, exist_ok=True)
+        own.write_text("OWN = True", encoding="utf-8")
+        path = [str(CHECKOUT / "aliases"), "later"]
+        before = f"import sys; from importlib.util import find_spec; sys.path += {path}; {first}; "
+        command = [sys.executable, "-c", before + program.replace("NAME", name)]
+        subprocess.run(command, cwd=tmp_path, check=True, timeout=60)
 
 
 @pytest.mark.parametrize(("module", "name"), [("kv_types", "Item"), ("transactions", "Outcome"), ("watches", "Event")])

@@ -10,8 +10,8 @@ import actors
 import quorate
 import transport_zmq
 from quorate import recipes, typed
-from quorate.cli.main import PACKAGES
 from tests.api import stub
+from tests.support import installed
 
 
 def python(program, folder):
@@ -53,8 +53,9 @@ def test_stub_matches_the_exports():
 def test_type_checker_rejects_a_misspelled_name(tmp_path):
     text = "from quorate import Client, NoEffect\nfrom quorate.events import CampaignWon\nfrom quorate import Clinet"
     (tmp_path / "program.py").write_text(text, encoding="utf-8")
+    packages = installed.build(tmp_path / "packages")
     command = [sys.executable, "-m", "mypy", "--config-file=", "--follow-imports=silent", tmp_path / "program.py"]
-    ran = subprocess.run(command, cwd=stub.STUB.parents[1], capture_output=True, text=True, timeout=600)
+    ran = subprocess.run(command, cwd=packages, capture_output=True, text=True, timeout=600)
 
     (error,) = [line for line in ran.stdout.splitlines() if "error:" in line]
     assert 'no attribute "Clinet"' in error
@@ -75,10 +76,10 @@ def test_member_for_threads_does_not_load_asyncio(tmp_path):
 @pytest.mark.parametrize(
     ("program", "unneeded", "limit"),
     [
-        ("from quorate import Member", ("micro", "quorate.typed", "quorate.cli."), 300),
+        ("from quorate import Member", ("quorate.micro", "quorate.typed", "quorate.cli."), 300),
         (
             "from quorate.cli.main import cli; cli.main(['put', '--help'], standalone_mode=False)",
-            ("micro", "quorate.client.client", "transport_zmq.wire", "raft.node"),
+            ("quorate.micro", "quorate.client.client", "quorate.transport_zmq.wire", "quorate.raft.node"),
             60,
         ),
     ],
@@ -88,37 +89,12 @@ def test_only_the_needed_modules_are_loaded(program, unneeded, limit, tmp_path):
     listing = f"{program}; import sys; print(*sys.modules)"
     ran = subprocess.run([sys.executable, "-c", listing], cwd=tmp_path, capture_output=True, text=True, check=True)
 
-    ours = [name for name in ran.stdout.splitlines()[-1].split() if name.partition(".")[0] in PACKAGES]
+    ours = [name for name in ran.stdout.splitlines()[-1].split() if name.partition(".")[0] == "quorate"]
     assert [name for name in ours if name.startswith(unneeded)] == []
     assert 0 < len(ours) <= limit
 
 
 def test_entry_point_defers_heavy_imports(tmp_path):
-    program = "import sys, quorate.__main__; assert not {'actors', 'gevent', 'click'} & set(sys.modules)"
+    program = "import sys, quorate.__main__; assert not {'quorate.actors', 'gevent', 'click'} & set(sys.modules)"
 
     assert python(program, tmp_path) == []
-
-
-def test_user_package_called_storage_does_not_break_imports(tmp_path):
-    (tmp_path / "storage").mkdir()
-    (tmp_path / "storage" / "__init__.py").write_text("raise RuntimeError", encoding="utf-8")
-
-    assert python("from quorate import Client, LocalCluster, Simulation", tmp_path) == []
-
-
-@pytest.mark.parametrize(
-    ("name", "program"),
-    [
-        ("raft", "from actors import LocalCluster"),
-        ("raft", "from transport_zmq import Client"),
-        ("raft", "from transport_sim import Simulation"),
-        ("actors", "from transport_sim import Simulation"),
-        ("actors", "from transport_zmq import Client"),
-        ("actors", "from quorate import LocalCluster"),
-    ],
-)
-def test_file_that_shadows_a_package_is_reported(tmp_path, name, program):
-    file = tmp_path / f"{name}.py"
-    file.write_text("", encoding="utf-8")
-
-    assert python(program, tmp_path)[-1] == f"ImportError: {file} hides the package '{name}' of Quorate: rename it"

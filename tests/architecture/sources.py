@@ -1,7 +1,8 @@
 """Where the checked sources are."""
 
-import configparser
 from pathlib import Path
+
+from quorate.layout import PACKAGES
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 
@@ -31,15 +32,8 @@ def _python(folder):
 
 
 def shipped():
-    """Every Python file that a user installs, by the patterns of setup.cfg."""
-    metadata = configparser.ConfigParser()
-    metadata.read(CHECKOUT / "setup.cfg")
-    folders = [
-        folder for pattern in metadata["options.packages.find"]["include"].split() for folder in CHECKOUT.glob(pattern)
-    ]
-    modules = [CHECKOUT / f"{name}.py" for name in metadata["options"]["py_modules"].split()]
-    files = [file for folder in folders if folder.is_dir() for file in folder.rglob("*.py")]
-    return sorted(files + [module for module in modules if module.exists()])
+    """Every Python file that a user installs."""
+    return sorted(file for folder in ("aliases", "quorate", *PACKAGES) for file in (CHECKOUT / folder).rglob("*.py"))
 
 
 def offenders(files, check):

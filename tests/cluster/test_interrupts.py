@@ -178,7 +178,7 @@ def test_never_awaited_warning_is_suppressed_only_for_library_coroutines():
     def told(module):
         return subprocess.run([sys.executable, "-c", begun % module], capture_output=True, text=True).stderr
 
-    assert told("actors.client.session_client") == ""
+    assert told("quorate.actors.client.session_client") == ""
     assert "was never awaited" in told("program")
 
 

@@ -15,7 +15,7 @@ EMBEDDED = dict.fromkeys(
 """Pages with embedded members, which must not inherit the addresses that stand in for a daemon's defaults."""
 
 AS_INSTALLED = dict.fromkeys(
-    ("index.md", "tutorial.md"), "unset ${!QUORATE_@}\nexport PYTEST_PLUGINS=transport_sim.pytest_plugin\n"
+    ("index.md", "tutorial.md"), "unset ${!QUORATE_@}\nexport PYTEST_PLUGINS=quorate.transport_sim.pytest_plugin\n"
 )
 """Pages that run with the default settings, and with the pytest plugin that an installation registers."""
 

@@ -2,7 +2,6 @@
 
 import re
 
-from tests.architecture.sources import shipped
 from tests.docs.markdown import anchors, text_of
 from tests.docs.pages import CHECKOUT
 
@@ -59,7 +58,7 @@ def test_index_lists_every_page_of_the_manual():
 
 def test_install_page_lists_every_top_level_import_name():
     section = text_of(CHECKOUT / "docs" / "get-started.md").split("### Import names")[1].split("\n## ")[0]
-    installed = {file.relative_to(CHECKOUT).parts[0].removesuffix(".py") for file in shipped()}
+    installed = {file.stem for file in (CHECKOUT / "aliases").glob("*.py")}
     assert set(re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE)) == installed
 
 

@@ -6,7 +6,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-PACKAGES = ["quorate", "raft", "actors", "transport_sim", "transport_zmq"]
+PACKAGES = ["quorate"]
 
 
 def main():

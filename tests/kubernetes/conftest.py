@@ -6,7 +6,6 @@ To use a cluster that is already running, see `python -m tests.kubernetes`.
 import compileall
 import os
 import secrets
-import shutil
 from pathlib import Path
 
 import pytest
@@ -14,9 +13,9 @@ import pytest
 from tests.containers.image import archive
 from tests.kubernetes.cluster import RUNNING, Cluster, started
 from tests.kubernetes.namespace import Namespace
-from tests.kubernetes.previous import PACKAGES
 from tests.kubernetes.programs import require
 from tests.kubernetes.release import Release
+from tests.support import installed
 from tests.support.daemons import CHECKOUT
 
 NAMESPACES = pytest.StashKey[list]()
@@ -47,8 +46,7 @@ def app_tag(kubernetes, tmp_path_factory):
 
 def _add_code(kubernetes, folder, *modules):
     tag = f"code-{secrets.token_hex(4)}"
-    for name in PACKAGES:
-        shutil.copytree(CHECKOUT / name, folder / name)
+    installed.build(folder)
     compileall.compile_dir(folder, quiet=1)
     kubernetes.add_image(tag, [*folder.iterdir(), *modules])
     return tag

@@ -1,8 +1,8 @@
-"""The wheel and sdist, built from a clean copy, installed in fresh environments and used outside the checkout."""
+"""The wheel, the sdist and a git URL, installed in fresh environments and used outside the checkout."""
 
-import configparser
 import json
 import os
+import re
 import shutil
 import sys
 import sysconfig
@@ -12,12 +12,36 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
+from quorate.compat import SHORT_NAMES
+from quorate.layout import PACKAGES
 from tests.micro.packages import listed
-from tests.support import timeouts
+from tests.support import installed, timeouts
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 NOT_SHIPPED = {"tests", "docs", "bench", "ops", "examples"}
 KINDS = ("wheel", "sdist")
+HERE = Path(__file__).parent
+TYPED_PROGRAM = """\
+import quorate
+from actors import LocalCluster
+from actors.recipes import Lock
+from micro.espnow import SCHEME
+from raft.config import Config
+from storage.errors import DamagedStorage
+from transport_sim import OWN
+from transport_zmq import Client
+
+same: tuple[type[quorate.LocalCluster], type[quorate.Lock], type[quorate.Client]] = (LocalCluster, Lock, Client)
+config: quorate.Config = Config()
+error: type[quorate.DamagedStorage] = DamagedStorage
+a: int = LocalCluster  # wrong
+b: int = Lock  # wrong
+c: int = SCHEME  # wrong
+d: int = Config()  # wrong
+e: int = DamagedStorage  # wrong
+f: str = OWN  # wrong
+g: int = Client  # wrong
+"""
 
 
 def run(command, folder, **environment):
@@ -33,27 +57,22 @@ def run_to_success(command, folder):
 
 
 @pytest.fixture(scope="module")
-def packages():
-    """The packages of the checkout that the patterns of setup.cfg ship."""
-    metadata = configparser.ConfigParser()
-    metadata.read(CHECKOUT / "setup.cfg")
-    patterns = metadata["options.packages.find"]["include"].split()
-    return {init.parent.name for pattern in patterns for init in CHECKOUT.glob(f"{pattern}/__init__.py")}
-
-
-@pytest.fixture(scope="module")
 def artifacts(tmp_path_factory):
-    """The wheel and the sdist, by kind. The wheel is built from the sdist, so nothing can be missing there."""
+    """What a user may give to pip, by kind. The wheel is built from the sdist, so nothing can be missing there."""
     folder = tmp_path_factory.mktemp("build")
-    unwanted = shutil.ignore_patterns(".*", "__pycache__", "build", "dist", "*.egg-info")
-    shutil.copytree(CHECKOUT, folder / "source", ignore=unwanted)
+    unwanted = shutil.ignore_patterns(".*", "__pycache__", "build", "dist", "*.egg-info", "ops")
+    shutil.copytree(CHECKOUT, folder / "source", ignore=unwanted, symlinks=True)
+    assert [file for file in (folder / "source").rglob("*") if file.is_symlink()] == []  # Windows checkouts have none
+    author = ["-c", "user.name=Test", "-c", "user.email=test@example.com"]
+    for arguments in (["init"], ["add", "."], [*author, "commit", "--message", "Everything"]):
+        run_to_success(["git", *arguments], folder / "source")
     run_to_success([sys.executable, "-m", "build", "--no-isolation", "--outdir", "dist", "source"], folder)
     (wheel,) = (folder / "dist").glob("quorate_raft-*-py3-none-any.whl")
     (sdist,) = (folder / "dist").glob("quorate_raft-*.tar.gz")
-    return {"wheel": wheel, "sdist": sdist}
+    return {"wheel": wheel, "sdist": sdist, "git": f"git+{(folder / 'source').as_uri()}"}
 
 
-@pytest.fixture(scope="module", params=KINDS)
+@pytest.fixture(scope="module", params=[*KINDS, "git"])
 def quorate(request, artifacts, tmp_path_factory):
     """The command of an environment that holds the artifact and borrows its dependencies from this one: offline."""
     environment = tmp_path_factory.mktemp(request.param) / "environment"
@@ -79,11 +98,31 @@ def contents(artifacts):
         return {"wheel": [PurePosixPath(name) for name in wheel.namelist()], "sdist": in_sdist}
 
 
+def path_in(kind, file):
+    """Where an artifact has a file of the checkout."""
+    file = PurePosixPath(file)
+    return "quorate" / file if kind == "wheel" and file.parts[0] in PACKAGES else file
+
+
+def test_wheel_has_one_package_and_aliases_for_the_old_names(contents):
+    names = {file.parts[0] for file in contents["wheel"] if not file.parts[0].endswith(".dist-info")}
+
+    assert names == {"quorate", *(name + suffix for name in SHORT_NAMES for suffix in (".py", "-stubs"))}
+    assert PurePosixPath("quorate/py.typed") in contents["wheel"]
+
+
 @pytest.mark.parametrize("kind", KINDS)
-def test_every_package_is_included_and_marked_as_typed(contents, packages, kind):
-    assert packages >= {"quorate", "raft", "actors", "transport_sim", "transport_zmq"}
-    assert {file.parts[0] for file in contents[kind] if file.name == "py.typed"} == packages
-    assert PurePosixPath("storage.py") in contents[kind]
+def test_every_module_is_included(contents, kind):
+    files = [file for folder in ("quorate", *PACKAGES) for file in (CHECKOUT / folder).rglob("*.py")]
+
+    assert {path_in(kind, file.relative_to(CHECKOUT)) for file in files} <= {*contents[kind]}
+
+
+def test_build_discards_what_an_earlier_layout_left(tmp_path):
+    (tmp_path / "raft").mkdir()
+    (tmp_path / "raft" / "__init__.py").touch()
+
+    assert not (installed.build(tmp_path) / "raft").exists()
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -92,12 +131,12 @@ def test_all_web_page_assets_are_included(contents, kind, page):
     page = PurePosixPath(page)
     parts = {file.name for file in (CHECKOUT / page).iterdir() if file.is_file()}
 
-    assert {file.name for file in contents[kind] if file.parent == page} == parts
+    assert {file.name for file in contents[kind] if file.parent == path_in(kind, page)} == parts
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_board_program_is_included(contents, kind):
-    assert {PurePosixPath(file) for file, _ in listed()} <= {*contents[kind]}
+    assert {path_in(kind, file) for file, _ in listed()} <= {*contents[kind]}
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -123,20 +162,57 @@ def test_a_simulation_runs(quorate, tmp_path):
 
 
 def test_pytest_finds_the_plugin(quorate, tmp_path):
-    python = str(Path(quorate).with_name("python"))
-
-    ran = run_to_success([python, "-m", "pytest", "--markers"], tmp_path)
+    ran = run_to_success([python_of(quorate), "-m", "pytest", "--markers"], tmp_path)
 
     assert "@pytest.mark.simulation(seeds=20, nodes=3" in ran.stdout
 
 
-def test_conflicting_package_of_the_same_name_is_reported(quorate, tmp_path):
-    foreign = tmp_path / "raft" / "__init__.py"
-    foreign.parent.mkdir()
-    foreign.write_text("VERSION = 'of another distribution'\n", encoding="utf-8")
+def python_of(quorate):
+    return str(Path(quorate).with_name("python"))
+
+
+def test_library_and_command_line_work_beside_own_modules_with_the_old_names(quorate, tmp_path):
+    for name in SHORT_NAMES:
+        (tmp_path / f"{name}.py").write_text(f"raise SystemExit('Quorate imported {name}')", encoding="utf-8")
+    shutil.copy(HERE / "new_program.py", tmp_path)
+
+    run_to_success([python_of(quorate), "new_program.py"], tmp_path)
+    for arguments in (
+        ["sim", "run", "--seed", "1", "--seconds", "1", "--nodes", "3"],
+        ["state", "data", "--machine", "quorate:KeyValue"],
+        ["boards", "--help"],
+    ):
+        ran = run([quorate, *arguments], tmp_path, PYTHONPATH=str(tmp_path))
+        assert ran.returncode == 0, ran.stderr
+
+
+def test_program_and_pickles_of_earlier_releases_work(quorate, tmp_path):
+    shutil.copy(HERE / "old_program.py", tmp_path)
+
+    run_to_success([python_of(quorate), "old_program.py"], tmp_path)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("quorate", ["wheel"], indirect=True)
+@pytest.mark.parametrize("checker", ["mypy", "pyright"])
+def test_old_names_have_types_unless_the_program_has_its_own(quorate, checker, tmp_path):
+    (tmp_path / "transport_sim.py").write_text("OWN = 1", encoding="utf-8")
+    (tmp_path / "program.py").write_text(TYPED_PROGRAM, encoding="utf-8")
+    option = {"mypy": "--python-executable", "pyright": "--pythonpath"}[checker]
+    command = [sys.executable, "-m", checker, option, python_of(quorate), "program.py"]
+
+    ran = run(command, tmp_path, PYRIGHT_PYTHON_IGNORE_WARNINGS="1")
+
+    rejected = {int(line) for line in re.findall(r"program.py:(\d+)[:\d -]*error", ran.stdout)}
+    wrong = {number for number, line in enumerate(TYPED_PROGRAM.splitlines(), 1) if line.endswith("# wrong")}
+    assert rejected == wrong, ran.stdout + ran.stderr
+
+
+def test_overwritten_package_is_reported(quorate, tmp_path):
+    installed.build(tmp_path)
+    (tmp_path / "quorate" / "__init__.py").write_text("VERSION = 'of another distribution'\n", encoding="utf-8")
 
     ran = run([quorate, "--help"], tmp_path, PYTHONPATH=str(tmp_path))
 
     assert ran.returncode == 2, ran.stdout + ran.stderr
-    assert str(foreign) in ran.stderr
-    assert "virtual environment" in ran.stderr
+    assert "another distribution named quorate" in ran.stderr

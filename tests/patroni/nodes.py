@@ -4,7 +4,6 @@ import json
 import os
 import pwd
 import secrets
-import shutil
 import signal
 import subprocess
 import time
@@ -13,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support import installed
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
 
@@ -20,7 +20,7 @@ CHECKOUT = Path(__file__).resolve().parents[2]
 IS_ROOT = os.geteuid() == 0
 FETCHED = Path("/opt/quorate-patroni") if IS_ROOT else CHECKOUT / ".patroni"
 BIN = FETCHED / "bin"
-PACKAGES = ("quorate", "raft", "actors", "micro", "transport_sim", "transport_zmq")
+
 NAMES = ("pg1", "pg2", "pg3")
 
 
@@ -58,8 +58,7 @@ class Cluster:
             "cwd": directory,
             "env": {"PATH": f"{BIN}:{os.defpath}", "HOME": str(directory), "PYTHONPATH": str(directory / "lib")},
         }
-        for package in PACKAGES:  # `nobody` may be unable to read the checkout
-            shutil.copytree(CHECKOUT / package, directory / "lib" / package, ignore=shutil.ignore_patterns("*.pyc.*"))
+        installed.build(directory / "lib")  # `nobody` may be unable to read the checkout
         if IS_ROOT:
             nobody = pwd.getpwnam("nobody")
             self.process_options |= {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}

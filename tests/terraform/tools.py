@@ -19,7 +19,17 @@ PACKER = f"""import sys
 with open(sys.argv[-1], "w") as file:
     file.write({PACKED!r})
 """
-PROGRAM = ("actors", "micro", "quorate", "raft", "transport_sim", "transport_zmq", "storage.py", "pyproject.toml")
+PROGRAM = (
+    "actors",
+    "micro",
+    "quorate",
+    "raft",
+    "transport_sim",
+    "transport_zmq",
+    "aliases",
+    "setup.py",
+    "pyproject.toml",
+)
 
 
 def program(name):

@@ -289,7 +289,8 @@ def simulation():
 
 def test_mine(simulation):
     assert simulation == "my own"
-    heavy = {"raft.node", "actors", "pykka", "gevent", "loguru", "rich", "transport_sim.simulation", "zmq"}
+    heavy = {"quorate.raft.node", "quorate.actors", "quorate.transport_sim.simulation"}
+    heavy |= {"pykka", "gevent", "loguru", "rich", "zmq"}
     assert not heavy & set(sys.modules)
 """
     ran = run_pytest(tmp_path, code=code)
@@ -301,4 +302,4 @@ def test_pytest_finds_the_plugin_where_quorate_is_installed():
 
     metadata = configparser.ConfigParser()
     metadata.read(CHECKOUT / "setup.cfg")
-    assert metadata["options.entry_points"]["pytest11"].strip() == "quorate = transport_sim.pytest_plugin"
+    assert metadata["options.entry_points"]["pytest11"].strip() == "quorate = quorate.transport_sim.pytest_plugin"

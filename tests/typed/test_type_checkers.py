@@ -3,11 +3,11 @@
 import re
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
-CHECKOUT = Path(__file__).resolve().parents[2]
+from tests.support import installed
+
 PROGRAM = """
 from typing import Any, assert_type
 
@@ -94,8 +94,9 @@ def unspecified(member: Member, other: AsyncMember) -> None:
 @pytest.mark.parametrize("checker", ["mypy", "pyright"])
 def test_type_checkers_accept_valid_calls_and_reject_invalid_ones(checker, tmp_path, monkeypatch):
     (tmp_path / "program.py").write_text(PROGRAM, encoding="utf-8")
+    packages = installed.build(tmp_path / "packages")
     for name in ("MYPYPATH", "PYTHONPATH"):
-        monkeypatch.setenv(name, str(CHECKOUT))
+        monkeypatch.setenv(name, str(packages))
     monkeypatch.setenv("PYRIGHT_PYTHON_IGNORE_WARNINGS", "1")  # or it looks for a newer release
     options = {"mypy": ["--strict", "--follow-imports=silent"], "pyright": ["--pythonpath", sys.executable]}[checker]
 

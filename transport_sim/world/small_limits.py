@@ -14,7 +14,7 @@ def with_limits(module: ModuleType, limits: Mapping[str, Mapping[str, int]]) -> 
     `limits` holds the constants of each sibling. List a sibling before those that import its constants.
     """
     original, _, leaf = module.__name__.rpartition(".")
-    package = ModuleType(f"{__name__}_{leaf}")
+    package = ModuleType(f"{original}_with_limits")  # a sibling of the original, for its relative imports
     package.__path__ = list(import_module(original).__path__)
     sys.modules[package.__name__] = package
     sys.modules[f"{package.__name__}.errors"] = import_module(f"{original}.errors")  # one exception tree for both

@@ -30,7 +30,7 @@ def command(
 
     \b
       quorate backup monday.backup --endpoints db1:7201
-      quorate backup data/n1 monday.backup --machine actors:KeyValue
+      quorate backup data/n1 monday.backup --machine quorate:KeyValue
       quorate backup - | gzip > monday.backup.gz
       quorate restore monday.backup new --members n1,n2,n3
 

@@ -47,7 +47,7 @@ GAP = click.option(
     help="Number of indexes and terms to skip; revisions and lease ids skip at least as many.  "
     f"[default and minimum: {SKIPPED:,}]",
 )
-HELP_ON_MACHINES = "as in --machine actors:KeyValue, or --machine my_module:MyMachine"
+HELP_ON_MACHINES = "as in --machine quorate:KeyValue, or --machine my_module:MyMachine"
 
 # A string, because `Path("./-")`, the way to name a file called "-", equals `Path("-")`.
 FILE_OR_DASH = PathType(str, dir_okay=False, allow_dash=True)

@@ -58,7 +58,7 @@ def command(source: str | None, only: str | None, machine: Factory | None, timeo
     \b
       quorate state | jq .machine.fields
       quorate state monday.backup --machine jobs:Queue
-      quorate state data/n1 --machine actors:KeyValue
+      quorate state data/n1 --machine quorate:KeyValue
 
     \b
     Exit codes:

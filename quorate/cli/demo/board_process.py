@@ -12,6 +12,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+from quorate import layout
 from raft.errors import PortableError
 from transport_zmq.security.mesh import BOARD_FILE, Mesh, NewMember
 from transport_zmq.sockets.address import BOARD
@@ -20,8 +21,7 @@ LOCALHOST = "127.0.0.1"
 ANSWERS_WITHIN_S = 30.0
 REFUSED = "Refused: "  # see `micro.board.Refused`
 
-PACKAGES = Path(__file__).resolve().parents[3]  # the directory that contains `micro` and `raft`
-FETCHED = PACKAGES / ".micropython"  # where `tests/micropython/fetch` installs it
+FETCHED = Path(layout.HOME) / ".micropython"  # where `tests/micropython/fetch` installs it
 OLDEST = (1, 25)
 ASK_VERSION = "import sys; print(sys.implementation.name, *sys.implementation.version[:2])"
 PROBE_TIMEOUT_S = 20.0
@@ -60,7 +60,7 @@ class BoardProcess:
             self._process = await asyncio.create_subprocess_exec(
                 *(self._interpreter, "-m", "micro.main", BOARD_FILE),
                 cwd=self._folder,
-                env={**os.environ, "MICROPYPATH": f".frozen:{PACKAGES}"},
+                env={**os.environ, "MICROPYPATH": f".frozen:{layout.HOME}"},
                 stdin=asyncio.subprocess.PIPE,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=log,

@@ -9,7 +9,8 @@ from hypothesis import strategies as st
 
 from raft.entries import COMMAND, NOOP, Entry
 from tests.transport_sim.explore.worlds import bounds
-from transport_sim.explore import canonical, promises, together
+from transport_sim.explore import canonical, promises
+from transport_sim.explore import world as together
 from transport_sim.explore.bounds import Bounds, InvalidBounds
 from transport_sim.explore.clone import clone, field_names
 from transport_sim.explore.history import Elected, History
@@ -145,12 +146,12 @@ def test_field_tables_name_only_existing_fields():
     while todo:
         value = todo.pop()
         inside = value.values() if isinstance(value, dict) else value if isinstance(value, (list, tuple)) else ()
-        if not inside and type(value).__module__.startswith("raft."):
+        if not inside and type(value).__module__.startswith("quorate.raft."):
             names = field_names(type(value)) or list(value.__dict__)
             inside = [getattr(value, name, None) for name in names]
         for one in inside:
             if isinstance(one, (dict, list, tuple)) or (
-                type(one).__module__.startswith("raft.") and type(one) not in objects
+                type(one).__module__.startswith("quorate.raft.") and type(one) not in objects
             ):
                 objects[type(one)] = one
                 todo.append(one)

@@ -8,9 +8,9 @@ locals {
 
   sources = concat(
     [local.packer],
-    [for name in ["pyproject.toml", "setup.cfg", "storage.py"] : "${local.checkout}/${name}"],
+    [for name in ["pyproject.toml", "setup.cfg", "setup.py"] : "${local.checkout}/${name}"],
     flatten([
-      for package in ["actors", "micro", "quorate", "raft", "transport_sim", "transport_zmq"] : [
+      for package in ["actors", "aliases", "micro", "quorate", "raft", "transport_sim", "transport_zmq"] : [
         for name in fileset("${local.checkout}/${package}", "**/*.{py,html,css,js,svg}") : "${local.checkout}/${package}/${name}"
       ]
     ]),
