@@ -15,10 +15,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from raft.changes import LEARNER, VOTER, Change
-from raft.features import BASE_LEVEL
-from raft.membership import MAX_MEMBERS, Configuration
-from raft.messages import REFUSALS, Message, PreVoteReply, VoteReply
+from quorate.raft.changes import LEARNER, VOTER, Change
+from quorate.raft.features import BASE_LEVEL
+from quorate.raft.membership import MAX_MEMBERS, Configuration
+from quorate.raft.messages import REFUSALS, Message, PreVoteReply, VoteReply
 
 NOWHERE = ""
 KEPT_REPORTS = 3  # per member id: a replaced member may still send frames

@@ -5,8 +5,8 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable
 
-from raft.errors import InvalidConfig
-from raft.machines.kv_commands import OutOfBounds
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.kv_commands import OutOfBounds
 
 from .errors import InvalidGroups
 

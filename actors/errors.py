@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from raft.errors import FatalError, NoEffect, OutcomeUnknown, ProposalRefused, QuorateError, UsageError
+from quorate.raft.errors import FatalError, NoEffect, OutcomeUnknown, ProposalRefused, QuorateError, UsageError
 
 
 class NodeStopped(ProposalRefused):

@@ -13,13 +13,13 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeGuard
 
-from raft.errors import InvalidConfig
-from raft.machines.capabilities import Capabilities
-from raft.machines.kv import KeyValue
-from raft.machines.protocols import SnapshotMachine, StateMachine
-from raft.machines.session_table import SessionLimits
-from raft.machines.sessions import SessionMachine, SnapshotSessionMachine
-from raft.machines.side_store import SideStore, new_store
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.protocols import SnapshotMachine, StateMachine
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
+from quorate.raft.machines.side_store import SideStore, new_store
 
 _EXPECTED_CLASS = "a class with a method apply(command)"
 _IN_PAIRS = (

@@ -9,17 +9,24 @@ import time
 from collections.abc import Iterable
 from functools import partial
 
-from actors.debugging.loop_watch import if_code_was_slow
-from actors.errors import SchemaDiffers
-from actors.log import logger
-from actors.storage.skipped import receipt
-from raft.driver.ports import MachineWrapper
-from raft.entries import Entry
-from raft.machines.capabilities import Capabilities
-from raft.machines.protocols import StateMachine
-from raft.machines.session_commands import HEADER_BYTES, PLAIN, STORE_KINDS, MalformedCommand, decode, numbers_in
-from raft.machines.session_table import Reply
-from raft.machines.sessions import SessionMachine, SnapshotSessionMachine
+from quorate.actors.debugging.loop_watch import if_code_was_slow
+from quorate.actors.errors import SchemaDiffers
+from quorate.actors.log import logger
+from quorate.actors.storage.skipped import receipt
+from quorate.raft.driver.ports import MachineWrapper
+from quorate.raft.entries import Entry
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_commands import (
+    HEADER_BYTES,
+    PLAIN,
+    STORE_KINDS,
+    MalformedCommand,
+    decode,
+    numbers_in,
+)
+from quorate.raft.machines.session_table import Reply
+from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
 
 SLOW_COMMAND_S = 0.05
 SLOW_SNAPSHOT_S = 0.25  # a quarter of the usual election timeout

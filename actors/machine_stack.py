@@ -15,18 +15,18 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from actors.machine import store_beside, with_sessions
-from actors.replay_check import Notes, ReplayCheck
-from raft.machines.kv import KeyValue
-from raft.members.witness import WitnessMachine
+from quorate.actors.machine import store_beside, with_sessions
+from quorate.actors.replay_check import Notes, ReplayCheck
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.members.witness import WitnessMachine
 
 if TYPE_CHECKING:
-    from actors.machine_guard import MachineGuard
-    from actors.ports import Wall
-    from raft.machines.protocols import EntryMachine, StateMachine
-    from raft.machines.session_table import SessionLimits
-    from raft.machines.sessions import SessionMachine
-    from raft.node import Node
+    from quorate.actors.machine_guard import MachineGuard
+    from quorate.actors.ports import Wall
+    from quorate.raft.machines.protocols import EntryMachine, StateMachine
+    from quorate.raft.machines.session_table import SessionLimits
+    from quorate.raft.machines.sessions import SessionMachine
+    from quorate.raft.node import Node
 
 
 @dataclass(frozen=True)

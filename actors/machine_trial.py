@@ -10,10 +10,10 @@ import time
 from collections.abc import Iterator
 from weakref import WeakSet
 
-from actors.log import logger
-from actors.machine import make_machine, takes_snapshots
-from actors.runtime.gevent_actor import describe
-from raft.machines.chunks import chunks_of
+from quorate.actors.log import logger
+from quorate.actors.machine import make_machine, takes_snapshots
+from quorate.actors.runtime.gevent_actor import describe
+from quorate.raft.machines.chunks import chunks_of
 
 TIMEOUT_S = 0.1
 """A machine that takes longer than this to construct is not tested."""

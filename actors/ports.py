@@ -11,15 +11,17 @@ from typing import Any, Protocol
 
 from pykka import ActorRef
 
-from raft.machines.protocols import EncodingMachine as EncodingMachine  # the first manual sends users here for these
-from raft.machines.protocols import ReadableMachine as ReadableMachine
-from raft.machines.protocols import SnapshotMachine as SnapshotMachine
-from raft.machines.protocols import StateMachine as StateMachine
-from raft.machines.protocols import TimedMachine as TimedMachine
-from raft.machines.protocols import WatchableMachine as WatchableMachine
-from raft.messages import Message, SnapshotChunk
-from raft.ready import Restored, Write
-from raft.snapshot import ChunkRequest, Snapshot
+from quorate.raft.machines.protocols import (
+    EncodingMachine as EncodingMachine,  # the first manual sends users here for these
+)
+from quorate.raft.machines.protocols import ReadableMachine as ReadableMachine
+from quorate.raft.machines.protocols import SnapshotMachine as SnapshotMachine
+from quorate.raft.machines.protocols import StateMachine as StateMachine
+from quorate.raft.machines.protocols import TimedMachine as TimedMachine
+from quorate.raft.machines.protocols import WatchableMachine as WatchableMachine
+from quorate.raft.messages import Message, SnapshotChunk
+from quorate.raft.ready import Restored, Write
+from quorate.raft.snapshot import ChunkRequest, Snapshot
 
 
 class Clock(Protocol):

@@ -16,21 +16,21 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Protocol
 
-from actors.errors import ReplayDiffers
-from actors.log import logger
-from actors.machine import with_sessions
-from actors.second_replay import SecondReplay
-from raft.driver.ports import MachineWrapper
-from raft.entries import COMMAND
-from raft.errors import ReadFailed
-from raft.features import SCHEMA_LEVEL
-from raft.machines.session_commands import set_schema
+from quorate.actors.errors import ReplayDiffers
+from quorate.actors.log import logger
+from quorate.actors.machine import with_sessions
+from quorate.actors.second_replay import SecondReplay
+from quorate.raft.driver.ports import MachineWrapper
+from quorate.raft.entries import COMMAND
+from quorate.raft.errors import ReadFailed
+from quorate.raft.features import SCHEMA_LEVEL
+from quorate.raft.machines.session_commands import set_schema
 
 if TYPE_CHECKING:
-    from actors.ports import Wall
-    from raft.entries import Entry
-    from raft.machines.sessions import SessionMachine
-    from raft.node import Node
+    from quorate.actors.ports import Wall
+    from quorate.raft.entries import Entry
+    from quorate.raft.machines.sessions import SessionMachine
+    from quorate.raft.node import Node
 
 RESULTS, SCHEMA, SKIPPED = ACCEPTABLE = ("results", "schema", "skipped")
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
-from raft.entries import Entry
-from raft.machines.protocols import TypedMachine
-from raft.machines.sessions import SnapshotSessionMachine
+from quorate.raft.entries import Entry
+from quorate.raft.machines.protocols import TypedMachine
+from quorate.raft.machines.sessions import SnapshotSessionMachine
 
 
 class Outcome(NamedTuple):

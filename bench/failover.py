@@ -26,8 +26,8 @@ from rich.table import Table
 from quorate.cli.options import NumberRange
 from quorate.client.client import Client
 from quorate.daemon.local_daemons import DaemonProcess, signals_as_exceptions, three
-from raft.config import Config
-from raft.errors import RaftError
+from quorate.raft.config import Config
+from quorate.raft.errors import RaftError
 
 TIMEOUT_S = 60.0  # timeout of each step
 SETTLED = 100  # acknowledged writes to wait for before and after each failover

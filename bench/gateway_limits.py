@@ -26,8 +26,8 @@ from typing import NamedTuple
 from quorate import Machine, query
 from quorate.daemon.process import raise_open_file_limit
 from quorate.gateway.limits import Limits
-from transport_zmq.security.secret import Secrets, generate
-from transport_zmq.security.tokens import Token
+from quorate.transport_zmq.security.secret import Secrets, generate
+from quorate.transport_zmq.security.tokens import Token
 
 MIB = 1024 * 1024
 CAP_MIB = 512  # the Helm chart's limit

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 
 import gevent
 
-from actors import LocalCluster, OutcomeUnknown, RaftError
+from quorate import LocalCluster, OutcomeUnknown, RaftError
 
 TIMEOUT_S = 60.0  # timeout of a command; only a broken cluster takes this long
 

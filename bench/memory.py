@@ -15,8 +15,8 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 from rich.table import Table
 
-from actors import Config, LocalCluster, RaftError
-from raft.machines.kv_commands import put
+from quorate import Config, LocalCluster, RaftError
+from quorate.raft.machines.kv_commands import put
 
 from . import probe
 from .chart import columns

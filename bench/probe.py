@@ -10,9 +10,9 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
-from actors import KeyValue, LocalCluster, NodeStopped
-from actors.runtime.gevent_actor import describe
-from actors.storage.memory import MemoryStorage
+from quorate import KeyValue, LocalCluster, NodeStopped
+from quorate.actors.runtime.gevent_actor import describe
+from quorate.actors.storage.memory import MemoryStorage
 
 STATM = Path("/proc/self/statm")  # Linux only; other systems report only the peak of a process
 

@@ -6,7 +6,7 @@ import time
 
 import gevent
 
-from actors import LocalCluster
+from quorate import LocalCluster
 
 from . import probe
 from .curve import Point

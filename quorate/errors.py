@@ -13,45 +13,45 @@ All of them can be imported from `quorate` too. Each is defined next to the code
 from importlib import import_module
 
 _EXPORTS = {
-    "actors.errors": (
+    "quorate.actors.errors": (
         "AlreadyRunning ClusterClosed CommandRefused Compacted InvalidGroups LeaseExpired NoMoreNodes NodeStopped "
         "NotKeyValue NotReadable NotRunning NotWatchable ResultNotKept SessionExpired StoreFull TakesNoSnapshots "
         "NotAppliedHere ReplayDiffers SchemaDiffers TooManyLeases TookEffect Unavailable UnknownNode WrongThread"
     ),
-    "actors.metrics.selection": "UnknownMetric",
-    "actors.storage.backup_file": "DamagedBackup FileIsThere NoOrdinaryFile",
-    "actors.storage.bootstrap": "NotImportable",
-    "actors.storage.member_state": "MachineNeeded NothingToBackUp",
-    "actors.storage.new_cluster": "MachineFailed",
-    "actors.storage.ownership": "DirectoryInTheWay",
-    "actors.storage.policy": "InvalidPolicy",
-    "actors.storage.real_disk": "DirectoryInUse VolumeUnusable",
-    "actors.storage.skipped": "CannotSkip",
+    "quorate.actors.metrics.selection": "UnknownMetric",
+    "quorate.actors.storage.backup_file": "DamagedBackup FileIsThere NoOrdinaryFile",
+    "quorate.actors.storage.bootstrap": "NotImportable",
+    "quorate.actors.storage.member_state": "MachineNeeded NothingToBackUp",
+    "quorate.actors.storage.new_cluster": "MachineFailed",
+    "quorate.actors.storage.ownership": "DirectoryInTheWay",
+    "quorate.actors.storage.policy": "InvalidPolicy",
+    "quorate.actors.storage.real_disk": "DirectoryInUse VolumeUnusable",
+    "quorate.actors.storage.skipped": "CannotSkip",
     "quorate.member.errors": "MemberClosed MemberFailed MemberNotReady MemberNotStarted",
     "quorate.queues.errors": "JobLost QueueEmpty QueueFull",
     "quorate.recipes.errors": "AlreadyHeld NotANumber NotHeld PlaceLost",
     "quorate.typed.errors": (
         "CommandFailed InvalidMachine NeedsVersion Refused UnknownCommand WrongArgument WrongState"
     ),
-    "raft.errors": (
+    "quorate.raft.errors": (
         "ChangeInProgress ChangeRefused CommittedEntryConflict EntryTooLarge FatalError InvalidChange InvalidCommand "
         "InvalidConfig InvalidRestore LastVoter MachineDiffers MalformedConfiguration MemberRemoved MemberTooOld "
         "NoEffect NoSpace NotCaughtUp NotLeader OutcomeUnknown Overloaded ProgramTooOld ProposalRefused QuorateError "
         "RaftError ReadFailed SilentVoters StateDiffers StorageFailed TermNotCommitted TooManyReads TransferFailed "
         "TransferInProgress TransferRefused UsageError WitnessMajority WrongKind"
     ),
-    "raft.machines.errors": "OutOfBounds UnsupportedResult",
-    "raft.storage.errors": "DamagedStorage NewerFormat NoDataDirectory StorageError WrongOwner",
-    "transport_sim.result": "SimulationFailed",
-    "transport_sim.workloads.requests": "NotARequest NotYielded",
-    "transport_zmq.errors": (
+    "quorate.raft.machines.errors": "OutOfBounds UnsupportedResult",
+    "quorate.raft.storage.errors": "DamagedStorage NewerFormat NoDataDirectory StorageError WrongOwner",
+    "quorate.transport_sim.result": "SimulationFailed",
+    "quorate.transport_sim.workloads.requests": "NotARequest NotYielded",
+    "quorate.transport_zmq.errors": (
         "AllowListExposed AnotherCluster BackupCutOff CannotListen ClientClosed InsecureBind InvalidAddress "
         "InvalidAllowList InvalidBoardKeys InvalidSecret InvalidToken KeyFileError KeyFileExposed NoBoardKey "
         "NotAdmitted NotAnswerable NotConnected NotUnderstood PortOverloaded TransportError Unauthorized WrongLoop "
         "WrongMachine"
     ),
-    "transport_zmq.refusal": "Refusal",
-    "transport_zmq.security.allow_list_file": "KeyOfAnother NotOnList",
+    "quorate.transport_zmq.refusal": "Refusal",
+    "quorate.transport_zmq.security.allow_list_file": "KeyOfAnother NotOnList",
 }
 
 TYPE_CHECKING = False

@@ -3,8 +3,8 @@
 An event's `level` is `ESSENTIAL`, `INFO`, `DEBUG` or `TRACE`, and `FIELDS` names its attributes.
 """
 
-from raft.events import observer as _observer
-from raft.events.observer import *  # noqa: F403
+from quorate.raft.events import observer as _observer
+from quorate.raft.events.observer import *  # noqa: F403
 
 TYPE_CHECKING = False
 if not TYPE_CHECKING:

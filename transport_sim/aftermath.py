@@ -6,10 +6,10 @@ member may diverge silently: each must either reach the leader's state or stop w
 
 from __future__ import annotations
 
-from raft.errors import CommittedEntryConflict
-from transport_sim.checks.quorums import is_quorum, voter_sets_of
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
+from quorate.raft.errors import CommittedEntryConflict
+from quorate.transport_sim.checks.quorums import is_quorum, voter_sets_of
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
 
 from .cluster import Cluster
 from .recovery import HEALING_TIMEOUTS, Recovery

@@ -13,30 +13,30 @@ from functools import cache
 from operator import attrgetter
 from typing import Any, NoReturn, cast
 
-from actors.supervision.leadership import Leadership
-from raft.errors import StateDiffers
-from raft.leader import Leader
-from raft.messages import Message
-from transport_sim.checks.audit import Audit
-from transport_sim.checks.committed import NOTHING, InheritedState
-from transport_sim.checks.coverage import Coverage
-from transport_sim.checks.invariants import Checker
-from transport_sim.checks.levels import Levels
-from transport_sim.checks.liveness import Liveness
-from transport_sim.checks.machine_conditions import check_machine
-from transport_sim.checks.removals import Removals
-from transport_sim.checks.session_model import SessionModel
-from transport_sim.checks.situations import Situations
-from transport_sim.checks.tenures import TenureChecker
-from transport_sim.traces.recording import Line, Recorder
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host, Setting, World
-from transport_sim.world.loop import SimLoop
-from transport_sim.world.network import Network
-from transport_sim.world.places import HostAddresses
-from transport_sim.world.programs import InstalledReleases
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
+from quorate.actors.supervision.leadership import Leadership
+from quorate.raft.errors import StateDiffers
+from quorate.raft.leader import Leader
+from quorate.raft.messages import Message
+from quorate.transport_sim.checks.audit import Audit
+from quorate.transport_sim.checks.committed import NOTHING, InheritedState
+from quorate.transport_sim.checks.coverage import Coverage
+from quorate.transport_sim.checks.invariants import Checker
+from quorate.transport_sim.checks.levels import Levels
+from quorate.transport_sim.checks.liveness import Liveness
+from quorate.transport_sim.checks.machine_conditions import check_machine
+from quorate.transport_sim.checks.removals import Removals
+from quorate.transport_sim.checks.session_model import SessionModel
+from quorate.transport_sim.checks.situations import Situations
+from quorate.transport_sim.checks.tenures import TenureChecker
+from quorate.transport_sim.traces.recording import Line, Recorder
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host, Setting, World
+from quorate.transport_sim.world.loop import SimLoop
+from quorate.transport_sim.world.network import Network
+from quorate.transport_sim.world.places import HostAddresses
+from quorate.transport_sim.world.programs import InstalledReleases
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.scheduler import Scheduler
 
 _MARSHAL_VERSION = 2  # later ones depend on which objects are shared
 

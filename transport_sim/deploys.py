@@ -5,20 +5,28 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from actors.errors import ReplayDiffers, SchemaDiffers
-from actors.storage.policy import NEVER
-from raft.errors import MachineDiffers
-from raft.machines.session_commands import plain
-from raft.members.checksum_comparison import CHECK_MS, ChecksumReport
-from transport_sim.faults.fault_profile import FaultProfile
-from transport_sim.faults.injector import Injector
-from transport_sim.faults.rolling import RollingRestart
-from transport_sim.workloads.bank import Extended, First, Migrated, Trimmed, Undeclared, edited, has_used_addition
-from transport_sim.world.application import Application
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host, Setting
-from transport_sim.world.machine import addressed
-from transport_sim.world.rng import RandomSource
+from quorate.actors.errors import ReplayDiffers, SchemaDiffers
+from quorate.actors.storage.policy import NEVER
+from quorate.raft.errors import MachineDiffers
+from quorate.raft.machines.session_commands import plain
+from quorate.raft.members.checksum_comparison import CHECK_MS, ChecksumReport
+from quorate.transport_sim.faults.fault_profile import FaultProfile
+from quorate.transport_sim.faults.injector import Injector
+from quorate.transport_sim.faults.rolling import RollingRestart
+from quorate.transport_sim.workloads.bank import (
+    Extended,
+    First,
+    Migrated,
+    Trimmed,
+    Undeclared,
+    edited,
+    has_used_addition,
+)
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host, Setting
+from quorate.transport_sim.world.machine import addressed
+from quorate.transport_sim.world.rng import RandomSource
 
 from .cluster import Cluster
 from .recovery import ANSWER_TIMEOUTS, Recovery

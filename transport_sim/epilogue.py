@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.machines.session_commands import MACHINE_LEVEL, plain, stamp
-from raft.members.state_comparison import PROMPT_LEVEL
-from transport_sim.checks.quorums import suffices
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host, Reply
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.machines.session_commands import MACHINE_LEVEL, plain, stamp
+from quorate.raft.members.state_comparison import PROMPT_LEVEL
+from quorate.transport_sim.checks.quorums import suffices
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host, Reply
 
 from .cluster import Cluster
 from .faults import partitions

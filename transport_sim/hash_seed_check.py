@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from transport_sim.hash_seeds.comparison import Comparison, Difference
-from transport_sim.hash_seeds.replay import APPLY, Journal
-from transport_sim.world.application import Application
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.command_text import AROUND, differing, first_difference
+from quorate.transport_sim.hash_seeds.comparison import Comparison, Difference
+from quorate.transport_sim.hash_seeds.replay import APPLY, Journal
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.command_text import AROUND, differing, first_difference
 
 PLACE = "hash seed"
 """Identifies this violation among those of a machine."""

@@ -17,19 +17,19 @@ from copy import copy
 from functools import partial
 from typing import Any
 
-from raft.changes import VOTER, Change
-from raft.driver.requests import Backup
-from raft.entries import Entry
-from raft.machines import result_codec
-from raft.machines.session_commands import HEADER_BYTES, in_session, numbers_in
-from raft.machines.session_table import APPLIED, Reply
-from raft.messages import Message
-from raft.snapshot import Snapshot
-from transport_sim.workloads.hostile_client import HostileClient
-from transport_sim.workloads.ledger import Ledger
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import SnapshotError
-from transport_sim.world.rng import RandomSource
+from quorate.raft.changes import VOTER, Change
+from quorate.raft.driver.requests import Backup
+from quorate.raft.entries import Entry
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.session_commands import HEADER_BYTES, in_session, numbers_in
+from quorate.raft.machines.session_table import APPLIED, Reply
+from quorate.raft.messages import Message
+from quorate.raft.snapshot import Snapshot
+from quorate.transport_sim.workloads.hostile_client import HostileClient
+from quorate.transport_sim.workloads.ledger import Ledger
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import SnapshotError
+from quorate.transport_sim.world.rng import RandomSource
 
 from .cluster import Cluster
 from .recovery import Recovery

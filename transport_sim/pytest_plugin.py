@@ -225,7 +225,7 @@ def _run(
     is_first: bool,
 ) -> Result:
     __tracebackhide__ = True
-    from transport_sim.traces.recording import trace_file
+    from quorate.transport_sim.traces.recording import trace_file
 
     from .result import NotVaried, SimulationFailed
     from .simulation import Simulation

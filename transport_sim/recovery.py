@@ -6,13 +6,13 @@ from collections import Counter
 from collections.abc import Callable, Collection
 from math import ceil, log
 
-from raft.features import SCHEMA_LEVEL
-from raft.members.machine_versions import MACHINE_LEVEL, MAX_PAUSE
-from transport_sim.checks.quorums import is_quorum, voter_sets_of
-from transport_sim.workloads.hostile_client import HostileClient
-from transport_sim.workloads.ledger import Ledger
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
+from quorate.raft.features import SCHEMA_LEVEL
+from quorate.raft.members.machine_versions import MACHINE_LEVEL, MAX_PAUSE
+from quorate.transport_sim.checks.quorums import is_quorum, voter_sets_of
+from quorate.transport_sim.workloads.hostile_client import HostileClient
+from quorate.transport_sim.workloads.ledger import Ledger
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
 
 from .cluster import Cluster
 

@@ -6,7 +6,7 @@ import warnings
 from collections import Counter
 from dataclasses import dataclass, field, fields
 
-from raft.errors import FatalError
+from quorate.raft.errors import FatalError
 
 
 @dataclass(kw_only=True)

@@ -8,17 +8,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from actors.storage.policy import ALWAYS, NEVER, SyncPolicy
-from raft.config import Config
-from raft.errors import InvalidConfig
-from raft.features import BASE_LEVEL
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
-from transport_sim.faults.fault_profile import FaultProfile
-from transport_sim.world.application import Application
-from transport_sim.world.host import MODEL, REAL, Host, Setting
-from transport_sim.world.places import initial_address
-from transport_sim.world.rng import RandomSource
+from quorate.actors.storage.policy import ALWAYS, NEVER, SyncPolicy
+from quorate.raft.config import Config
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.features import BASE_LEVEL
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.transport_sim.faults.fault_profile import FaultProfile
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.host import MODEL, REAL, Host, Setting
+from quorate.transport_sim.world.places import initial_address
+from quorate.transport_sim.world.rng import RandomSource
 
 SPARES = 2
 """Number of standby machines that may become members."""

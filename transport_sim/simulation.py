@@ -13,42 +13,42 @@ from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from actors.log import MUTED
-from actors.storage.policy import ALWAYS
-from raft.driver.requests import LEASE
-from raft.errors import InvalidConfig
-from raft.reads import GRACE_TIMEOUTS
-from transport_sim.checks.cost import Meter
-from transport_sim.checks.machine_conditions import check_final_states
-from transport_sim.checks.session_tables import SessionTables
-from transport_sim.faults.fault_profile import draw_climate, draw_profile, focus_of
-from transport_sim.faults.idle_period import IdlePeriods
-from transport_sim.faults.injector import Injector
-from transport_sim.faults.kinds import KINDS, format_kinds
-from transport_sim.faults.lasting import Lasting
-from transport_sim.faults.lease_attack import LeaseAttack
-from transport_sim.faults.malformed import deliver_malformed
-from transport_sim.faults.operator import Operator
-from transport_sim.faults.replacement import Replacement
-from transport_sim.faults.rolling import RollingRestart
-from transport_sim.faults.targeted_faults import TargetedFaults
-from transport_sim.faults.turnover import Turnover
-from transport_sim.traces.recording import SIMULATOR_VERSION, TRACE_VERSION, Line
-from transport_sim.workloads import bank, lock_users, mirroring, pipelining
-from transport_sim.workloads.hostile_client import HostileClient, Readings
-from transport_sim.workloads.ledger import Ledger
-from transport_sim.workloads.processes import ClientProcess, Process, start_processes
-from transport_sim.workloads.real_client import RealClient
-from transport_sim.workloads.store import Oracle
-from transport_sim.workloads.workload import Workload, allowance_s
-from transport_sim.world.application import Application
-from transport_sim.world.checker_state import CommittedLost, InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.initial_state import write_initial_state
-from transport_sim.world.network import NetworkConditions
-from transport_sim.world.programs import LATEST
-from transport_sim.world.rng import DecisionLog, RandomSource
-from transport_sim.world.stopwatch import COMPARISON, SIMULATOR
+from quorate.actors.log import MUTED
+from quorate.actors.storage.policy import ALWAYS
+from quorate.raft.driver.requests import LEASE
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.reads import GRACE_TIMEOUTS
+from quorate.transport_sim.checks.cost import Meter
+from quorate.transport_sim.checks.machine_conditions import check_final_states
+from quorate.transport_sim.checks.session_tables import SessionTables
+from quorate.transport_sim.faults.fault_profile import draw_climate, draw_profile, focus_of
+from quorate.transport_sim.faults.idle_period import IdlePeriods
+from quorate.transport_sim.faults.injector import Injector
+from quorate.transport_sim.faults.kinds import KINDS, format_kinds
+from quorate.transport_sim.faults.lasting import Lasting
+from quorate.transport_sim.faults.lease_attack import LeaseAttack
+from quorate.transport_sim.faults.malformed import deliver_malformed
+from quorate.transport_sim.faults.operator import Operator
+from quorate.transport_sim.faults.replacement import Replacement
+from quorate.transport_sim.faults.rolling import RollingRestart
+from quorate.transport_sim.faults.targeted_faults import TargetedFaults
+from quorate.transport_sim.faults.turnover import Turnover
+from quorate.transport_sim.traces.recording import SIMULATOR_VERSION, TRACE_VERSION, Line
+from quorate.transport_sim.workloads import bank, lock_users, mirroring, pipelining
+from quorate.transport_sim.workloads.hostile_client import HostileClient, Readings
+from quorate.transport_sim.workloads.ledger import Ledger
+from quorate.transport_sim.workloads.processes import ClientProcess, Process, start_processes
+from quorate.transport_sim.workloads.real_client import RealClient
+from quorate.transport_sim.workloads.store import Oracle
+from quorate.transport_sim.workloads.workload import Workload, allowance_s
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.checker_state import CommittedLost, InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.initial_state import write_initial_state
+from quorate.transport_sim.world.network import NetworkConditions
+from quorate.transport_sim.world.programs import LATEST
+from quorate.transport_sim.world.rng import DecisionLog, RandomSource
+from quorate.transport_sim.world.stopwatch import COMPARISON, SIMULATOR
 
 from .aftermath import Aftermath
 from .cluster import Cluster, described, place_of
@@ -62,7 +62,7 @@ from .setting import draw_setting, set_power_loss
 from .user_test import UserTest, checked_kinds, checked_run
 
 if TYPE_CHECKING:
-    from transport_sim.workloads.embedded import EmbeddedMembers
+    from quorate.transport_sim.workloads.embedded import EmbeddedMembers
 
 __all__ = ["COUNTED", "Result", "Simulation", "SimulationFailed", "Violation"]
 
@@ -260,7 +260,7 @@ class Simulation:
                 meter.install_recorder(recorder)
 
     def _embed_members(self) -> None:
-        from transport_sim.workloads.embedded import EmbeddedMembers  # imports most of the product
+        from quorate.transport_sim.workloads.embedded import EmbeddedMembers  # imports most of the product
 
         self.embedded = EmbeddedMembers(self.cluster, self.operator, self._replacement, self._acknowledged_commands)
         # A wiped host gets its first release back, and older releases cannot join by themselves.

@@ -11,32 +11,32 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from actors.machine import with_sessions
-from actors.storage.member_state import member_state
-from actors.storage.new_cluster import EPOCH_S, MachineFailed, NewCluster
-from actors.storage.policy import ALWAYS
-from raft.entries import COMMAND, CONFIGURATION, Entry
-from raft.machines.kv import KeyValue
-from raft.machines.session_commands import STORE_LEVEL
-from raft.machines.session_table import SessionLimits
-from raft.members import recovery
-from raft.members.tenure import token_offset
-from raft.membership import Configuration
-from raft.snapshot import Snapshot
-from raft.storage.recovery import recover
-from transport_sim.checks.committed import InheritedState
-from transport_sim.checks.session_tables import SessionTables
-from transport_sim.world.application import Application
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.faulty_disk import FaultyDisk
-from transport_sim.world.host import MODEL, Host, Setting
-from transport_sim.world.machine import SnapshotMachine
-from transport_sim.world.membership import Membership, MembershipHistory
-from transport_sim.world.network import NetworkConditions
-from transport_sim.world.programs import LATEST
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.stored_disk import StoredDisk, create_directory
+from quorate.actors.machine import with_sessions
+from quorate.actors.storage.member_state import member_state
+from quorate.actors.storage.new_cluster import EPOCH_S, MachineFailed, NewCluster
+from quorate.actors.storage.policy import ALWAYS
+from quorate.raft.entries import COMMAND, CONFIGURATION, Entry
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.session_commands import STORE_LEVEL
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.members import recovery
+from quorate.raft.members.tenure import token_offset
+from quorate.raft.membership import Configuration
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.recovery import recover
+from quorate.transport_sim.checks.committed import InheritedState
+from quorate.transport_sim.checks.session_tables import SessionTables
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.faulty_disk import FaultyDisk
+from quorate.transport_sim.world.host import MODEL, Host, Setting
+from quorate.transport_sim.world.machine import SnapshotMachine
+from quorate.transport_sim.world.membership import Membership, MembershipHistory
+from quorate.transport_sim.world.network import NetworkConditions
+from quorate.transport_sim.world.programs import LATEST
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.stored_disk import StoredDisk, create_directory
 
 from .cluster import Cluster
 

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
-from raft.errors import InvalidConfig
-from raft.machines.kv import KeyValue
-from transport_sim.faults.fault_profile import CLIMATES
-from transport_sim.faults.kinds import KINDS, parse_kinds
-from transport_sim.workloads.processes import ClientProcess
-from transport_sim.world.application import Application
-from transport_sim.world.host import STORAGES
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.kv import KeyValue
+from quorate.transport_sim.faults.fault_profile import CLIMATES
+from quorate.transport_sim.faults.kinds import KINDS, parse_kinds
+from quorate.transport_sim.workloads.processes import ClientProcess
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.host import STORAGES
 
 MAX_NODES = 9
 MAX_SECONDS = 600

@@ -10,9 +10,9 @@ from contextlib import contextmanager
 from operator import attrgetter
 from typing import Any
 
-from actors.errors import NodeStopped
-from actors.text import without_secrets
-from raft.errors import NoEffect, OutcomeUnknown, Overloaded, ProposalRefused, UsageError
+from quorate.actors.errors import NodeStopped
+from quorate.actors.text import without_secrets
+from quorate.raft.errors import NoEffect, OutcomeUnknown, Overloaded, ProposalRefused, UsageError
 
 # Matches a secret key passed as a path. Path normalization may have removed doubled or trailing characters.
 _KEY = re.compile(r"[0-9A-Za-z.:+=^!/*?&<>()\[\]{}@%$#-]{30,40}")

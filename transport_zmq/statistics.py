@@ -6,7 +6,7 @@ import time
 from collections import Counter
 from dataclasses import dataclass
 
-from actors.log import logger
+from quorate.actors.log import logger
 
 from .refusal import REMEDIES
 

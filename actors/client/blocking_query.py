@@ -11,12 +11,12 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from actors.errors import NodeStopped
-from actors.runtime.forks import this_process
-from actors.runtime.loop import PendingResult, TimedOut, run
-from raft.driver.blocking_queries import StopWaiting, WaitFor
-from raft.errors import Overloaded, RaftError, ReadFailed, TooManyReads
-from raft.machines.session_commands import StoreBytes
+from quorate.actors.errors import NodeStopped
+from quorate.actors.runtime.forks import this_process
+from quorate.actors.runtime.loop import PendingResult, TimedOut, run
+from quorate.raft.driver.blocking_queries import StopWaiting, WaitFor
+from quorate.raft.errors import Overloaded, RaftError, ReadFailed, TooManyReads
+from quorate.raft.machines.session_commands import StoreBytes
 
 from .deadline import BACK_OFF_S, MAX_BACK_OFF_S, Deadline
 from .requester import LeaderTracker

@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
-from actors.arguments import checked_timeout
-from actors.runtime.loop import VIRTUAL_CLOCK
-from raft.errors import OutcomeUnknown
+from quorate.actors.arguments import checked_timeout
+from quorate.actors.runtime.loop import VIRTUAL_CLOCK
+from quorate.raft.errors import OutcomeUnknown
 
 BACK_OFF_S = 0.01  # first pause after a transient refusal; it doubles each time
 MAX_BACK_OFF_S = 0.5  # maximum pause while a node may be overloaded

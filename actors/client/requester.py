@@ -16,10 +16,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
-from actors.errors import NodeStopped, Unavailable
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import PendingResult, Tasks, TimedOut, run
-from raft.errors import (
+from quorate.actors.errors import NodeStopped, Unavailable
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import PendingResult, Tasks, TimedOut, run
+from quorate.raft.errors import (
     ChangeInProgress,
     MemberRemoved,
     NoEffect,

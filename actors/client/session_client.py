@@ -15,12 +15,12 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, NamedTuple, Protocol
 
-from actors.errors import ResultNotKept, SessionExpired, Unavailable
-from actors.runtime.loop import Event, Tasks, TimedOut, run
-from raft.driver.requests import Propose
-from raft.errors import OutcomeUnknown, RaftError
-from raft.machines.session_commands import in_session, register
-from raft.machines.session_table import (
+from quorate.actors.errors import ResultNotKept, SessionExpired, Unavailable
+from quorate.actors.runtime.loop import Event, Tasks, TimedOut, run
+from quorate.raft.driver.requests import Propose
+from quorate.raft.errors import OutcomeUnknown, RaftError
+from quorate.raft.machines.session_commands import in_session, register
+from quorate.raft.machines.session_table import (
     AHEAD,
     ANSWERED,
     APPLIED,

@@ -12,11 +12,11 @@ from contextlib import contextmanager
 from functools import partial
 from typing import NamedTuple
 
-from actors.errors import ResultNotKept, SessionExpired, Unavailable
-from raft.driver.requests import Propose
-from raft.errors import OutcomeUnknown
-from raft.machines.session_commands import CLOSING_LEVEL, FIRST_CHOSEN, close, in_session, open_as
-from raft.machines.session_table import (
+from quorate.actors.errors import ResultNotKept, SessionExpired, Unavailable
+from quorate.raft.driver.requests import Propose
+from quorate.raft.errors import OutcomeUnknown
+from quorate.raft.machines.session_commands import CLOSING_LEVEL, FIRST_CHOSEN, close, in_session, open_as
+from quorate.raft.machines.session_table import (
     AHEAD,
     ANSWERED,
     APPLIED,

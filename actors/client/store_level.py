@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from actors.errors import Unavailable
-from raft.driver.requests import STALE, Read
-from raft.machines import kv_commands
-from raft.machines.session_commands import STORE_LEVEL, StoreBytes
-from raft.machines.side_store import LEVEL_TOO_LOW
+from quorate.actors.errors import Unavailable
+from quorate.raft.driver.requests import STALE, Read
+from quorate.raft.machines import kv_commands
+from quorate.raft.machines.session_commands import STORE_LEVEL, StoreBytes
+from quorate.raft.machines.side_store import LEVEL_TOO_LOW
 
 from .deadline import Deadline, Pause
 from .requester import Requester

@@ -6,7 +6,7 @@ import time
 from collections import deque
 from typing import Any
 
-from raft.events.observer import INFO
+from quorate.raft.events.observer import INFO
 
 from .redaction import redacted
 

@@ -10,9 +10,9 @@ import math
 import sys
 import time
 
-from actors.log import logger
-from actors.logging.stack import stack_of
-from actors.runtime.native_threads import original
+from quorate.actors.log import logger
+from quorate.actors.logging.stack import stack_of
+from quorate.actors.runtime.native_threads import original
 
 from .scheduling import cpu_clock
 

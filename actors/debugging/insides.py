@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any
 
 from pykka import ActorRegistry
 
-from actors.logging.stack import stack_of
-from actors.runtime.gevent_actor import GeventInbox
+from quorate.actors.logging.stack import stack_of
+from quorate.actors.runtime.gevent_actor import GeventInbox
 
 from .redaction import figures
 
 if TYPE_CHECKING:
-    from raft.node import Node
+    from quorate.raft.node import Node
 
 _PARTS = ("role", "log", "snapshots", "reads", "outbox", "eligibility", "disk_space", "features")
 

@@ -26,10 +26,10 @@ from typing import Any, NamedTuple
 
 from gevent import get_hub
 
-from actors.log import logger
-from actors.logging.stack import stack_of
-from actors.runtime.forks import on_fork
-from actors.runtime.native_threads import NativeEvent, original, start_thread
+from quorate.actors.log import logger
+from quorate.actors.logging.stack import stack_of
+from quorate.actors.runtime.forks import on_fork
+from quorate.actors.runtime.native_threads import NativeEvent, original, start_thread
 
 from .gil_watch import GilWatch
 from .scheduling import RunQueue, Throttling, Waits, cpu_clock

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from raft.entries import Entry
-from raft.membership import Configuration
-from raft.messages import Message
-from raft.snapshot import Snapshot
+from quorate.raft.entries import Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Message
+from quorate.raft.snapshot import Snapshot
 
 MAX_CHARACTERS = 300  # per string
 _USER = re.compile(r"//[^/\s]*@")

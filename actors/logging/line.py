@@ -7,7 +7,7 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from actors.text import one_line
+from quorate.actors.text import one_line
 
 MAX_CHARACTERS = 4000  # per message; a state machine's error can be any length
 _SHOWN = ("term", "role", "index", "trace_id")

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 from gevent import get_hub
 
-from actors.log import loguru_logger, using_loguru
-from actors.text import one_line, text_of, without_secrets
+from quorate.actors.log import loguru_logger, using_loguru
+from quorate.actors.text import one_line, text_of, without_secrets
 
 from .line import MAX_CHARACTERS, Format, Line
 from .stack import raised_at

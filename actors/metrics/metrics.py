@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 from gevent import get_hub
 from gevent.event import AsyncResult
 
-from raft.errors import InvalidConfig
-from raft.storage.log import SPARE
-from raft.storage.segment import number_of
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.storage.log import SPARE
+from quorate.raft.storage.segment import number_of
 
 from .node import NodeMetrics
 from .process import LoopMetrics, ProcessMetrics

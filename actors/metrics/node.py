@@ -11,8 +11,8 @@ from collections import Counter, deque
 from collections.abc import Callable, Iterator, Sized
 from typing import Any, Protocol
 
-from actors.text import one_line
-from raft.events.observer import (
+from quorate.actors.text import one_line
+from quorate.raft.events.observer import (
     INFO,
     CampaignBegun,
     CampaignLost,
@@ -26,13 +26,13 @@ from raft.events.observer import (
     SnapshotTaken,
     TransferEnded,
 )
-from raft.machines.capabilities import Capabilities
-from raft.machines.kv import KeyValue
-from raft.machines.protocols import StateMachine
-from raft.membership import Configuration
-from raft.node import Node
-from raft.quorum import majority
-from raft.status import Status
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.membership import Configuration
+from quorate.raft.node import Node
+from quorate.raft.quorum import majority
+from quorate.raft.status import Status
 
 from .registry import Histogram, Sample, from_zero
 from .requests import RequestTimes

@@ -7,8 +7,8 @@ from functools import partial
 from time import monotonic
 from typing import Any
 
-from raft.driver.requests import Propose, ProposeAll, Read, ReadAll
-from raft.errors import NotLeader
+from quorate.raft.driver.requests import Propose, ProposeAll, Read, ReadAll
+from quorate.raft.errors import NotLeader
 
 from .registry import Histogram, Sample
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import difflib
 from fnmatch import fnmatchcase
 
-from raft.errors import UsageError
+from quorate.raft.errors import UsageError
 
 from .catalogue import HISTOGRAM, METRICS
 

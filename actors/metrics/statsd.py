@@ -15,7 +15,7 @@ import gevent
 from gevent import socket
 from statsd import StatsClient
 
-from actors.log import logger
+from quorate.actors.log import logger
 
 from .catalogue import COUNTER, NODE, PREFIX
 from .registry import Histogram, Reading, Registry

@@ -17,7 +17,7 @@ from gevent._hub_local import get_hub_if_exists, set_hub
 from gevent.hub import Hub
 from greenlet import greenlet
 
-from actors.errors import WrongThread
+from quorate.actors.errors import WrongThread
 
 from .forks import on_fork, this_process
 

@@ -25,7 +25,7 @@ from gevent import get_hub, monkey
 from gevent._hub_local import get_hub_if_exists
 from gevent.event import Event
 
-from raft.errors import PortableError
+from quorate.raft.errors import PortableError
 
 from .forks import on_fork, this_process
 from .gevent_actor import GeventFuture

@@ -26,9 +26,9 @@ from pykka import Actor, ActorDeadError, ActorRegistry, Future, Timeout
 from pykka._envelope import Envelope
 from pykka.messages import _ActorStop
 
-from actors.log import logger
-from actors.logging.stack import MAX_CALLS, innermost, users_calls
-from actors.text import text_of
+from quorate.actors.log import logger
+from quorate.actors.logging.stack import MAX_CALLS, innermost, users_calls
+from quorate.actors.text import text_of
 
 from .forks import on_fork
 from .loop import TimedOut

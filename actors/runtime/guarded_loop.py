@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 from gevent import GreenletExit, Timeout, getcurrent
 from gevent._hub_local import get_hub_if_exists
 
-from raft.errors import QuorateError
+from quorate.raft.errors import QuorateError
 
 from .gevent_loop import GeventLoop
 from .loop import Stop

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from importlib import import_module
 from typing import Any, Protocol
 
-from raft.errors import UsageError
+from quorate.raft.errors import UsageError
 
 MAX_WAIT_S = 1e6  # locks reject infinite and very large timeouts
 

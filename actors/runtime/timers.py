@@ -10,9 +10,9 @@ from typing import Any
 from gevent import get_hub
 from pykka import ActorRef
 
-from actors.ports import Clock
-from raft.driver.actor import Tick
-from raft.errors import InvalidConfig
+from quorate.actors.ports import Clock
+from quorate.raft.driver.actor import Tick
+from quorate.raft.errors import InvalidConfig
 
 # CLOCK_BOOTTIME includes time spent suspended, so a node that resumes does not trust its old leader (contract E9).
 # Other systems have only the monotonic clock. On macOS, neither clock counts suspended time.

@@ -10,15 +10,15 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from actors.address_book import Entry
-from actors.log import logger
-from raft.storage.codec import is_sealed, pack_text, seal, unpack_text
-from raft.storage.disk import perform, replacement
+from quorate.actors.address_book import Entry
+from quorate.actors.log import logger
+from quorate.raft.storage.codec import is_sealed, pack_text, seal, unpack_text
+from quorate.raft.storage.disk import perform, replacement
 
 from .real_disk import ReadableDirectory, WritableDirectory
 
 if TYPE_CHECKING:
-    from raft.storage.disk import Operations
+    from quorate.raft.storage.disk import Operations
 
 FILE = "addresses"
 VERSION = 1

@@ -19,12 +19,12 @@ from functools import reduce
 from pathlib import Path
 from typing import Any, BinaryIO, NamedTuple, Self
 
-from actors.runtime.native_threads import new_lock
-from raft.snapshot import Snapshot
-from raft.storage.disk import WRITE, perform
-from raft.storage.errors import DamagedStorage, StorageError
-from raft.storage.fingerprint import EMPTY, extended
-from raft.storage.snapshots import MAGIC, PART, SnapshotFile, SnapshotWriter
+from quorate.actors.runtime.native_threads import new_lock
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.disk import WRITE, perform
+from quorate.raft.storage.errors import DamagedStorage, StorageError
+from quorate.raft.storage.fingerprint import EMPTY, extended
+from quorate.raft.storage.snapshots import MAGIC, PART, SnapshotFile, SnapshotWriter
 
 from .real_disk import ReadableDirectory, WritableDirectory
 

@@ -8,15 +8,15 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Protocol
 
-from raft.driver.actor import Persisted
-from raft.ready import Write
-from raft.storage.store import Store
+from quorate.raft.driver.actor import Persisted
+from quorate.raft.ready import Write
+from quorate.raft.storage.store import Store
 
 from .alarms import Alarm, Alarms
 from .policy import ALWAYS, SyncPolicy
 
 if TYPE_CHECKING:
-    from raft.storage.disk import Operations
+    from quorate.raft.storage.disk import Operations
 
 MAX_BATCHES = 2  # one being synced and one queued; later writes join the next batch
 

@@ -15,18 +15,18 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO
 
-from actors.machine import make_machine, takes_snapshots
-from raft.changes import is_plain
-from raft.errors import InvalidConfig
-from raft.machines.protocols import StateMachine
-from raft.members.recovery import SKIPPED
-from raft.membership import MAX_INCARNATION, Configuration, is_id
-from raft.snapshot import Snapshot
-from raft.storage.errors import DamagedStorage, StorageError
-from raft.storage.identity import Identity
-from raft.storage.log import SEGMENT_BYTES
-from raft.storage.snapshots import PART, counted
-from raft.storage.store import create_from
+from quorate.actors.machine import make_machine, takes_snapshots
+from quorate.raft.changes import is_plain
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.members.recovery import SKIPPED
+from quorate.raft.membership import MAX_INCARNATION, Configuration, is_id
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.errors import DamagedStorage, StorageError
+from quorate.raft.storage.identity import Identity
+from quorate.raft.storage.log import SEGMENT_BYTES
+from quorate.raft.storage.snapshots import PART, counted
+from quorate.raft.storage.store import create_from
 
 from .backup_file import BackupFile, opened_backup, path_of, path_or_stream
 from .new_cluster import MachineFailed, NewCluster, Saved, load

@@ -25,22 +25,22 @@ import gevent
 from gevent.event import AsyncResult
 from pykka import ActorRef
 
-from actors.log import logger
-from actors.metrics.registry import Histogram
-from actors.runtime.native_threads import NativeEvent
-from raft.driver.actor import StorageBroke
-from raft.machines.session_table import SessionLimits
-from raft.membership import MAX_INCARNATION, Configuration
-from raft.messages import SnapshotChunk
-from raft.ready import Restored, Write
-from raft.snapshot import ChunkRequest, Snapshot
-from raft.storage import store
-from raft.storage.disk import CREATE, SYNC
-from raft.storage.files import BALLAST
-from raft.storage.identity import Identity, read_identity
-from raft.storage.log import SEGMENT_BYTES
-from raft.storage.recovery import Recovered
-from raft.storage.store import Store
+from quorate.actors.log import logger
+from quorate.actors.metrics.registry import Histogram
+from quorate.actors.runtime.native_threads import NativeEvent
+from quorate.raft.driver.actor import StorageBroke
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import MAX_INCARNATION, Configuration
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Restored, Write
+from quorate.raft.snapshot import ChunkRequest, Snapshot
+from quorate.raft.storage import store
+from quorate.raft.storage.disk import CREATE, SYNC
+from quorate.raft.storage.files import BALLAST
+from quorate.raft.storage.identity import Identity, read_identity
+from quorate.raft.storage.log import SEGMENT_BYTES
+from quorate.raft.storage.recovery import Recovered
+from quorate.raft.storage.store import Store
 
 from . import first_limits, skipped, transfers
 from .alarms import Alarm, LoopAlarms
@@ -53,7 +53,7 @@ from .transfers import StoredContent, content_in_directory
 from .worker import Worker
 
 if TYPE_CHECKING:
-    from raft.storage.disk import Operations
+    from quorate.raft.storage.disk import Operations
 
 CHECK_US = 1_000_000  # how often to check that the files are still in the directory
 

@@ -7,11 +7,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
-from actors.ports import Storage
-from raft.errors import InvalidConfig
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
-from raft.storage.log import SEGMENT_BYTES, segment_bytes_for
+from quorate.actors.ports import Storage
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.raft.storage.log import SEGMENT_BYTES, segment_bytes_for
 
 from . import first_limits
 from .directory import DirectoryStorage

@@ -11,15 +11,15 @@ import struct
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from raft.machines.session_table import SessionLimits
-from raft.storage.codec import is_sealed, seal
-from raft.storage.disk import replacement
-from raft.storage.errors import DamagedStorage, NewerFormat
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.storage.codec import is_sealed, seal
+from quorate.raft.storage.disk import replacement
+from quorate.raft.storage.errors import DamagedStorage, NewerFormat
 
 from .real_disk import ReadableDirectory
 
 if TYPE_CHECKING:
-    from raft.storage.disk import Operations
+    from quorate.raft.storage.disk import Operations
 
 FILE = "limits"
 VERSION = 1

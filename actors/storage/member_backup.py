@@ -11,10 +11,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import BinaryIO
 
-from raft.machines.protocols import StateMachine
-from raft.machines.session_table import SessionLimits
-from raft.snapshot import Snapshot
-from raft.storage.recovery import recover
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.recovery import recover
 
 from . import first_limits, skipped
 from .backup_file import BackupFile, check_is_free, path_or_stream, write_backup

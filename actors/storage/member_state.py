@@ -5,21 +5,21 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from actors.machine import make_machine
-from actors.machine_stack import MachineStack, build_stack
-from actors.replay_check import Notes
-from raft.entries import COMMAND
-from raft.errors import InvalidConfig
-from raft.log import Log
-from raft.machines.protocols import StateMachine
-from raft.machines.session_table import SessionLimits
-from raft.machines.sessions import SnapshotSessionMachine
-from raft.membership import Configuration
-from raft.node import Node
-from raft.snapshot import Snapshot
-from raft.storage.errors import DamagedStorage, StorageError
-from raft.storage.recovery import Recovered
-from raft.storage.snapshots import SnapshotFile
+from quorate.actors.machine import make_machine
+from quorate.actors.machine_stack import MachineStack, build_stack
+from quorate.actors.replay_check import Notes
+from quorate.raft.entries import COMMAND
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.log import Log
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SnapshotSessionMachine
+from quorate.raft.membership import Configuration
+from quorate.raft.node import Node
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.errors import DamagedStorage, StorageError
+from quorate.raft.storage.recovery import Recovered
+from quorate.raft.storage.snapshots import SnapshotFile
 
 from .bootstrap import ProgressCallback
 from .new_cluster import MachineFailed

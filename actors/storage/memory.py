@@ -10,14 +10,14 @@ from typing import Any
 from gevent import get_hub
 from pykka import ActorRef
 
-from raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved
-from raft.driver.snapshot_schedule import SnapshotAborted
-from raft.entries import Entry
-from raft.membership import MAX_INCARNATION
-from raft.messages import SnapshotChunk
-from raft.ready import Restored, Write
-from raft.snapshot import ChunkRequest, Download, Snapshot
-from raft.storage.fingerprint import EMPTY, extended
+from quorate.raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved
+from quorate.raft.driver.snapshot_schedule import SnapshotAborted
+from quorate.raft.entries import Entry
+from quorate.raft.membership import MAX_INCARNATION
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Restored, Write
+from quorate.raft.snapshot import ChunkRequest, Download, Snapshot
+from quorate.raft.storage.fingerprint import EMPTY, extended
 
 from .transfers import StoredContent, content_in_memory
 

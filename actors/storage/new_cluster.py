@@ -15,29 +15,29 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TypeGuard
 
-from actors.errors import ReplayDiffers
-from actors.log import logger
-from actors.machine import is_store, make_machine, with_sessions
-from actors.runtime.gevent_actor import describe
-from raft.errors import FatalError, InvalidConfig, MachineDiffers
-from raft.features import FEATURE_LEVEL
-from raft.machines import sections
-from raft.machines.capabilities import Capabilities
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import MalformedCommand, OutOfBounds
-from raft.machines.kv_history import FIRST_REVISION
-from raft.machines.machine_version import take_header
-from raft.machines.protocols import NumberingMachine, SnapshotMachine, StateMachine
-from raft.machines.session_commands import STORE_LEVEL
-from raft.machines.session_table import SessionLimits
-from raft.machines.sessions import SnapshotSessionMachine
-from raft.machines.side_store import SECTION, new_store
-from raft.machines.snapshot_reader import MalformedSnapshot, Reader
-from raft.members.recovery import found_new_cluster_with_a_backup
-from raft.members.tenure import restored_cluster_id
-from raft.snapshot import Snapshot
-from raft.storage.errors import DamagedStorage, StorageError
-from raft.storage.identity import Identity
+from quorate.actors.errors import ReplayDiffers
+from quorate.actors.log import logger
+from quorate.actors.machine import is_store, make_machine, with_sessions
+from quorate.actors.runtime.gevent_actor import describe
+from quorate.raft.errors import FatalError, InvalidConfig, MachineDiffers
+from quorate.raft.features import FEATURE_LEVEL
+from quorate.raft.machines import sections
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_commands import MalformedCommand, OutOfBounds
+from quorate.raft.machines.kv_history import FIRST_REVISION
+from quorate.raft.machines.machine_version import take_header
+from quorate.raft.machines.protocols import NumberingMachine, SnapshotMachine, StateMachine
+from quorate.raft.machines.session_commands import STORE_LEVEL
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SnapshotSessionMachine
+from quorate.raft.machines.side_store import SECTION, new_store
+from quorate.raft.machines.snapshot_reader import MalformedSnapshot, Reader
+from quorate.raft.members.recovery import found_new_cluster_with_a_backup
+from quorate.raft.members.tenure import restored_cluster_id
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.errors import DamagedStorage, StorageError
+from quorate.raft.storage.identity import Identity
 
 EPOCH_S = 1_577_836_800  # 2020-01-01 UTC
 MAX_FLOOR = 1 << 52  # reached in 2162; leaves room below 2**53, where JSON readers and floats begin to round

@@ -8,8 +8,8 @@ import struct
 from contextlib import suppress
 from pathlib import Path
 
-from actors.log import logger
-from actors.runtime import forks
+from quorate.actors.log import logger
+from quorate.actors.runtime import forks
 
 FILE = "results"
 

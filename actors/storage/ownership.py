@@ -11,12 +11,12 @@ from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 
-from raft.storage import files
-from raft.storage.ballot import read_hard_state
-from raft.storage.errors import NoDataDirectory, StorageError
-from raft.storage.identity import FILE as IDENTITY
-from raft.storage.identity import Identity, read_identity
-from raft.storage.snapshots import PART
+from quorate.raft.storage import files
+from quorate.raft.storage.ballot import read_hard_state
+from quorate.raft.storage.errors import NoDataDirectory, StorageError
+from quorate.raft.storage.identity import FILE as IDENTITY
+from quorate.raft.storage.identity import Identity, read_identity
+from quorate.raft.storage.snapshots import PART
 
 from . import address_file, first_limits, notes_file, skipped
 from .real_disk import LOCK, ReadableDirectory, RealDisk, held

@@ -23,7 +23,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from raft.errors import UsageError
+from quorate.raft.errors import UsageError
 
 MAX_INTERVAL_MS = 60_000
 

@@ -12,12 +12,12 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TypeVar
 
-from actors.paths import quoted_part
-from actors.runtime import forks
-from raft.errors import NoEffect
-from raft.storage.errors import DamagedStorage, StorageError
-from raft.storage.files import BALLAST
-from raft.storage.identity import FILE as IDENTITY
+from quorate.actors.paths import quoted_part
+from quorate.actors.runtime import forks
+from quorate.raft.errors import NoEffect
+from quorate.raft.storage.errors import DamagedStorage, StorageError
+from quorate.raft.storage.files import BALLAST
+from quorate.raft.storage.identity import FILE as IDENTITY
 
 from . import macos
 

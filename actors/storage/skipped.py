@@ -12,13 +12,13 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing
 from pathlib import Path
 
-from raft.entries import COMMAND, Entry
-from raft.log import Log
-from raft.membership import Configuration
-from raft.storage.codec import is_sealed, seal
-from raft.storage.disk import perform, replacement
-from raft.storage.errors import DamagedStorage, StorageError
-from raft.storage.recovery import Recovered, recover
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.log import Log
+from quorate.raft.membership import Configuration
+from quorate.raft.storage.codec import is_sealed, seal
+from quorate.raft.storage.disk import perform, replacement
+from quorate.raft.storage.errors import DamagedStorage, StorageError
+from quorate.raft.storage.recovery import Recovered, recover
 
 from .notes_file import forget_if_applied
 from .real_disk import ReadableDirectory, RealDisk, read_with_retries

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from gevent import get_hub
 
-from raft.storage.disk import perform, replacement
+from quorate.raft.storage.disk import perform, replacement
 
 from .real_disk import WritableDirectory
 

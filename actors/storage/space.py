@@ -11,14 +11,14 @@ import errno
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from raft.driver.actor import SpaceLeft
-from raft.storage.disk import CREATE, SYNC, WRITE, perform
-from raft.storage.store import Store
+from quorate.raft.driver.actor import SpaceLeft
+from quorate.raft.storage.disk import CREATE, SYNC, WRITE, perform
+from quorate.raft.storage.store import Store
 
 from .alarms import Alarm, Alarms
 
 if TYPE_CHECKING:
-    from raft.storage.disk import Operations
+    from quorate.raft.storage.disk import Operations
 
 RETRY_S = 1.0
 """How long to wait before retrying on a full disk."""

@@ -6,15 +6,15 @@ import secrets
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
-from raft.errors import InvalidConfig
-from raft.machines.kv import INVALID, KeyValue, Result
-from raft.machines.kv_commands import MalformedCommand
-from raft.machines.kv_quota import FULL
-from raft.machines.protocols import StateMachine
-from raft.machines.session_table import SessionLimits
-from raft.members.recovery import SKIPPED
-from raft.snapshot import Snapshot
-from raft.storage.snapshots import PART
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.kv import INVALID, KeyValue, Result
+from quorate.raft.machines.kv_commands import MalformedCommand
+from quorate.raft.machines.kv_quota import FULL
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.members.recovery import SKIPPED
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.snapshots import PART
 
 from .bootstrap import ProgressCallback, restore
 from .member_backup import backup_directory

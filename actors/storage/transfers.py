@@ -10,18 +10,18 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from raft.driver.actor import ChunkRead, DownloadChecked, SnapshotSaved
-from raft.driver.snapshot_schedule import SnapshotAborted
-from raft.messages import SnapshotChunk
-from raft.snapshot import ChunkRequest, Snapshot
-from raft.storage.disk import SYNC
-from raft.storage.snapshots import PIECE_BYTES, SAVED_PART, SnapshotFile, file_name
-from raft.storage.store import Store
+from quorate.raft.driver.actor import ChunkRead, DownloadChecked, SnapshotSaved
+from quorate.raft.driver.snapshot_schedule import SnapshotAborted
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.snapshot import ChunkRequest, Snapshot
+from quorate.raft.storage.disk import SYNC
+from quorate.raft.storage.snapshots import PIECE_BYTES, SAVED_PART, SnapshotFile, file_name
+from quorate.raft.storage.store import Store
 
 from .real_disk import ReadableDirectory
 
 if TYPE_CHECKING:
-    from raft.storage.disk import Operations
+    from quorate.raft.storage.disk import Operations
 
 SYNC_BYTES = 4 * 1024 * 1024
 """A snapshot is synced every this many bytes, because one large sync at the end would stall the log's syncs."""

@@ -10,7 +10,7 @@ from typing import Any
 from gevent import get_hub
 from gevent.event import Event
 
-from actors.runtime.native_threads import new_queue, start_thread
+from quorate.actors.runtime.native_threads import new_queue, start_thread
 
 Work = Callable[[], Any]
 Done = Callable[[Any, BaseException | None], object]

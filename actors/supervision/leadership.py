@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from actors.client.requester import LeaderTracker
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import Tasks
-from raft.events.observer import ESSENTIAL, ConfigurationChanged, RoleChanged
-from raft.membership import Configuration
-from raft.quorum import WON, tally
+from quorate.actors.client.requester import LeaderTracker
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import Tasks
+from quorate.raft.events.observer import ESSENTIAL, ConfigurationChanged, RoleChanged
+from quorate.raft.membership import Configuration
+from quorate.raft.quorum import WON, tally
 
 
 class Leadership(LeaderTracker):

@@ -11,34 +11,34 @@ from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
-from actors.debugging import insides
-from actors.errors import NodeStopped
-from actors.machine import store_beside
-from actors.machine_guard import MachineGuard
-from actors.machine_stack import Monitors, build_stack
-from actors.metrics.node import NodeMetrics
-from actors.ports import Clock, Observer, Storage, Transport, Wall
-from actors.replay_check import Notes
-from actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, GeventInbox, describe
-from actors.runtime.timers import SystemWall
-from actors.tracing.ports import TracedMachine, TracedStorage
-from raft.config import Config
-from raft.driver.actor import Tick
-from raft.driver.deferred_responses import can_defer
-from raft.driver.server import TypedActor, server_actor
-from raft.machines.kv import KeyValue
-from raft.machines.protocols import StateMachine
-from raft.machines.session_table import SessionLimits
-from raft.members.tenure import Tenure, Tenures
-from raft.membership import Configuration
-from raft.node import Node
+from quorate.actors.debugging import insides
+from quorate.actors.errors import NodeStopped
+from quorate.actors.machine import store_beside
+from quorate.actors.machine_guard import MachineGuard
+from quorate.actors.machine_stack import Monitors, build_stack
+from quorate.actors.metrics.node import NodeMetrics
+from quorate.actors.ports import Clock, Observer, Storage, Transport, Wall
+from quorate.actors.replay_check import Notes
+from quorate.actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, GeventInbox, describe
+from quorate.actors.runtime.timers import SystemWall
+from quorate.actors.tracing.ports import TracedMachine, TracedStorage
+from quorate.raft.config import Config
+from quorate.raft.driver.actor import Tick
+from quorate.raft.driver.deferred_responses import can_defer
+from quorate.raft.driver.server import TypedActor, server_actor
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.members.tenure import Tenure, Tenures
+from quorate.raft.membership import Configuration
+from quorate.raft.node import Node
 
 from .node_view import NodeView
 from .runner import GeventRunner, Runner
 from .state_lock import StateLock
 
 if TYPE_CHECKING:
-    from actors.tracing.member import MemberTracing
+    from quorate.actors.tracing.member import MemberTracing
 
 
 class NodeActor(GeventActor, NodeView):

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import Any
 
-from actors.ports import Clock
-from actors.replay_check import ReplayCheck
-from raft.machines.revocations import Revocations
-from raft.machines.session_table import SessionLimits
-from raft.machines.sessions import SessionMachine
-from raft.members.bootstrap import Bootstrapper
-from raft.members.checksum_comparison import ChecksumReport
-from raft.members.first_level import expects_level
-from raft.membership import Configuration, Configurations
-from raft.node import Node
-from raft.status import Status
+from quorate.actors.ports import Clock
+from quorate.actors.replay_check import ReplayCheck
+from quorate.raft.machines.revocations import Revocations
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SessionMachine
+from quorate.raft.members.bootstrap import Bootstrapper
+from quorate.raft.members.checksum_comparison import ChecksumReport
+from quorate.raft.members.first_level import expects_level
+from quorate.raft.membership import Configuration, Configurations
+from quorate.raft.node import Node
+from quorate.raft.status import Status
 
 from .signals import NodeSignals
 

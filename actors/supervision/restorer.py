@@ -11,7 +11,7 @@ from typing import Any
 
 import gevent
 
-from raft.driver.restoring import MachineRestored
+from quorate.raft.driver.restoring import MachineRestored
 
 from .state_lock import StateLock
 

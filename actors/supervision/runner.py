@@ -9,10 +9,10 @@ from typing import Any, Protocol
 import gevent
 from pykka import ActorRef
 
-from actors.ports import Clock
-from actors.runtime.gevent_actor import GeventActor, GeventInbox
-from actors.runtime.loop import Stop, run
-from actors.runtime.timers import GeventTimer
+from quorate.actors.ports import Clock
+from quorate.actors.runtime.gevent_actor import GeventActor, GeventInbox
+from quorate.actors.runtime.loop import Stop, run
+from quorate.actors.runtime.timers import GeventTimer
 
 from .restorer import GeventRestorer
 from .state_lock import StateLock

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from operator import attrgetter
 
-from raft.node import Node
+from quorate.raft.node import Node
 
 PERIODS_PER_TIMEOUT = 4
 STEPS_PER_HEARTBEAT = 4

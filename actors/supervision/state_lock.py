@@ -10,8 +10,8 @@ import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from actors.runtime.native_threads import original
-from raft.errors import ReadFailed
+from quorate.actors.runtime.native_threads import original
+from quorate.raft.errors import ReadFailed
 
 N = TypeVar("N")
 Q = TypeVar("Q")

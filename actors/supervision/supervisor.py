@@ -13,15 +13,15 @@ from typing import Any
 
 from pykka import Future
 
-from actors.client.deadline import SOON_S, Deadline, Pause
-from actors.errors import AlreadyRunning, NodeStopped, NotRunning
-from actors.log import logger
-from actors.runtime.gevent_actor import GeventFuture, describe
-from actors.runtime.loop import Tasks, TimedOut
-from raft.driver.requests import TransferLeadership
-from raft.errors import NotLeader, OutcomeUnknown, TransferFailed, TransferRefused
-from raft.events.observer import ConfigurationChanged, RefusalEnded, Refused, SnapshotFailed
-from raft.status import Status
+from quorate.actors.client.deadline import SOON_S, Deadline, Pause
+from quorate.actors.errors import AlreadyRunning, NodeStopped, NotRunning
+from quorate.actors.log import logger
+from quorate.actors.runtime.gevent_actor import GeventFuture, describe
+from quorate.actors.runtime.loop import Tasks, TimedOut
+from quorate.raft.driver.requests import TransferLeadership
+from quorate.raft.errors import NotLeader, OutcomeUnknown, TransferFailed, TransferRefused
+from quorate.raft.events.observer import ConfigurationChanged, RefusalEnded, Refused, SnapshotFailed
+from quorate.raft.status import Status
 
 from .node import NodeActor
 

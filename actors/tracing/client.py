@@ -6,7 +6,7 @@ from collections.abc import Awaitable
 from random import random
 from typing import TYPE_CHECKING, TypeVar
 
-from raft.errors import InvalidConfig
+from quorate.raft.errors import InvalidConfig
 
 from .context import CURRENT, TraceContext
 

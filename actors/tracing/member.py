@@ -18,12 +18,12 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any
 
-from actors.log import logger
-from actors.machine import is_store
-from actors.text import one_line
-from raft.driver.requests import Propose
-from raft.entries import Entry
-from raft.events.observer import (
+from quorate.actors.log import logger
+from quorate.actors.machine import is_store
+from quorate.actors.text import one_line
+from quorate.raft.driver.requests import Propose
+from quorate.raft.entries import Entry
+from quorate.raft.events.observer import (
     INFO,
     CampaignBegun,
     CampaignLost,
@@ -33,10 +33,10 @@ from raft.events.observer import (
     RoleChanged,
     SnapshotInstalled,
 )
-from raft.machines import kv_commands as store
-from raft.machines import session_commands as sessions
-from raft.machines.capabilities import Capabilities
-from raft.messages import Append, Message
+from quorate.raft.machines import kv_commands as store
+from quorate.raft.machines import session_commands as sessions
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.messages import Append, Message
 
 from .context import TraceContext
 from .spans import CONSUMER, SERVER, Attributes, Span, Spans

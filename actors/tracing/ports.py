@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, cast
 
-from raft.driver.actor import Persisted, SnapshotSaved
-from raft.driver.ports import MachineWrapper
-from raft.driver.snapshot_schedule import SnapshotAborted
-from raft.entries import Entry
-from raft.machines.protocols import EntryMachine
-from raft.ready import Write
-from raft.snapshot import Snapshot
+from quorate.raft.driver.actor import Persisted, SnapshotSaved
+from quorate.raft.driver.ports import MachineWrapper
+from quorate.raft.driver.snapshot_schedule import SnapshotAborted
+from quorate.raft.entries import Entry
+from quorate.raft.machines.protocols import EntryMachine
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
 
 if TYPE_CHECKING:
     from pykka import ActorRef

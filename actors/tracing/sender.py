@@ -14,7 +14,7 @@ from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExport
 from opentelemetry.sdk.trace import ReadableSpan
 from opentelemetry.sdk.trace.export import BatchSpanProcessor, SpanExporter, SpanExportResult
 
-from actors.log import logger
+from quorate.actors.log import logger
 
 _QUEUE = "opentelemetry.sdk._shared_internal"  # the logger that reports a full queue, once per span
 

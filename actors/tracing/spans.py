@@ -17,8 +17,8 @@ from opentelemetry.sdk.trace import Event, ReadableSpan, SpanProcessor
 from opentelemetry.sdk.util.instrumentation import InstrumentationScope
 from opentelemetry.trace import Link, SpanContext, SpanKind, TraceFlags
 
-from actors.log import logger
-from actors.text import text_of
+from quorate.actors.log import logger
+from quorate.actors.text import text_of
 
 from .context import SAMPLED, TraceContext
 

@@ -21,7 +21,7 @@ from quorate.cli.bench.run import BenchmarkFailed
 from quorate.cli.commands.bench import depths
 from quorate.cli.options import NumberRange, PathType
 from quorate.daemon.local_daemons import signals_as_exceptions
-from raft.errors import RaftError
+from quorate.raft.errors import RaftError
 
 from . import embedded, etcd, floor, gateways, pysyncobj, quorate, report
 from .comparison import Show, Speeds, in_turns

@@ -8,11 +8,11 @@ from collections.abc import Generator, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from actors.client.deadline import Deadline
-from actors.errors import Compacted, Unavailable
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Compacted, Unavailable
 from quorate.client.store.mirrors import Mirror
 from quorate.client.store.watches import Event, Watch
-from raft.errors import OutcomeUnknown, RaftError
+from quorate.raft.errors import OutcomeUnknown, RaftError
 
 if TYPE_CHECKING:
     from quorate.client.client import Client

@@ -94,7 +94,7 @@ def _shown(error: click.ClickException) -> str:
     error.show(shown)
     text = shown.getvalue() + _advice(error)
     if not text.replace("\n", "").isprintable():
-        from actors.text import lines  # imported lazily: it is slow to load
+        from quorate.actors.text import lines  # imported lazily: it is slow to load
 
         text = lines(text)
     return text.removesuffix("\n")
@@ -193,7 +193,7 @@ def cli() -> None:
     Look at a disk:   quorate wal verify DIR
     Keep a copy:      quorate backup FILE
     """
-    from actors.log import using_loguru
+    from quorate.actors.log import using_loguru
 
     click.get_current_context().with_resource(using_loguru())
 

@@ -13,15 +13,15 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from actors.client.stale_read import StaleRead
-from actors.errors import Unavailable
-from micro.values import encode
+from quorate.actors.client.stale_read import StaleRead
+from quorate.actors.errors import Unavailable
 from quorate.client.core import EndpointStatus
 from quorate.client.store.as_json import Json
 from quorate.client.store.watches import Event
-from raft.errors import UsageError
-from transport_zmq.peers.mesh_caller import MeshCaller, UdpNetwork, explained
-from transport_zmq.security.client_file import ClientFile
+from quorate.micro.values import encode
+from quorate.raft.errors import UsageError
+from quorate.transport_zmq.peers.mesh_caller import MeshCaller, UdpNetwork, explained
+from quorate.transport_zmq.security.client_file import ClientFile
 
 MAX_KEY_BYTES = 255
 OUTAGE_S = 5.0  # how long a watch goes without any board before it says so

@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from actors.paths import with_home
+from quorate.actors.paths import with_home
 
 JSON = click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
 

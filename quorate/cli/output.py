@@ -18,7 +18,7 @@ def print_json_error(kind: str, message: str, /, **details: Any) -> None:
     """Print the object that stands for an error under --json."""
     import json
 
-    from actors.text import without_secrets
+    from quorate.actors.text import without_secrets
 
     click.echo(without_secrets(json.dumps({"ok": False, "error": kind, "message": message, **details})))
 
@@ -26,7 +26,7 @@ def print_json_error(kind: str, message: str, /, **details: Any) -> None:
 def exit_with_error(problem: object, code: int, text: str = "") -> NoReturn:
     """Print a problem on stderr, as `text` or in one line, and exit. Under --json, also print it as an object."""
     if not text:
-        from actors.text import one_line  # imported lazily: it is slow to load
+        from quorate.actors.text import one_line  # imported lazily: it is slow to load
 
         text = f"quorate: {one_line(problem)}"
     # The error may be that the arguments cannot be parsed.

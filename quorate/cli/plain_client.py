@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from actors.runtime.poll_loop import PollLoop
+from quorate.actors.runtime.poll_loop import PollLoop
 from quorate.client.client import Client, NewCore
 from quorate.client.connections.cluster import ClusterConnections
 from quorate.client.dispatch import Dispatcher
-from transport_zmq.sockets.address import look_up
+from quorate.transport_zmq.sockets.address import look_up
 
 
 class PlainClient(Client):

@@ -49,7 +49,7 @@ class _Redacting:
         return getattr(self._stream, name)
 
     def write(self, text: str) -> int:
-        from actors.text import without_secrets  # imported lazily: most commands print no error
+        from quorate.actors.text import without_secrets  # imported lazily: most commands print no error
 
         self._stream.write(without_secrets(text))
         return len(text)

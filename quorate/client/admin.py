@@ -5,18 +5,18 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
-from actors.client.deadline import Deadline
-from actors.runtime.loop import run
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.errors import ProposalRefused
-from raft.machines import revocations
-from raft.machines.session_table import APPLIED
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime.loop import run
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.errors import ProposalRefused
+from quorate.raft.machines import revocations
+from quorate.raft.machines.session_table import APPLIED
 
 from .store import operations
 from .store.calls import AsyncKeyValueCalls
 
 if TYPE_CHECKING:
-    from actors.storage.backup_file import BackupFile
+    from quorate.actors.storage.backup_file import BackupFile
 
     from .dispatch import Dispatcher
     from .links import DaemonRequest, EndpointAnswer, Links
@@ -254,7 +254,7 @@ class AsyncClusterAdmin:
 
     async def backup(self, file: str | Path | BinaryIO, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
         """Write a point-in-time backup, from which `quorate restore` creates a new cluster."""
-        from actors.storage.backup_file import path_or_stream  # imported lazily: few clients need it
+        from quorate.actors.storage.backup_file import path_or_stream  # imported lazily: few clients need it
 
         here = self._dispatcher.here()
         core = here.core

@@ -7,11 +7,11 @@ from collections.abc import Callable, Sequence
 from functools import cached_property, partial
 from typing import Any, NoReturn, Self, cast
 
-from actors.runtime import background
-from actors.tracing.client import ClientTracing
-from raft.machines.kv import KeyValue
-from transport_zmq.errors import ClientClosed
-from transport_zmq.sockets.address import look_up
+from quorate.actors.runtime import background
+from quorate.actors.tracing.client import ClientTracing
+from quorate.raft.machines.kv import KeyValue
+from quorate.transport_zmq.errors import ClientClosed
+from quorate.transport_zmq.sockets.address import look_up
 
 from .admin import AsyncClusterAdmin
 from .client import Client

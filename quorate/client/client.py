@@ -7,10 +7,10 @@ from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Self, cast
 
-from actors.runtime.loop import Loop, run
-from actors.tracing.client import ClientTracing
-from raft.machines.kv import KeyValue
-from transport_zmq.sockets.address import Resolve
+from quorate.actors.runtime.loop import Loop, run
+from quorate.actors.tracing.client import ClientTracing
+from quorate.raft.machines.kv import KeyValue
+from quorate.transport_zmq.sockets.address import Resolve
 
 from .admin import ClusterAdmin
 from .connections.cluster import ClusterConnections

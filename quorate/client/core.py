@@ -11,22 +11,22 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Generic, TypeVar
 
-from actors.arguments import checked_timeout
-from actors.client.blocking_query import Waiter
-from actors.client.deadline import SOON_S, Deadline, Pause
-from actors.client.requester import Requester, attempt_timeout_s
-from actors.client.session_client import SessionClient
-from actors.client.stale_read import StaleRead
-from actors.errors import NodeStopped, ResultNotKept, TookEffect
-from actors.runtime.loop import Stop, TimedOut
-from actors.tracing.client import ClientTracing
-from raft.changes import Change
-from raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
-from raft.errors import ReadFailed, TransferRefused
-from raft.machines import result_codec
-from raft.machines.session_commands import StoreBytes, plain
-from raft.machines.session_table import APPLIED, UNSUPPORTED, Reply
-from transport_zmq.errors import ClientClosed, doubt_when_closed, in_doubt_when_closed
+from quorate.actors.arguments import checked_timeout
+from quorate.actors.client.blocking_query import Waiter
+from quorate.actors.client.deadline import SOON_S, Deadline, Pause
+from quorate.actors.client.requester import Requester, attempt_timeout_s
+from quorate.actors.client.session_client import SessionClient
+from quorate.actors.client.stale_read import StaleRead
+from quorate.actors.errors import NodeStopped, ResultNotKept, TookEffect
+from quorate.actors.runtime.loop import Stop, TimedOut
+from quorate.actors.tracing.client import ClientTracing
+from quorate.raft.changes import Change
+from quorate.raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
+from quorate.raft.errors import ReadFailed, TransferRefused
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.session_commands import StoreBytes, plain
+from quorate.raft.machines.session_table import APPLIED, UNSUPPORTED, Reply
+from quorate.transport_zmq.errors import ClientClosed, doubt_when_closed, in_doubt_when_closed
 
 from .links import ANSWER_S, Links, Recipient
 from .read_attempts import Overdue, ReadAttempts

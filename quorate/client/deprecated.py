@@ -10,8 +10,8 @@ if TYPE_CHECKING:
 
     from typing_extensions import deprecated as deprecated
 
-    from actors.storage.backup_file import BackupFile
-    from raft.changes import Change
+    from quorate.actors.storage.backup_file import BackupFile
+    from quorate.raft.changes import Change
 
     from .admin import AsyncClusterAdmin, ClusterAdmin
     from .links import EndpointAnswer

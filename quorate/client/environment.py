@@ -8,10 +8,10 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from actors.paths import with_home
-from transport_zmq.errors import InvalidSecret
-from transport_zmq.security.secret import Secrets
-from transport_zmq.security.tokens import Token
+from quorate.actors.paths import with_home
+from quorate.transport_zmq.errors import InvalidSecret
+from quorate.transport_zmq.security.secret import Secrets
+from quorate.transport_zmq.security.tokens import Token
 
 ENDPOINTS = "QUORATE_ENDPOINTS"
 KEY_FILE = "QUORATE_CLIENT_KEY_FILE"

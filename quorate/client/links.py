@@ -9,15 +9,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, Literal, NamedTuple
 
-from actors.client.deadline import Deadline
-from actors.client.requester import LeaderTracker, Requester
-from raft.changes import Change
-from raft.machines.session_table import SessionLimits
-from transport_zmq.errors import ClientClosed
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.requester import LeaderTracker, Requester
+from quorate.raft.changes import Change
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.transport_zmq.errors import ClientClosed
 
 if TYPE_CHECKING:
-    from actors.storage.backup_file import BackupFile
-    from actors.supervision.supervisor import Request
+    from quorate.actors.storage.backup_file import BackupFile
+    from quorate.actors.supervision.supervisor import Request
 
 ANSWER_S = 3.0  # timeout for quick requests; when it expires, the client avoids the node for a while
 

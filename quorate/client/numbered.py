@@ -8,12 +8,12 @@ import zlib
 from secrets import randbelow
 from typing import Any, NamedTuple, Self
 
-from actors.client import shared_session
-from actors.client.deadline import Deadline
-from actors.client.shared_session import Numbers
-from raft.machines.kv import Result
-from raft.machines.session_commands import FIRST_CHOSEN, MAX_NUMBER, StoreBytes, stamp
-from transport_zmq.errors import in_doubt_when_closed
+from quorate.actors.client import shared_session
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.shared_session import Numbers
+from quorate.raft.machines.kv import Result
+from quorate.raft.machines.session_commands import FIRST_CHOSEN, MAX_NUMBER, StoreBytes, stamp
+from quorate.transport_zmq.errors import in_doubt_when_closed
 
 from .async_client import AsyncClient
 from .connections.cluster import ClusterConnections

@@ -10,19 +10,19 @@ from gevent import get_hub, getcurrent, sleep
 from gevent._hub_local import get_hub_if_exists
 from gevent.pool import Pool
 
-from actors.arguments import as_bytes
-from actors.errors import WrongThread
-from actors.runtime import background
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.forks import this_process
-from actors.runtime.gevent_actor import GeventFuture
-from actors.runtime.guarded_loop import may_switch
-from raft.errors import InvalidCommand, QuorateError, RaftError
-from raft.machines import kv_commands
-from raft.machines.kv import DONE, Result
-from raft.machines.kv_commands import OutOfBounds
-from raft.machines.session_commands import StoreBytes
-from transport_zmq.wire.rows import BATCH_ITEMS
+from quorate.actors.arguments import as_bytes
+from quorate.actors.errors import WrongThread
+from quorate.actors.runtime import background
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.forks import this_process
+from quorate.actors.runtime.gevent_actor import GeventFuture
+from quorate.actors.runtime.guarded_loop import may_switch
+from quorate.raft.errors import InvalidCommand, QuorateError, RaftError
+from quorate.raft.machines import kv_commands
+from quorate.raft.machines.kv import DONE, Result
+from quorate.raft.machines.kv_commands import OutOfBounds
+from quorate.raft.machines.session_commands import StoreBytes
+from quorate.transport_zmq.wire.rows import BATCH_ITEMS
 
 from .core import Call
 from .dispatch import Dispatcher

@@ -11,10 +11,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from actors.client.deadline import Deadline
-from actors.errors import NodeStopped
-from actors.runtime.loop import TimedOut
-from raft.errors import ReadFailed
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import NodeStopped
+from quorate.actors.runtime.loop import TimedOut
+from quorate.raft.errors import ReadFailed
 
 from .links import Links
 

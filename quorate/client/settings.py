@@ -8,15 +8,15 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from actors.lists import parts
-from actors.paths import with_home
-from actors.text import hiding_secrets
-from actors.tracing.client import ClientTracing
-from raft.errors import InvalidConfig, QuorateError
-from transport_zmq.errors import KeyFileError
-from transport_zmq.security.keys import KeyPair, has_secret_or_token, is_key
-from transport_zmq.security.tokens import Token
-from transport_zmq.sockets.address import Address
+from quorate.actors.lists import parts
+from quorate.actors.paths import with_home
+from quorate.actors.text import hiding_secrets
+from quorate.actors.tracing.client import ClientTracing
+from quorate.raft.errors import InvalidConfig, QuorateError
+from quorate.transport_zmq.errors import KeyFileError
+from quorate.transport_zmq.security.keys import KeyPair, has_secret_or_token, is_key
+from quorate.transport_zmq.security.tokens import Token
+from quorate.transport_zmq.sockets.address import Address
 
 from . import environment
 

@@ -9,36 +9,36 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 import gevent
 
-from actors import log_queue
-from actors.arguments import checked_timeout, disjoint_groups
-from actors.client.deadline import Deadline
-from actors.lists import parts
-from actors.machine_trial import try_snapshots
-from actors.metrics.metrics import Metrics
-from actors.replay_check import ACCEPTABLE, SCHEMA
-from actors.runtime import background as background_thread
-from actors.runtime.loop import run
-from actors.storage.backup_file import BackupFile
-from actors.storage.factories import DirectoryFactory, MemoryFactory
-from actors.storage.policy import SyncPolicy
-from actors.supervision.supervisor import MemberStatus
+from quorate.actors import log_queue
+from quorate.actors.arguments import checked_timeout, disjoint_groups
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.lists import parts
+from quorate.actors.machine_trial import try_snapshots
+from quorate.actors.metrics.metrics import Metrics
+from quorate.actors.replay_check import ACCEPTABLE, SCHEMA
+from quorate.actors.runtime import background as background_thread
+from quorate.actors.runtime.loop import run
+from quorate.actors.storage.backup_file import BackupFile
+from quorate.actors.storage.factories import DirectoryFactory, MemoryFactory
+from quorate.actors.storage.policy import SyncPolicy
+from quorate.actors.supervision.supervisor import MemberStatus
 from quorate.client.admin import ClusterAdmin
 from quorate.client.core import Core
 from quorate.client.deprecated import deprecated
 from quorate.client.dispatch import Dispatcher
 from quorate.client.dispatch.background import BackgroundDispatcher
 from quorate.client.store.calls import KeyValueCalls
-from raft.changes import Change
-from raft.config import Config
-from raft.errors import (
+from quorate.raft.changes import Change
+from quorate.raft.config import Config
+from quorate.raft.errors import (
     InvalidChange,
     InvalidConfig,
     UsageError,
 )
-from raft.machines.kv import KeyValue
-from raft.machines.protocols import StateMachine
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
 
 from .local_links import LocalLinks
 from .local_nodes import MAX_NODES, LocalNodes

@@ -11,10 +11,10 @@ from typing import Any, BinaryIO
 import gevent
 from pykka import Future
 
-from actors.client.deadline import Deadline
-from actors.client.requester import Requester
-from actors.client.store_level import wait_for_store
-from actors.errors import (
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.requester import Requester
+from quorate.actors.client.store_level import wait_for_store
+from quorate.actors.errors import (
     ClusterClosed,
     NotReadable,
     NotWatchable,
@@ -22,20 +22,20 @@ from actors.errors import (
     Unavailable,
     UnknownNode,
 )
-from actors.machine import is_store
-from actors.metrics.metrics import Metrics
-from actors.runtime import sigint
-from actors.runtime.affinity import Affinity
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.guarded_loop import may_switch
-from actors.runtime.loop import run
-from actors.storage.backup_file import BackupFile, check_is_free, write_backup
-from actors.storage.worker import Worker
-from actors.supervision.supervisor import Request, hand_over, leads_alone, take_last_snapshots
+from quorate.actors.machine import is_store
+from quorate.actors.metrics.metrics import Metrics
+from quorate.actors.runtime import sigint
+from quorate.actors.runtime.affinity import Affinity
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.guarded_loop import may_switch
+from quorate.actors.runtime.loop import run
+from quorate.actors.storage.backup_file import BackupFile, check_is_free, write_backup
+from quorate.actors.storage.worker import Worker
+from quorate.actors.supervision.supervisor import Request, hand_over, leads_alone, take_last_snapshots
 from quorate.client.links import Links, Recipient
-from raft.changes import REMOVED, Change
-from raft.driver.requests import Backup
-from raft.errors import (
+from quorate.raft.changes import REMOVED, Change
+from quorate.raft.driver.requests import Backup
+from quorate.raft.errors import (
     InvalidChange,
     InvalidConfig,
     NotCaughtUp,
@@ -43,12 +43,12 @@ from raft.errors import (
     SilentVoters,
     UsageError,
 )
-from raft.machines.capabilities import Capabilities
-from raft.machines.kv import KeyValue
-from raft.machines.session_commands import StoreBytes
-from raft.machines.session_table import SessionLimits
-from raft.membership import MAX_ID_LENGTH
-from raft.storage.disk import perform
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.session_commands import StoreBytes
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import MAX_ID_LENGTH
+from quorate.raft.storage.disk import perform
 
 from .local_nodes import LocalNodes
 

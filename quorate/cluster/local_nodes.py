@@ -10,25 +10,25 @@ from typing import TYPE_CHECKING, Any
 import gevent
 from pykka import Future
 
-from actors.errors import AlreadyRunning, NodeStopped, NoMoreNodes, UnknownNode
-from actors.machine import make_machine
-from actors.metrics.metrics import Metrics
-from actors.metrics.node import NodeMetrics
-from actors.ports import Storage
-from actors.runtime.gevent_actor import GeventFuture
-from actors.runtime.timers import ClusterClock, MonotonicClock
-from actors.storage.directory import DirectoryStorage
-from actors.storage.factories import StorageFactory
-from actors.storage.notes_file import NotesFile
-from actors.supervision.leadership import Leadership
-from actors.supervision.node import NodeActor
-from actors.supervision.supervisor import MemberStatus, Request, Supervisor
-from raft.config import Config
-from raft.errors import InvalidConfig
-from raft.events.observer import DEBUG, ESSENTIAL
-from raft.machines.protocols import StateMachine
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
+from quorate.actors.errors import AlreadyRunning, NodeStopped, NoMoreNodes, UnknownNode
+from quorate.actors.machine import make_machine
+from quorate.actors.metrics.metrics import Metrics
+from quorate.actors.metrics.node import NodeMetrics
+from quorate.actors.ports import Storage
+from quorate.actors.runtime.gevent_actor import GeventFuture
+from quorate.actors.runtime.timers import ClusterClock, MonotonicClock
+from quorate.actors.storage.directory import DirectoryStorage
+from quorate.actors.storage.factories import StorageFactory
+from quorate.actors.storage.notes_file import NotesFile
+from quorate.actors.supervision.leadership import Leadership
+from quorate.actors.supervision.node import NodeActor
+from quorate.actors.supervision.supervisor import MemberStatus, Request, Supervisor
+from quorate.raft.config import Config
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.events.observer import DEBUG, ESSENTIAL
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
 
 from .local_transport import LocalNetwork, LocalTransport
 

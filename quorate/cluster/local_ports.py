@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from actors.supervision.node import NodeActor
-from raft.config import Config
-from raft.machines.protocols import StateMachine
-from raft.machines.session_table import SessionLimits
-from transport_zmq.server.client_port import ClientPort
-from transport_zmq.sockets.network import Network
-from transport_zmq.wire.limits import ClientLimits
+from quorate.actors.supervision.node import NodeActor
+from quorate.raft.config import Config
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.transport_zmq.server.client_port import ClientPort
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.wire.limits import ClientLimits
 
 ANY_LOOPBACK_PORT = "127.0.0.1:0"
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from pykka import ActorRef
 
-from raft.messages import Message
+from quorate.raft.messages import Message
 
 
 class LocalNetwork:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from raft.events.observer import Refused
+from quorate.raft.events.observer import Refused
 
 ADD_AGAIN = "remove the member, then add it again with an empty directory and --join"
 LOST = "if a majority has lost its disks, run `quorate recover` on the directory of a member that still has its data"

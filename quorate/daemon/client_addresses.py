@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from quorate.runtime.ports import Peers
-from transport_zmq.errors import InvalidAddress
-from transport_zmq.sockets.address import Address
+from quorate.transport_zmq.errors import InvalidAddress
+from quorate.transport_zmq.sockets.address import Address
 
 ANY_HOST = ("0.0.0.0", "::")
 

@@ -7,8 +7,8 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 
-from actors.storage.ownership import CRASH
-from raft.storage.identity import FILE as IDENTITY
+from quorate.actors.storage.ownership import CRASH
+from quorate.raft.storage.identity import FILE as IDENTITY
 
 WRITE_S = 2.0  # write timeout: the disk itself may have failed
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from actors.log import logger
+from quorate.actors.log import logger
 from quorate.runtime.ports import Disk
 
 HANGS_S = 5.0

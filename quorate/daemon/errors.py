@@ -5,7 +5,7 @@ from __future__ import annotations
 import difflib
 from collections.abc import Iterable
 
-from raft.errors import PortableError
+from quorate.raft.errors import PortableError
 
 STOPPED = 0
 FAILED = 1

@@ -8,8 +8,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-from raft.events.observer import INFO
-from raft.membership import Configuration
+from quorate.raft.events.observer import INFO
+from quorate.raft.membership import Configuration
 
 MAX_EVENTS = 200  # a healthy cluster emits few events, so this many may cover days
 MAX_CHARACTERS = 300  # per string in an event

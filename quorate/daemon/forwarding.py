@@ -12,20 +12,20 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any
 
-from actors.supervision.node import NodeActor
+from quorate.actors.supervision.node import NodeActor
 from quorate.client.connections.node import About, Argument, NodeConnection, Reply
 from quorate.client.links import ANSWER_S
+from quorate.raft.errors import OutcomeUnknown
+from quorate.raft.machines.session_commands import CLOSING_LEVEL
 from quorate.runtime.ports import Peers
-from raft.errors import OutcomeUnknown
-from raft.machines.session_commands import CLOSING_LEVEL
-from transport_zmq.errors import InvalidAddress
-from transport_zmq.server.client_port import ClientPort
-from transport_zmq.sockets.address import Address, is_board
-from transport_zmq.sockets.client_listener import FULL, SENT
-from transport_zmq.sockets.network import Network
-from transport_zmq.wire.calls import CALLS, NUMBERED_LEVEL, RESULTS, Part
-from transport_zmq.wire.client_codec import CHANGE, PROPOSE, WATCH
-from transport_zmq.wire.frame import Header
+from quorate.transport_zmq.errors import InvalidAddress
+from quorate.transport_zmq.server.client_port import ClientPort
+from quorate.transport_zmq.sockets.address import Address, is_board
+from quorate.transport_zmq.sockets.client_listener import FULL, SENT
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.wire.calls import CALLS, NUMBERED_LEVEL, RESULTS, Part
+from quorate.transport_zmq.wire.client_codec import CHANGE, PROPOSE, WATCH
+from quorate.transport_zmq.wire.frame import Header
 
 from .client_addresses import ClientAddresses
 

@@ -11,13 +11,13 @@ from contextlib import ExitStack, closing, contextmanager
 from socket import AF_INET, AF_INET6, gethostname, socket
 from typing import Any
 
-from actors.log import logger
-from actors.text import one_line
-from transport_zmq.refusal import HOST, PAGE
-from transport_zmq.sockets.address import Address, is_board, resolve
-from transport_zmq.sockets.binding import open_one
-from transport_zmq.sockets.inheritance import Port, withhold
-from transport_zmq.statistics import Statistics
+from quorate.actors.log import logger
+from quorate.actors.text import one_line
+from quorate.transport_zmq.refusal import HOST, PAGE
+from quorate.transport_zmq.sockets.address import Address, is_board, resolve
+from quorate.transport_zmq.sockets.binding import open_one
+from quorate.transport_zmq.sockets.inheritance import Port, withhold
+from quorate.transport_zmq.statistics import Statistics
 
 from . import page
 from .host_names import HostNames, name_in

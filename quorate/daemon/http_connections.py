@@ -11,9 +11,9 @@ import gevent
 from gevent.pool import Pool
 from gevent.pywsgi import Input, WSGIHandler, WSGIServer
 
-from transport_zmq.refusal import TOO_MANY_CONNECTIONS, UNREAD
-from transport_zmq.sockets.alarm import Alarm
-from transport_zmq.statistics import Statistics
+from quorate.transport_zmq.refusal import TOO_MANY_CONNECTIONS, UNREAD
+from quorate.transport_zmq.sockets.alarm import Alarm
+from quorate.transport_zmq.statistics import Statistics
 
 MAX_CONNECTIONS = 64
 CONNECTION_S = 5.0  # total time for all requests on a connection, however slow the client is

@@ -20,7 +20,7 @@ from types import FrameType
 
 import gevent
 
-from actors.runtime.affinity import main_greenlet
+from quorate.actors.runtime.affinity import main_greenlet
 
 IDS = ("n1", "n2", "n3")
 PORTS_EACH = 3  # for members, clients and HTTP

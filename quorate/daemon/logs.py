@@ -8,10 +8,10 @@ import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from actors.debugging.redaction import redacted
-from actors.log import logger
-from actors.logging.line import as_colored, as_human, as_json, as_text
-from raft.events.observer import (
+from quorate.actors.debugging.redaction import redacted
+from quorate.actors.log import logger
+from quorate.actors.logging.line import as_colored, as_human, as_json, as_text
+from quorate.raft.events.observer import (
     DEBUG,
     ESSENTIAL,
     INFO,
@@ -29,14 +29,14 @@ from raft.events.observer import (
     SpaceChanged,
     StorageFault,
 )
-from raft.features import BASE_LEVEL
-from raft.membership import Configuration
-from raft.messages import Message
+from quorate.raft.features import BASE_LEVEL
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Message
 
 from .advice import ADD_AGAIN, NEVER_JOINED, ONE_AWAY, REMOVED, SLOW, on_refusal
 
 if TYPE_CHECKING:
-    from actors.logging.process_log import ProcessLog
+    from quorate.actors.logging.process_log import ProcessLog
 
 _OBSERVED = {"debug": DEBUG, "trace": TRACE, "info": INFO}
 _WORDS = re.compile(r"(?<!^)(?=[A-Z])")
@@ -50,7 +50,7 @@ def set_up(node: str, level: str, form: str) -> ProcessLog:
         level: one of `options.LOG_LEVELS`.
         form: one of `options.LOG_FORMATS`.
     """
-    from actors.logging.process_log import ProcessLog  # an embedded member logs through its host
+    from quorate.actors.logging.process_log import ProcessLog  # an embedded member logs through its host
 
     human = as_colored if sys.stderr.isatty() and "NO_COLOR" not in os.environ else as_human
     return ProcessLog(node, level.upper(), {"json": as_json, "text": as_text}.get(form, human))

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from actors.machine import import_machine, make_machine
-from actors.machine_trial import try_snapshots
-from raft.errors import InvalidConfig
-from raft.machines.kv import KeyValue
-from raft.machines.protocols import StateMachine
+from quorate.actors.machine import import_machine, make_machine
+from quorate.actors.machine_trial import try_snapshots
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.protocols import StateMachine
 
 from .errors import InvalidSetting
 from .options import BY_NAME

@@ -9,15 +9,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from actors.address_book import AddressBook
-from actors.log import logger
-from actors.supervision.node import NodeActor
-from actors.supervision.supervisor import Supervisor
+from quorate.actors.address_book import AddressBook
+from quorate.actors.log import logger
+from quorate.actors.supervision.node import NodeActor
+from quorate.actors.supervision.supervisor import Supervisor
+from quorate.raft.driver.requests import ChangeMembership
+from quorate.raft.errors import InvalidChange
+from quorate.raft.membership import Configuration
 from quorate.runtime.ports import Directory, Peers, Ports
-from raft.driver.requests import ChangeMembership
-from raft.errors import InvalidChange
-from raft.membership import Configuration
-from transport_zmq.sockets.address import unknown_names
+from quorate.transport_zmq.sockets.address import unknown_names
 
 from .advice import AWAY, LOST, NO_LEADER, REPLACED, SAME_SECRET
 from .client_addresses import reachable

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from actors.metrics.registry import Sample, from_zero
-from actors.metrics.requests import RequestTimes
-from raft import errors
-from transport_zmq import statistics as counters
-from transport_zmq.refusal import REASONS
-from transport_zmq.server.client_port import ClientPort
-from transport_zmq.statistics import Statistics
-from transport_zmq.wire.client_answers import ERRORS
+from quorate.actors.metrics.registry import Sample, from_zero
+from quorate.actors.metrics.requests import RequestTimes
+from quorate.raft import errors
+from quorate.transport_zmq import statistics as counters
+from quorate.transport_zmq.refusal import REASONS
+from quorate.transport_zmq.server.client_port import ClientPort
+from quorate.transport_zmq.statistics import Statistics
+from quorate.transport_zmq.wire.client_answers import ERRORS
 
 from .state import State
 

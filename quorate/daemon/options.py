@@ -12,18 +12,18 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from actors.lists import parts
-from actors.metrics.selection import ALL, UnknownMetric, selected
-from actors.paths import with_home
-from actors.storage.policy import InvalidPolicy, SyncPolicy
-from raft.errors import PortableError
-from raft.features import BASE_LEVEL, FEATURE_LEVEL
-from raft.membership import MAX_ADDRESS_LENGTH, MAX_ID_LENGTH, MAX_MEMBERS
-from transport_zmq.errors import InvalidAddress
-from transport_zmq.security.board_keys import KEY as BOARD_KEY
-from transport_zmq.security.keys import has_secret_or_token, is_key
-from transport_zmq.security.secret import is_misplaced
-from transport_zmq.sockets.address import BOARD, Address, is_board
+from quorate.actors.lists import parts
+from quorate.actors.metrics.selection import ALL, UnknownMetric, selected
+from quorate.actors.paths import with_home
+from quorate.actors.storage.policy import InvalidPolicy, SyncPolicy
+from quorate.raft.errors import PortableError
+from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL
+from quorate.raft.membership import MAX_ADDRESS_LENGTH, MAX_ID_LENGTH, MAX_MEMBERS
+from quorate.transport_zmq.errors import InvalidAddress
+from quorate.transport_zmq.security.board_keys import KEY as BOARD_KEY
+from quorate.transport_zmq.security.keys import has_secret_or_token, is_key
+from quorate.transport_zmq.security.secret import is_misplaced
+from quorate.transport_zmq.sockets.address import BOARD, Address, is_board
 
 from .host_names import ANY
 

@@ -11,8 +11,8 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from operator import itemgetter
 from typing import Any, NamedTuple
 
-from raft.machines import kv_ranges
-from raft.machines.kv import KeyValue
+from quorate.raft.machines import kv_ranges
+from quorate.raft.machines.kv import KeyValue
 
 PREFIX = b"quorate/schedules/"
 MAX_SCHEDULES = kv_ranges.MAX_LIMIT

@@ -9,18 +9,18 @@ from pathlib import Path
 import gevent
 from gevent.event import Event
 
-from actors.log import logger
-from actors.logging.process_log import ProcessLog
-from actors.runtime.loop import run
-from actors.storage.ownership import DirectoryInTheWay
-from actors.storage.policy import ALWAYS
-from actors.storage.real_disk import DirectoryInUse, VolumeUnusable
+from quorate.actors.log import logger
+from quorate.actors.logging.process_log import ProcessLog
+from quorate.actors.runtime.loop import run
+from quorate.actors.storage.ownership import DirectoryInTheWay
+from quorate.actors.storage.policy import ALWAYS
+from quorate.actors.storage.real_disk import DirectoryInUse, VolumeUnusable
+from quorate.raft.errors import PortableError, RaftError
+from quorate.raft.storage.errors import StorageError
 from quorate.runtime.assembly import assemble
 from quorate.runtime.member import READY_POLL_S, MemberRuntime
 from quorate.runtime.system import system_ports
-from raft.errors import PortableError, RaftError
-from raft.storage.errors import StorageError
-from transport_zmq.errors import CannotListen, InsecureBind, TransportError
+from quorate.transport_zmq.errors import CannotListen, InsecureBind, TransportError
 
 from . import process, signals, systemd
 from .errors import CANNOT_LISTEN, FAILED, STOPPED, UNUSABLE_DIRECTORY, WRONG_SETTINGS, SettingsError

@@ -7,16 +7,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from actors.errors import ReplayDiffers, SchemaDiffers
-from actors.paths import with_home
-from actors.storage.policy import SyncPolicy
-from raft.config import Config
-from raft.errors import InvalidConfig
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
-from transport_zmq.errors import InvalidSecret
-from transport_zmq.security.secret import Secrets
-from transport_zmq.sockets.address import BOARD, Address, is_board
+from quorate.actors.errors import ReplayDiffers, SchemaDiffers
+from quorate.actors.paths import with_home
+from quorate.actors.storage.policy import SyncPolicy
+from quorate.raft.config import Config
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.transport_zmq.errors import InvalidSecret
+from quorate.transport_zmq.security.secret import Secrets
+from quorate.transport_zmq.sockets.address import BOARD, Address, is_board
 
 from . import settings_file
 from .advice import for_auto, for_embedded

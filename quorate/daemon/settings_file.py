@@ -7,7 +7,7 @@ import tomllib
 from pathlib import Path
 from typing import Any
 
-from actors.text_files import NotText, decoded
+from quorate.actors.text_files import NotText, decoded
 
 from .errors import InvalidSetting, SettingsFileError, UnknownSetting
 from .options import BY_NAME, Unreadable

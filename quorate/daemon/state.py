@@ -8,11 +8,11 @@ import time
 from pathlib import Path
 from typing import Any
 
-from actors.runtime.gevent_actor import describe
-from actors.supervision.node import NodeActor
-from actors.supervision.supervisor import Supervisor
+from quorate.actors.runtime.gevent_actor import describe
+from quorate.actors.supervision.node import NodeActor
+from quorate.actors.supervision.supervisor import Supervisor
 from quorate.runtime.ports import Peers
-from transport_zmq.sockets.network import Network
+from quorate.transport_zmq.sockets.network import Network
 
 from .advice import REMOVED, on_refusal
 from .member_addresses import MemberAddresses

@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import socket
 
-from actors.log import logger
-from actors.text import one_line
+from quorate.actors.log import logger
+from quorate.actors.text import one_line
 
 READY = "READY=1"
 STOPPING = "STOPPING=1"

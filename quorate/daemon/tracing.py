@@ -10,15 +10,15 @@ import os
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from actors.log import logger
-from actors.text import text_of
+from quorate.actors.log import logger
+from quorate.actors.text import text_of
 
 from .errors import MissingLibrary
 from .options import Unreadable, fraction, optional_collector
 from .settings import Settings
 
 if TYPE_CHECKING:
-    from actors.tracing.spans import Spans
+    from quorate.actors.tracing.spans import Spans
 
 TRACES_PATH = "/v1/traces"
 DISABLED = "OTEL_SDK_DISABLED"
@@ -92,8 +92,8 @@ def sampling_of(settings: Settings, environment: Mapping[str, str] = os.environ)
 
 def _start(settings: Settings, endpoint: str) -> Spans:
     try:
-        from actors.tracing.sender import Sender
-        from actors.tracing.spans import Spans
+        from quorate.actors.tracing.sender import Sender
+        from quorate.actors.tracing.spans import Spans
     except ImportError as error:
         if settings.otlp is not None:
             raise MissingLibrary("otlp", "tracing", error.name or "OpenTelemetry") from error

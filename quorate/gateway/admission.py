@@ -12,10 +12,10 @@ from starlette.requests import empty_receive
 from starlette.responses import PlainTextResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from actors.log import logger
+from quorate.actors.log import logger
 from quorate.daemon.host_names import HostNames, name_in
-from raft.errors import NoEffect
-from transport_zmq.pool import Pool
+from quorate.raft.errors import NoEffect
+from quorate.transport_zmq.pool import Pool
 
 from .clients import ClientPool
 from .limits import Limits

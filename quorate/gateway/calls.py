@@ -18,9 +18,9 @@ from fastapi import APIRouter, Query, Request, Response
 from quorate.client.async_client import AsyncClient
 from quorate.client.numbered import NumberedClient
 from quorate.errors import NeedsVersion, NoEffect, Refused, UnknownCommand, WrongArgument, WrongMachine
+from quorate.raft.driver.requests import LINEARIZABLE, STALE
 from quorate.typed.description import ascii_name
 from quorate.typed.json_calls import DescribedMachine, describe, error_name
-from raft.driver.requests import LINEARIZABLE, STALE
 
 from . import numbering
 from .callers import Caller

@@ -12,11 +12,11 @@ from collections import Counter
 from collections.abc import Callable
 from itertools import count
 
-from actors.client.deadline import Deadline
-from actors.errors import Unavailable
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Unavailable
 from quorate.client.async_client import AsyncClient
-from transport_zmq.errors import AnotherCluster, NotAdmitted
-from transport_zmq.security.tokens import Token
+from quorate.transport_zmq.errors import AnotherCluster, NotAdmitted
+from quorate.transport_zmq.security.tokens import Token
 
 from .limits import Limits
 from .problems import overloaded

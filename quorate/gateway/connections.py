@@ -19,8 +19,8 @@ from uvicorn import Config
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 from uvicorn.server import ServerState
 
-from actors.log import logger
-from transport_zmq.pool import Pool
+from quorate.actors.log import logger
+from quorate.transport_zmq.pool import Pool
 
 from .admission import ABORT, ADMIT
 from .backlog import Backlog

@@ -12,14 +12,14 @@ from contextlib import suppress
 from typing import Any
 from weakref import WeakValueDictionary
 
-from actors.client.blocking_query import Waiter
-from actors.client.deadline import Deadline
-from actors.errors import Unavailable
+from quorate.actors.client.blocking_query import Waiter
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Unavailable
 from quorate.client.async_client import AsyncClient
 from quorate.client.store.as_json import as_change
 from quorate.client.store.watches import Event
-from raft.machines import kv_history
-from raft.machines.kv import COMPACTED, INVALID, Result
+from quorate.raft.machines import kv_history
+from quorate.raft.machines.kv import COMPACTED, INVALID, Result
 
 MAX_COPIES = 8  # of one change, in flight to different clients
 CHECK_S = 1.0  # how often a client that waits for the others checks that its token is still accepted

@@ -10,9 +10,9 @@ from fastapi import APIRouter, Header, Query, Request, Response
 from fastapi.routing import APIRoute
 
 from quorate.client.store.transactions import AsyncTransaction
-from raft.machines.kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES
-from raft.machines.kv_ranges import after_prefix
-from raft.machines.kv_transactions import MAX_NUMBER
+from quorate.raft.machines.kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES
+from quorate.raft.machines.kv_ranges import after_prefix
+from quorate.raft.machines.kv_transactions import MAX_NUMBER
 
 from .callers import caller
 from .models import LeaseId, Ttl

@@ -7,10 +7,10 @@ from typing import Annotated, cast
 from fastapi import APIRouter, Path, Query, Response
 from pydantic import BaseModel, Field
 
-from actors.errors import LeaseExpired
+from quorate.actors.errors import LeaseExpired
 from quorate.client.store.as_json import as_key
 from quorate.client.store.operations import lease_page
-from raft.machines.kv_transactions import MAX_NUMBER
+from quorate.raft.machines.kv_transactions import MAX_NUMBER
 
 from .callers import Caller
 from .models import Key, LeaseId, Strict, Ttl

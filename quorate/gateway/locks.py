@@ -13,14 +13,14 @@ from typing import Annotated, NotRequired, cast
 from fastapi import APIRouter, Path, Query, Request, Response
 from pydantic import Field
 
-from actors.client.deadline import Deadline
-from actors.errors import Compacted, Unavailable
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Compacted, Unavailable
 from quorate.client.async_client import AsyncClient
 from quorate.client.store.as_json import as_key
 from quorate.client.store.held_keys import is_unchanged
 from quorate.client.store.types import Item
+from quorate.raft.errors import NoEffect, OutcomeUnknown, Overloaded, TooManyReads
 from quorate.recipes.wait_queue import FALLBACK_POLL_S, StoredQueue, is_place, place_of
-from raft.errors import NoEffect, OutcomeUnknown, Overloaded, TooManyReads
 
 from .callers import Caller
 from .models import Key, LeaseId, Revision, Strict

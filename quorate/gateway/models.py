@@ -9,8 +9,8 @@ from pydantic import BaseModel, ConfigDict, Field
 from typing_extensions import TypedDict  # pydantic rejects the standard one before Python 3.12
 
 from quorate.client.store.as_json import key_in, value_in
-from raft.machines.kv_commands import MAX_KEY_BYTES
-from raft.machines.kv_transactions import MAX_NUMBER, MAX_TTL_MS, MIN_TTL_MS
+from quorate.raft.machines.kv_commands import MAX_KEY_BYTES
+from quorate.raft.machines.kv_transactions import MAX_NUMBER, MAX_TTL_MS, MIN_TTL_MS
 
 from .problems import invalid
 

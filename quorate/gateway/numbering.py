@@ -13,13 +13,13 @@ from typing import Any
 
 from fastapi import Request, Response
 
-from actors.client.shared_session import SessionFull
-from actors.errors import ResultNotKept, SessionExpired
+from quorate.actors.client.shared_session import SessionFull
+from quorate.actors.errors import ResultNotKept, SessionExpired
 from quorate.client.async_client import AsyncClient
 from quorate.client.numbered import SESSION_PATTERN, NumberedClient, SecondCommand, SessionId
+from quorate.raft.errors import QuorateError
+from quorate.raft.machines.session_commands import MAX_NUMBER
 from quorate.typed.json_calls import WRONG_TYPE
-from raft.errors import QuorateError
-from raft.machines.session_commands import MAX_NUMBER
 
 from .callers import caller
 from .problems import EFFECT_IS_KNOWN, Problem, documented, invalid

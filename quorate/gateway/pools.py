@@ -12,8 +12,8 @@ from weakref import WeakValueDictionary
 
 from starlette.types import Message, Send
 
-from actors.client.deadline import Deadline
-from transport_zmq.pool import Pool
+from quorate.actors.client.deadline import Deadline
+from quorate.transport_zmq.pool import Pool
 
 from .problems import overloaded
 

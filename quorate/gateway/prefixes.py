@@ -7,11 +7,11 @@ from typing import Annotated, cast
 from fastapi import APIRouter, Query, Request
 from pydantic import BaseModel, Field
 
-from actors.errors import CommandRefused
+from quorate.actors.errors import CommandRefused
 from quorate.client.store.as_json import as_item
 from quorate.client.store.results import is_unsupported
-from raft.machines.kv_commands import COUNTING_LEVEL, DELETE_RANGE, MAX_KEY_BYTES
-from raft.machines.kv_ranges import MAX_LIMIT, after_prefix, delete_between
+from quorate.raft.machines.kv_commands import COUNTING_LEVEL, DELETE_RANGE, MAX_KEY_BYTES
+from quorate.raft.machines.kv_ranges import MAX_LIMIT, after_prefix, delete_between
 
 from .callers import Caller
 from .models import Item, Revision

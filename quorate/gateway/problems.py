@@ -28,7 +28,7 @@ from starlette.routing import Match
 from starlette.types import Receive, Scope, Send
 
 from quorate import errors
-from raft.errors import PortableError
+from quorate.raft.errors import PortableError
 
 MEDIA_TYPE = "application/problem+json"
 TYPE_PREFIX = "urn:quorate:problem:"

@@ -10,7 +10,7 @@ from fastapi import Depends, Path, Request, Response
 from fastapi.routing import APIRoute
 from starlette.convertors import PathConvertor, register_url_convertor
 
-from raft.machines.kv_commands import MAX_KEY_BYTES
+from quorate.raft.machines.kv_commands import MAX_KEY_BYTES
 
 from . import numbering
 from .problems import Problem, invalid

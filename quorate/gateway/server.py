@@ -24,13 +24,13 @@ from typing import NamedTuple, NoReturn
 import uvicorn
 import uvloop
 
-from actors.log import logger
+from quorate.actors.log import logger
 from quorate.daemon.keys import WatchedFile
 from quorate.daemon.process import raise_open_file_limit
-from transport_zmq.errors import KeyFileError
-from transport_zmq.security.keys import read_secret
-from transport_zmq.sockets.address import Address, look_up
-from transport_zmq.sockets.binding import open_one
+from quorate.transport_zmq.errors import KeyFileError
+from quorate.transport_zmq.security.keys import read_secret
+from quorate.transport_zmq.sockets.address import Address, look_up
+from quorate.transport_zmq.sockets.binding import open_one
 
 from .admission import Admission, OriginGuard
 from .app import create_app

@@ -9,7 +9,7 @@ from pydantic import BaseModel, Field
 
 from quorate.client.store.as_json import as_item
 from quorate.client.store.transactions import AsyncTransaction
-from raft.machines.kv_transactions import MAX_PARTS
+from quorate.raft.machines.kv_transactions import MAX_PARTS
 
 from .callers import Caller
 from .models import Item, LeaseId, Revision, Strict, Ttl, WithKey, WithValue

@@ -20,12 +20,12 @@ from pydantic import Field
 from starlette.types import Receive, Scope, Send
 from typing_extensions import TypedDict
 
-from actors.client.blocking_query import Waiter
-from actors.client.deadline import Deadline
+from quorate.actors.client.blocking_query import Waiter
+from quorate.actors.client.deadline import Deadline
 from quorate.client.async_client import AsyncClient
 from quorate.client.store.watches import AsyncWatch, Event
-from raft.errors import NoEffect
-from raft.machines.kv_commands import MAX_KEY_BYTES
+from quorate.raft.errors import NoEffect
+from quorate.raft.machines.kv_commands import MAX_KEY_BYTES
 
 from .admission import IS_HEAD
 from .callers import Caller

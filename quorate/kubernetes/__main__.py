@@ -6,7 +6,7 @@ import json
 import os
 import sys
 
-from raft.errors import PortableError
+from quorate.raft.errors import PortableError
 
 from .api import Kubernetes
 from .controller import Controller, prepare

@@ -12,7 +12,7 @@ from http import HTTPStatus
 from typing import NoReturn
 
 from quorate.client.client import Client
-from raft.errors import PortableError, QuorateError
+from quorate.raft.errors import PortableError, QuorateError
 
 from . import checks, membership
 from .api import Kubernetes, KubernetesError, Object

@@ -12,11 +12,11 @@ from statistics import mode
 import zmq
 
 from quorate.client.client import Client
-from transport_zmq.security import secret
-from transport_zmq.security.allow_list import CLIENT, Entry, entry_in
-from transport_zmq.security.keys import KeyPair, is_key
-from transport_zmq.security.secret import Secrets
-from transport_zmq.security.tokens import Token
+from quorate.transport_zmq.security import secret
+from quorate.transport_zmq.security.allow_list import CLIENT, Entry, entry_in
+from quorate.transport_zmq.security.keys import KeyPair, is_key
+from quorate.transport_zmq.security.secret import Secrets
+from quorate.transport_zmq.security.tokens import Token
 
 from .api import Kubernetes, Object
 from .membership import Nodes

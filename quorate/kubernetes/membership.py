@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Literal, NamedTuple
 
 from quorate.client.client import Client
-from raft.errors import InvalidChange
+from quorate.raft.errors import InvalidChange
 
 from .api import Object
 from .release import Release

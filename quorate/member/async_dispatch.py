@@ -8,8 +8,8 @@ from contextlib import suppress
 
 from gevent import get_hub
 
-from actors.runtime.background import Function, Work
-from actors.runtime.forks import this_process
+from quorate.actors.runtime.background import Function, Work
+from quorate.actors.runtime.forks import this_process
 from quorate.client.dispatch.asyncio_loop import AsyncioLoop
 
 from .dispatch import MemberDispatcher

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from actors.ports import Clock
-from raft.members.tenure import Tenure
+from quorate.actors.ports import Clock
+from quorate.raft.members.tenure import Tenure
 
 from .leadership import AnyLead, BaseJobs, BaseLost, Job, Routine, TenureWatch, name_of
 

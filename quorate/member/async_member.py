@@ -8,11 +8,11 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar, overload
 
-from actors.client.deadline import Deadline
+from quorate.actors.client.deadline import Deadline
 from quorate.client.admin import AsyncClusterAdmin
 from quorate.client.core import EndpointStatus
 from quorate.client.store.calls import AsyncKeyValueCalls
-from transport_zmq.errors import WrongLoop
+from quorate.transport_zmq.errors import WrongLoop
 
 from .async_changes import TaskChanges
 from .async_dispatch import AsyncMemberDispatcher, HostLoop, in_background

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, TypeVar
 
-from actors.client.deadline import Deadline
-from actors.runtime.timers import SystemWall
-from actors.text import hiding_secrets
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime.timers import SystemWall
+from quorate.actors.text import hiding_secrets
 from quorate.client.core import EndpointStatus
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.daemon.settings import Settings
-from raft.errors import InvalidConfig
+from quorate.raft.errors import InvalidConfig
 
 from .changes import Changes, Subscription
 from .dispatch import MemberDispatcher

@@ -16,11 +16,11 @@ from typing import TYPE_CHECKING, Any
 
 from gevent.event import Event
 
-from actors.log import logger
-from actors.runtime import background
-from actors.runtime.forks import this_process
-from actors.runtime.gevent_actor import describe
-from raft.errors import ReadFailed, UsageError
+from quorate.actors.log import logger
+from quorate.actors.runtime import background
+from quorate.actors.runtime.forks import this_process
+from quorate.actors.runtime.gevent_actor import describe
+from quorate.raft.errors import ReadFailed, UsageError
 
 from .errors import MemberClosed, MemberFailed
 

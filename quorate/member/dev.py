@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from actors.storage.ownership import identity_of
+from quorate.actors.storage.ownership import identity_of
 from quorate.daemon.errors import InvalidSetting, variable
 from quorate.daemon.options import Unreadable, flag
 from quorate.daemon.settings import DEFAULT, NOWHERE, Given, Settings

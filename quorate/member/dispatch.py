@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import Self
 
-from actors.runtime import background
+from quorate.actors.runtime import background
 from quorate.client.core import Core
 from quorate.client.dispatch.background import BackgroundDispatcher
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from actors.storage.real_disk import DirectoryInUse
-from raft.errors import FatalError, NoEffect, UsageError
-from transport_zmq.errors import ClientClosed
+from quorate.actors.storage.real_disk import DirectoryInUse
+from quorate.raft.errors import FatalError, NoEffect, UsageError
+from quorate.transport_zmq.errors import ClientClosed
 
 if TYPE_CHECKING:
     from quorate.daemon.member import MemberRuntime

@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 from weakref import WeakSet
 
-from raft.errors import UsageError
+from quorate.raft.errors import UsageError
 
 from .async_member import AsyncMember
 from .member import Member

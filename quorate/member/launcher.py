@@ -10,20 +10,20 @@ from contextlib import ExitStack
 from dataclasses import replace
 from typing import Any
 
-from actors.log import logger
-from actors.machine import with_sessions
-from actors.storage.real_disk import DirectoryInUse
+from quorate.actors.log import logger
+from quorate.actors.machine import with_sessions
+from quorate.actors.storage.real_disk import DirectoryInUse
 from quorate.daemon.machines import MachineFactory
 from quorate.daemon.options import OPTIONS
 from quorate.daemon.settings import Settings
 from quorate.daemon.state import VERSION
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.sessions import SessionMachine
 from quorate.runtime.assembly import assemble
 from quorate.runtime.member import MemberRuntime
 from quorate.runtime.ports import Ports
-from raft.machines.capabilities import Capabilities
-from raft.machines.sessions import SessionMachine
-from transport_zmq.errors import CannotListen
-from transport_zmq.sockets.address import Address, is_board, resolve
+from quorate.transport_zmq.errors import CannotListen
+from quorate.transport_zmq.sockets.address import Address, is_board, resolve
 
 from .errors import in_use
 from .settings import in_python_terms

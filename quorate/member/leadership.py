@@ -16,15 +16,15 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
-from actors.log import MUTED, NAME, logger
-from actors.ports import Clock
-from actors.runtime import background
-from actors.runtime.forks import this_process
-from actors.runtime.gevent_actor import describe
-from actors.runtime.loop import run
-from actors.runtime.timers import MonotonicClock
-from raft.errors import InvalidConfig
-from raft.members.tenure import Tenure
+from quorate.actors.log import MUTED, NAME, logger
+from quorate.actors.ports import Clock
+from quorate.actors.runtime import background
+from quorate.actors.runtime.forks import this_process
+from quorate.actors.runtime.gevent_actor import describe
+from quorate.actors.runtime.loop import run
+from quorate.actors.runtime.timers import MonotonicClock
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.members.tenure import Tenure
 
 if TYPE_CHECKING:
     from quorate.daemon.settings import Settings

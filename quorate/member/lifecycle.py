@@ -13,20 +13,20 @@ from typing import Any
 
 import gevent
 
-from actors import log_queue
-from actors.client.deadline import Deadline
-from actors.errors import AlreadyRunning
-from actors.log import logger
-from actors.runtime import background
-from actors.runtime.forks import this_process
-from actors.runtime.loop import run
-from actors.runtime.native_threads import new_lock
+from quorate.actors import log_queue
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import AlreadyRunning
+from quorate.actors.log import logger
+from quorate.actors.runtime import background
+from quorate.actors.runtime.forks import this_process
+from quorate.actors.runtime.loop import run
+from quorate.actors.runtime.native_threads import new_lock
 from quorate.daemon.settings import Settings
+from quorate.raft.errors import QuorateError
 from quorate.runtime.member import READY_POLL_S, MemberRuntime
 from quorate.runtime.system import system_ports
-from raft.errors import QuorateError
-from transport_zmq.errors import CannotListen
-from transport_zmq.sockets.address import resolve
+from quorate.transport_zmq.errors import CannotListen
+from quorate.transport_zmq.sockets.address import resolve
 
 from .changes import Changes
 from .errors import MemberClosed, MemberNotReady, MemberNotStarted

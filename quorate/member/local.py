@@ -12,18 +12,18 @@ from functools import partial
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Protocol, TypeGuard
 
-from actors.arguments import as_bytes
-from actors.client.deadline import Deadline
-from actors.errors import NotReadable
-from actors.runtime import background
-from actors.runtime.loop import run
-from actors.supervision.state_lock import READER_WAIT_S, StateLock
+from quorate.actors.arguments import as_bytes
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import NotReadable
+from quorate.actors.runtime import background
+from quorate.actors.runtime.loop import run
+from quorate.actors.supervision.state_lock import READER_WAIT_S, StateLock
 from quorate.client.dispatch.background import BLOCKED, LATE_S
-from raft.errors import ReadFailed, UsageError
-from raft.machines import kv_commands, result_codec
-from raft.machines.capabilities import Capabilities
-from raft.machines.kv import KeyValue
-from raft.machines.session_commands import StoreBytes
+from quorate.raft.errors import ReadFailed, UsageError
+from quorate.raft.machines import kv_commands, result_codec
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.session_commands import StoreBytes
 
 if TYPE_CHECKING:
     from quorate.typed.machine import Machine

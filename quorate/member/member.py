@@ -8,9 +8,9 @@ from contextlib import ExitStack
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar, overload
 
-from actors.client.deadline import Deadline
-from actors.runtime import background
-from actors.runtime.loop import run
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime import background
+from quorate.actors.runtime.loop import run
 from quorate.client.admin import ClusterAdmin
 from quorate.client.core import EndpointStatus
 from quorate.client.pipeline import Pipeline

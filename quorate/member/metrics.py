@@ -8,10 +8,10 @@ from contextlib import contextmanager
 from prometheus_client import CollectorRegistry
 from prometheus_client.core import Metric as Family
 
-from actors.metrics.prometheus import families
-from actors.metrics.registry import Reading, Registry
-from actors.runtime import background
-from actors.runtime.forks import this_process
+from quorate.actors.metrics.prometheus import families
+from quorate.actors.metrics.registry import Reading, Registry
+from quorate.actors.runtime import background
+from quorate.actors.runtime.forks import this_process
 from quorate.runtime.member import MemberRuntime
 
 COLLECT_S = 2.0  # after this, a scrape goes ahead without the members' metrics

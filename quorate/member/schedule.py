@@ -10,10 +10,10 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING, cast
 
-from actors.log import logger
+from quorate.actors.log import logger
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.daemon.schedules import MAX_SCHEDULES, PREFIX, Progress, as_datetime
-from raft.errors import InvalidConfig, QuorateError
+from quorate.raft.errors import InvalidConfig, QuorateError
 
 from .leadership import AnyLead, BaseJobs, Job, Lost, Routine
 

@@ -14,7 +14,7 @@ from quorate.daemon.errors import InvalidSetting, MissingSetting, SettingsError
 from quorate.daemon.options import BY_NAME, OFF, OPTIONS, PATHS, as_keywords
 from quorate.daemon.settings import DEFAULT, SECRET, Given, Settings, gather, settle
 from quorate.daemon.settings_file import ARRAYS, LISTS
-from raft.errors import InvalidConfig
+from quorate.raft.errors import InvalidConfig
 
 from . import dev
 

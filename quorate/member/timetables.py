@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 from cronsim import CronSim, CronSimError
 
 from quorate.daemon.schedules import as_datetime
-from raft.errors import InvalidConfig
+from quorate.raft.errors import InvalidConfig
 
 MIN_SECONDS = 0.1
 MAX_SECONDS = 366 * 86_400

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from raft.errors import NoEffect
+from quorate.raft.errors import NoEffect
 
 
 class QueueFull(NoEffect):

@@ -8,18 +8,18 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Generic, TypeVar
 
-from actors.client.deadline import Deadline
-from actors.runtime.loop import run
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime.loop import run
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
 from quorate.client.store.results import ttl_in_ms
+from quorate.raft.errors import InvalidConfig, QuorateError
+from quorate.raft.machines.kv_leases import MAX_TTL_MS
 from quorate.recipes.clients import awaitable, coroutines_of
 from quorate.recipes.wait_queue import TTL_S
 from quorate.typed.annotations import Kinds
 from quorate.typed.encoding import VALUE_2, Misfit
 from quorate.typed.errors import InvalidMachine, WrongArgument
 from quorate.typed.packing import pack
-from raft.errors import InvalidConfig, QuorateError
-from raft.machines.kv_leases import MAX_TTL_MS
 
 from .stored import StoredJobs
 from .worker import MAX_BACKOFF_S, Crew, Job, Worker

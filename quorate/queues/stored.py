@@ -24,15 +24,15 @@ from dataclasses import astuple, dataclass, replace
 from datetime import UTC, datetime
 from random import SystemRandom
 
-from actors.client.deadline import Deadline
-from actors.runtime.loop import VIRTUAL_CLOCK
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime.loop import VIRTUAL_CLOCK
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.client.store.results import in_doubt_without_result
 from quorate.client.store.transactions import AsyncTransaction
 from quorate.client.store.types import Item
-from raft.errors import InvalidConfig, UsageError
-from raft.machines.kv_leases import MIN_TTL_MS
-from raft.machines.kv_ranges import MAX_LIMIT, after_prefix
+from quorate.raft.errors import InvalidConfig, UsageError
+from quorate.raft.machines.kv_leases import MIN_TTL_MS
+from quorate.raft.machines.kv_ranges import MAX_LIMIT, after_prefix
 
 from .errors import QueueFull
 

@@ -16,22 +16,22 @@ from operator import attrgetter
 from traceback import format_exception_only
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from actors.client.deadline import Deadline
-from actors.errors import Compacted, StoreFull, TookEffect, Unavailable
-from actors.log import logger
-from actors.runtime import background
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.forks import this_process
-from actors.runtime.loop import Loop, run
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Compacted, StoreFull, TookEffect, Unavailable
+from quorate.actors.log import logger
+from quorate.actors.runtime import background
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.forks import this_process
+from quorate.actors.runtime.loop import Loop, run
 from quorate.client.store.lease_keepalive import LeaseKeepalive, now_s
 from quorate.client.store.results import in_doubt_without_result
 from quorate.client.store.transactions import AsyncTransaction
 from quorate.client.store.types import BaseLease, Item
+from quorate.raft.errors import NoSpace, OutcomeUnknown, Overloaded, QuorateError, TooManyReads
 from quorate.recipes.wait_queue import TTL_S
 from quorate.typed.encoding import VALUE_2, Misfit
 from quorate.typed.kinds import Kind
 from quorate.typed.packing import unpack
-from raft.errors import NoSpace, OutcomeUnknown, Overloaded, QuorateError, TooManyReads
 
 from . import stored
 from .errors import JobLost, QueueEmpty

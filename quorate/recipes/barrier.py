@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import secrets
 
-from actors.arguments import as_bytes
-from actors.client.deadline import Deadline
-from actors.runtime.forks import this_process
+from quorate.actors.arguments import as_bytes
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime.forks import this_process
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
 from quorate.client.store.lease_keepalive import LeaseKeepalive
 from quorate.client.store.results import in_doubt_without_result
 from quorate.client.store.types import Item
-from raft.errors import InvalidConfig
+from quorate.raft.errors import InvalidConfig
 
 from .clients import awaitable, coroutines_of
 from .errors import AlreadyHeld, NotHeld, PlaceLost

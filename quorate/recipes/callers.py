@@ -9,10 +9,10 @@ from functools import partial
 
 from gevent import getcurrent
 
-from actors.client.deadline import Deadline
-from actors.runtime.forks import this_process
-from actors.runtime.loop import Loop
-from actors.runtime.native_threads import MAX_WAIT_S
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime.forks import this_process
+from quorate.actors.runtime.loop import Loop
+from quorate.actors.runtime.native_threads import MAX_WAIT_S
 
 from .errors import AlreadyHeld
 

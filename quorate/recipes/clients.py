@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
-from raft.errors import InvalidConfig
+from quorate.raft.errors import InvalidConfig
 
 
 def coroutines_of(client: KeyValueCalls) -> AsyncKeyValueCalls:

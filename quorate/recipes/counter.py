@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from actors.arguments import as_bytes
-from actors.client.deadline import Deadline
-from actors.errors import Unavailable
+from quorate.actors.arguments import as_bytes
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Unavailable
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
 from quorate.client.store.results import in_doubt_without_result
 from quorate.client.store.types import Item
-from raft.errors import InvalidConfig
+from quorate.raft.errors import InvalidConfig
 
 from .clients import awaitable, coroutines_of
 from .errors import NotANumber

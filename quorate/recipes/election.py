@@ -6,8 +6,8 @@ from collections.abc import AsyncGenerator, AsyncIterator, Iterator
 from dataclasses import dataclass
 from functools import partial
 
-from actors.arguments import as_bytes
-from actors.client.deadline import Deadline
+from quorate.actors.arguments import as_bytes
+from quorate.actors.client.deadline import Deadline
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
 
 from .callers import this_task, this_thread

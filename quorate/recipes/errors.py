@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from raft.errors import FatalError, NoEffect, UsageError
+from quorate.raft.errors import FatalError, NoEffect, UsageError
 
 
 class PlaceLost(FatalError):

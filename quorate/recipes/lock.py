@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Self
 
-from actors.arguments import as_bytes
+from quorate.actors.arguments import as_bytes
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
-from raft.errors import InvalidConfig
+from quorate.raft.errors import InvalidConfig
 
 from .callers import this_task, this_thread
 from .errors import PlaceLost

@@ -8,8 +8,8 @@ from functools import partial
 from os.path import commonprefix
 from typing import Self
 
-from actors.client.deadline import Deadline
-from actors.errors import Unavailable
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Unavailable
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.client.store.mirrors import AsyncMirror
 from quorate.client.store.scans import Pager

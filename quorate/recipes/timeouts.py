@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from actors.client.deadline import Deadline
+from quorate.actors.client.deadline import Deadline
 
 TRY_S = 5.0  # how long the requests of a call with a timeout of 0 may take
 MIN_REQUESTS_S = 0.5  # how long the requests of any other call may take at least

@@ -17,19 +17,19 @@ from operator import attrgetter
 from typing import NamedTuple
 from weakref import WeakValueDictionary
 
-from actors.arguments import as_bytes
-from actors.client.deadline import Deadline
-from actors.errors import Compacted, LeaseExpired, Unavailable
-from actors.log import logger
-from actors.runtime import background
-from actors.runtime.forks import this_process
-from actors.runtime.loop import Event, Loop
+from quorate.actors.arguments import as_bytes
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Compacted, LeaseExpired, Unavailable
+from quorate.actors.log import logger
+from quorate.actors.runtime import background
+from quorate.actors.runtime.forks import this_process
+from quorate.actors.runtime.loop import Event, Loop
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.client.store.held_keys import is_unchanged
 from quorate.client.store.lease_keepalive import LeaseKeepalive, now_s
 from quorate.client.store.results import in_doubt_without_result
 from quorate.client.store.types import Item
-from raft.errors import OutcomeUnknown, Overloaded, TooManyReads
+from quorate.raft.errors import OutcomeUnknown, Overloaded, TooManyReads
 
 from .callers import Callers
 from .errors import NotHeld, PlaceLost

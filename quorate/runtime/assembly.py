@@ -13,11 +13,11 @@ from functools import partial
 from socket import socket
 from typing import TYPE_CHECKING
 
-from actors.log import logger
-from actors.paths import quoted_part
-from actors.replay_check import SCHEMA
-from actors.supervision.node import NodeActor
-from actors.supervision.supervisor import Supervisor
+from quorate.actors.log import logger
+from quorate.actors.paths import quoted_part
+from quorate.actors.replay_check import SCHEMA
+from quorate.actors.supervision.node import NodeActor
+from quorate.actors.supervision.supervisor import Supervisor
 from quorate.daemon.client_addresses import ClientAddresses
 from quorate.daemon.disk_watch import DiskWatch
 from quorate.daemon.errors import InvalidSecretSetting
@@ -35,11 +35,11 @@ from quorate.daemon.server_sent_events import Streams
 from quorate.daemon.settings import Settings
 from quorate.daemon.state import State
 from quorate.daemon.tracing import sampling_of, spans_of
-from raft.machines.protocols import StateMachine
-from transport_zmq.peers.transport import RoutingObserver
-from transport_zmq.server.client_port import ClientPort
-from transport_zmq.sockets.network import Network
-from transport_zmq.wire.limits import ClientLimits
+from quorate.raft.machines.protocols import StateMachine
+from quorate.transport_zmq.peers.transport import RoutingObserver
+from quorate.transport_zmq.server.client_port import ClientPort
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.wire.limits import ClientLimits
 
 from .beginning import Beginning
 from .diagnostics import Diagnostics
@@ -49,9 +49,9 @@ from .ports import Disk, Peers, Ports
 from .system import LIMITS
 
 if TYPE_CHECKING:
-    from actors.logging.process_log import ProcessLog
-    from actors.metrics.metrics import Metrics
-    from actors.tracing.member import MemberTracing
+    from quorate.actors.logging.process_log import ProcessLog
+    from quorate.actors.metrics.metrics import Metrics
+    from quorate.actors.tracing.member import MemberTracing
     from quorate.daemon.http import HttpServer
 
 SEED_BITS = 30
@@ -302,7 +302,7 @@ def _tracing(settings: Settings, machine: StateMachine | None, resources: ExitSt
     spans = spans_of(settings)
     if spans is None:
         return None
-    from actors.tracing.member import MemberTracing
+    from quorate.actors.tracing.member import MemberTracing
 
     resources.callback(spans.close)
     return MemberTracing(spans, sampling_of(settings), machine)
@@ -312,7 +312,7 @@ def _metrics(settings: Settings, is_wanted: bool) -> Metrics | None:
     """Return the member's metrics; None if nothing would read them."""
     if settings.http is None and settings.statsd is None and not is_wanted:
         return None
-    from actors.metrics.metrics import Metrics
+    from quorate.actors.metrics.metrics import Metrics
 
     return Metrics(
         settings.statsd,
@@ -335,7 +335,7 @@ def _serve_http(
 ) -> HttpServer | None:
     if settings.http is None:
         return None
-    from actors.metrics.prometheus import exposition
+    from quorate.actors.metrics.prometheus import exposition
     from quorate.daemon.http import HttpServer, names_of
 
     server = HttpServer(

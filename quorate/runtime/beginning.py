@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from actors.storage.policy import NEVER
+from quorate.actors.storage.policy import NEVER
 from quorate.daemon.errors import ConflictingSettings, MissingSetting
 from quorate.daemon.options import AUTO
 from quorate.daemon.settings import Settings
-from raft.membership import Configuration
-from raft.storage.identity import Identity
-from transport_zmq.sockets.address import is_board
+from quorate.raft.membership import Configuration
+from quorate.raft.storage.identity import Identity
+from quorate.transport_zmq.sockets.address import is_board
 
 
 @dataclass(frozen=True)

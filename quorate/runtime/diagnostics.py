@@ -7,22 +7,22 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from actors.debugging import insides
-from actors.debugging.loop_watch import LoopWatch
-from actors.debugging.redaction import without_passwords
-from actors.log import logger
-from actors.supervision.node import NodeActor
+from quorate.actors.debugging import insides
+from quorate.actors.debugging.loop_watch import LoopWatch
+from quorate.actors.debugging.redaction import without_passwords
+from quorate.actors.log import logger
+from quorate.actors.supervision.node import NodeActor
 from quorate.daemon.errors import MAX_SHOWN
 from quorate.daemon.options import LOG_LEVELS
 from quorate.daemon.settings import Settings
-from transport_zmq.errors import NotAnswerable
-from transport_zmq.server.client_port import ClientPort
+from quorate.transport_zmq.errors import NotAnswerable
+from quorate.transport_zmq.server.client_port import ClientPort
 
 from .observers import Records
 from .ports import Ports
 
 if TYPE_CHECKING:
-    from actors.logging.process_log import ProcessLog
+    from quorate.actors.logging.process_log import ProcessLog
 
 _DERIVED = ("config", "machine_source", "machine_class", "files", "defaulted")  # derived from other settings
 

@@ -8,25 +8,25 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from actors.client.deadline import Deadline
-from actors.log import logger
-from actors.runtime.gevent_actor import describe
-from actors.supervision.node import NodeActor
-from actors.supervision.supervisor import Supervisor, hand_over, take_last_snapshots
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.log import logger
+from quorate.actors.runtime.gevent_actor import describe
+from quorate.actors.supervision.node import NodeActor
+from quorate.actors.supervision.supervisor import Supervisor, hand_over, take_last_snapshots
 from quorate.daemon.event_history import ENDING, EventHistory
 from quorate.daemon.forwarding import Forwarding
 from quorate.daemon.keys import MemberKeys
 from quorate.daemon.membership import Membership
 from quorate.daemon.settings import Settings
 from quorate.daemon.state import State
-from raft.errors import StorageFailed
-from transport_zmq.server.client_port import ClientPort
+from quorate.raft.errors import StorageFailed
+from quorate.transport_zmq.server.client_port import ClientPort
 
 from .diagnostics import Diagnostics
 from .ports import Ports
 
 if TYPE_CHECKING:
-    from actors.metrics.metrics import Metrics
+    from quorate.actors.metrics.metrics import Metrics
     from quorate.daemon.http import HttpServer
 
 READY_POLL_S = 0.05  # how often a member that is not ready checks again

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from actors.address_book import Entry
-from raft.machines.session_table import SessionLimits
+from quorate.actors.address_book import Entry
+from quorate.raft.machines.session_table import SessionLimits
 
 
 class MemoryFile:

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from actors.debugging.flight_recorder import FlightRecorder
-from actors.metrics.node import NodeMetrics
-from actors.ports import Observer
+from quorate.actors.debugging.flight_recorder import FlightRecorder
+from quorate.actors.metrics.node import NodeMetrics
+from quorate.actors.ports import Observer
 from quorate.daemon.event_history import EventHistory
 from quorate.daemon.logs import EventLog
-from raft.events.observer import ESSENTIAL, SnapshotFailed
+from quorate.raft.events.observer import ESSENTIAL, SnapshotFailed
 
 if TYPE_CHECKING:
-    from actors.tracing.member import MemberTracing
+    from quorate.actors.tracing.member import MemberTracing
 
 
 class Events:

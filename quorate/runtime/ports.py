@@ -11,30 +11,30 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from actors.address_book import AddressBook, Entry
-from actors.debugging.loop_watch import LoopWatch
-from actors.machine import store_beside
-from actors.ports import Clock, Observer, Storage, Transport, Wall
-from actors.replay_check import Notes
-from actors.runtime.loop import Loop, Stop
-from actors.storage.small_file import SmallFile
-from actors.supervision.node import NodeActor
-from actors.supervision.node_view import NodeView
-from actors.supervision.runner import Runner, Task
-from raft.machines.kv import KeyValue
-from raft.machines.protocols import StateMachine
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
-from raft.storage.identity import Identity
-from transport_zmq.security.board_keys import BoardKeys
-from transport_zmq.sockets.network import Network
-from transport_zmq.wire.calls import Part
-from transport_zmq.wire.frame import Header
-from transport_zmq.wire.reports import Report
+from quorate.actors.address_book import AddressBook, Entry
+from quorate.actors.debugging.loop_watch import LoopWatch
+from quorate.actors.machine import store_beside
+from quorate.actors.ports import Clock, Observer, Storage, Transport, Wall
+from quorate.actors.replay_check import Notes
+from quorate.actors.runtime.loop import Loop, Stop
+from quorate.actors.storage.small_file import SmallFile
+from quorate.actors.supervision.node import NodeActor
+from quorate.actors.supervision.node_view import NodeView
+from quorate.actors.supervision.runner import Runner, Task
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.raft.storage.identity import Identity
+from quorate.transport_zmq.security.board_keys import BoardKeys
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.wire.calls import Part
+from quorate.transport_zmq.wire.frame import Header
+from quorate.transport_zmq.wire.reports import Report
 
 if TYPE_CHECKING:
-    from actors.metrics.registry import Histogram
-    from actors.tracing.member import MemberTracing
+    from quorate.actors.metrics.registry import Histogram
+    from quorate.actors.tracing.member import MemberTracing
 
 
 class MemberRunner(Runner, Protocol):

@@ -10,36 +10,36 @@ from typing import TYPE_CHECKING
 
 from gevent import get_hub
 
-from actors.address_book import AddressBook, Entry
-from actors.debugging.gil_watch import GilWatch
-from actors.debugging.loop_watch import LoopWatch
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.timers import MonotonicClock, SystemWall
-from actors.storage import address_file, first_limits
-from actors.storage.directory import DirectoryStorage
-from actors.storage.notes_file import NotesFile
-from actors.storage.ownership import check_may_begin, identity_of
-from actors.storage.small_file import DirectoryFile
-from actors.supervision.runner import GeventRunner
+from quorate.actors.address_book import AddressBook, Entry
+from quorate.actors.debugging.gil_watch import GilWatch
+from quorate.actors.debugging.loop_watch import LoopWatch
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.timers import MonotonicClock, SystemWall
+from quorate.actors.storage import address_file, first_limits
+from quorate.actors.storage.directory import DirectoryStorage
+from quorate.actors.storage.notes_file import NotesFile
+from quorate.actors.storage.ownership import check_may_begin, identity_of
+from quorate.actors.storage.small_file import DirectoryFile
+from quorate.actors.supervision.runner import GeventRunner
 from quorate.daemon import crash_file
 from quorate.daemon.machines import MachineFactory
 from quorate.daemon.settings import Settings
-from raft.machines.protocols import StateMachine
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
-from raft.storage.identity import Identity
-from raft.storage.log import SEGMENT_BYTES, segment_bytes_for
-from transport_zmq.peers.transport import PeerTransport
-from transport_zmq.security.board_keys import BoardKeys
-from transport_zmq.sockets.network import Network
-from transport_zmq.wire.limits import Limits
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.raft.storage.identity import Identity
+from quorate.raft.storage.log import SEGMENT_BYTES, segment_bytes_for
+from quorate.transport_zmq.peers.transport import PeerTransport
+from quorate.transport_zmq.security.board_keys import BoardKeys
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.wire.limits import Limits
 
 from .ports import Ports
 
 if TYPE_CHECKING:
-    from actors.metrics.registry import Histogram
-    from actors.tracing.member import MemberTracing
-    from transport_zmq.peers.boards import Boards
+    from quorate.actors.metrics.registry import Histogram
+    from quorate.actors.tracing.member import MemberTracing
+    from quorate.transport_zmq.peers.boards import Boards
 
 ANSWER_TIMEOUTS = 2  # a connected board answers within this many election timeouts
 LIMITS = SessionLimits()  # not configurable: these apply until an entry in the log sets the limits
@@ -136,7 +136,7 @@ def _connect(
 def _boards(settings: Settings, network: Network, keys: BoardKeys | None) -> Boards | None:
     if settings.listen_udp is None or keys is None:
         return None
-    from transport_zmq.peers.boards import Boards  # only a member with boards needs their code
+    from quorate.transport_zmq.peers.boards import Boards  # only a member with boards needs their code
 
     grace_ms = ANSWER_TIMEOUTS * settings.election_timeout_ms
     return Boards(network, settings.name, settings.listen_udp, keys, grace_ms)

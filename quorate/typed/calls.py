@@ -7,11 +7,11 @@ from functools import partial
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, ParamSpec, Self, TypeVar
 
-from actors.runtime.loop import run
+from quorate.actors.runtime.loop import run
 from quorate.client.store.calls import KeyValueCalls
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE
-from raft.errors import InvalidConfig
-from raft.machines.kv import KeyValue, Result
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.kv import KeyValue, Result
 
 from .errors import NeedsVersion, UnknownCommand
 
@@ -142,7 +142,7 @@ class _RealMethod(_Method):
         if type(result) is bytes:
             return self._declared.answer(result)
         if isinstance(result, Result):  # the key-value store has rejected the request as malformed
-            from transport_zmq.errors import WrongMachine
+            from quorate.transport_zmq.errors import WrongMachine
 
             raise WrongMachine(KeyValue.__name__, self._declared.machine_name)
         return self._declared.answer_or_none(result)

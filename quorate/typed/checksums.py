@@ -12,9 +12,9 @@ from typing import Any
 
 import msgpack
 
-from actors.log import logger
-from raft.errors import StateDiffers
-from raft.members.checksum_comparison import LAYOUT_BYTES, RESULTS, STATE
+from quorate.actors.log import logger
+from quorate.raft.errors import StateDiffers
+from quorate.raft.members.checksum_comparison import LAYOUT_BYTES, RESULTS, STATE
 
 from .packing import pack, unpack
 from .snapshots import ALARMS, LINKED, ROWS

@@ -13,8 +13,8 @@ from itertools import chain
 from typing import Any, NoReturn
 from weakref import WeakSet
 
-from actors.runtime.forks import on_fork
-from actors.runtime.native_threads import original
+from quorate.actors.runtime.forks import on_fork
+from quorate.actors.runtime.native_threads import original
 
 from .answers import UNFIT
 from .containers import Mapping, Row

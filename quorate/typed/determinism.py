@@ -17,7 +17,7 @@ from functools import partial
 from types import BuiltinFunctionType, FrameType
 from typing import Any
 
-from actors.log import logger
+from quorate.actors.log import logger
 
 WATCHED_CALLS = 5  # of each command or alarm
 MAX_EVENTS = 20_000  # calls and returns in one watched call; about 10 ms

@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Protocol
 
-from actors.runtime.forks import lockless_property
-from raft.errors import PortableError
+from quorate.actors.runtime.forks import lockless_property
+from quorate.raft.errors import PortableError
 
 from .type_names import canonical
 

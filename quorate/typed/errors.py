@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from actors.errors import TookEffect
-from raft.errors import NoEffect, UsageError
+from quorate.actors.errors import TookEffect
+from quorate.raft.errors import NoEffect, UsageError
 
 
 class InvalidMachine(UsageError, TypeError):

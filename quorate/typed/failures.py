@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import errno
 
-from actors.log import logger
-from actors.logging.stack import raised_at
-from actors.text import text_of
-from raft.features import SCHEMA_LEVEL
+from quorate.actors.log import logger
+from quorate.actors.logging.stack import raised_at
+from quorate.actors.text import text_of
+from quorate.raft.features import SCHEMA_LEVEL
 
 MAX_LOGGED = 100
 

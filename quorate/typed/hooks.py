@@ -11,8 +11,8 @@ from dataclasses import fields, is_dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from raft.errors import EntryTooLarge
-from raft.members.checksum_comparison import STATE
+from quorate.raft.errors import EntryTooLarge
+from quorate.raft.members.checksum_comparison import STATE
 
 from . import answers
 from .bytecode import fingerprint, mentions
@@ -26,7 +26,7 @@ from .replica import HELPERS, Replica, Replicated
 from .schema import COMMANDS
 
 if TYPE_CHECKING:
-    from raft.machines.protocols import TypedMachine
+    from quorate.raft.machines.protocols import TypedMachine
 
 # The checksum of a refusal covers only its code; see `Replica.apply`.
 _REFUSALS = {crc32(code.encode()) for code in (answers.REFUSED, answers.TOO_EARLY, answers.UNKNOWN, answers.UNFIT)}

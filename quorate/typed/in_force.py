@@ -16,8 +16,8 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from actors.errors import SchemaDiffers
-from actors.runtime.forks import lockless_property
+from quorate.actors.errors import SchemaDiffers
+from quorate.actors.runtime.forks import lockless_property
 
 from .compatibility import Compatibility
 from .encoding import Unacceptable

@@ -8,9 +8,9 @@ from __future__ import annotations
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, cast
 
-from actors.client.deadline import Deadline
-from raft.driver.requests import LINEARIZABLE, STALE
-from transport_zmq.errors import NotAnswerable, WrongMachine
+from quorate.actors.client.deadline import Deadline
+from quorate.raft.driver.requests import LINEARIZABLE, STALE
+from quorate.transport_zmq.errors import NotAnswerable, WrongMachine
 
 from .answers import REFUSED
 from .description import DESCRIBE, FORMAT

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overload
 
-from raft.features import SCHEMA_LEVEL
+from quorate.raft.features import SCHEMA_LEVEL
 
 from .alarms import MAX_ALARMS
 from .description import DESCRIBE, DESCRIBE_STATE, state_description_of

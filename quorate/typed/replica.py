@@ -12,11 +12,11 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import Any, ClassVar, Protocol
 
-from actors.errors import SchemaDiffers
-from actors.log import logger
-from raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
-from raft.machines import kv_commands
-from raft.machines.kv import KeyValue
+from quorate.actors.errors import SchemaDiffers
+from quorate.actors.log import logger
+from quorate.raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
+from quorate.raft.machines import kv_commands
+from quorate.raft.machines.kv import KeyValue
 
 from . import answers, snapshots
 from .alarms import TYPED, Alarm, Alarms, call_of, check_meaning, encode_again, encode_call, method_of, signatures

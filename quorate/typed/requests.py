@@ -17,9 +17,9 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from actors.errors import ResultNotKept
-from actors.log import logger
-from raft.errors import PortableError
+from quorate.actors.errors import ResultNotKept
+from quorate.actors.log import logger
+from quorate.raft.errors import PortableError
 
 from .annotations import Kinds, annotations_of, check_default, check_unique, in_place, marks_of, since_of, stored_name
 from .answers import RAISED, REFUSED, TOO_EARLY, UNFIT, UNKNOWN, refusal_from
@@ -260,7 +260,7 @@ def without_result(is_command: bool, problem: str, advice: str) -> Exception:
     """Return the error for a call that ran, but whose result cannot be returned."""
     if is_command:
         return ResultNotKept(problem, advice)
-    from transport_zmq.errors import NotAnswerable
+    from quorate.transport_zmq.errors import NotAnswerable
 
     return NotAnswerable(f"{problem}; {advice}")
 

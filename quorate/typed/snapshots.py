@@ -12,7 +12,7 @@ from dataclasses import replace
 from itertools import islice
 from typing import Any, NamedTuple
 
-from raft.errors import PortableError
+from quorate.raft.errors import PortableError
 
 from .encoding import VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
 from .errors import WrongState

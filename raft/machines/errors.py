@@ -1,6 +1,6 @@
 """Encoding errors raised to users. MicroPython allows only one exception base, so there they are plain ValueErrors."""
 
-from raft.errors import ProposalRefused, UsageError
+from ..errors import ProposalRefused, UsageError
 
 try:
 

@@ -11,8 +11,7 @@ That is safe because releases that predate versioning ignore the command and hav
 version counts as version 1.
 """
 
-from raft import errors
-
+from .. import errors
 from .capabilities import Capabilities
 from .session_commands import set_machine
 

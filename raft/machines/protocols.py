@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import Any, Protocol
 
-from raft.entries import Entry
+from ..entries import Entry
 
 
 class StateMachine(Protocol):

@@ -4,8 +4,7 @@ A `TOKENS` command (see `session_commands.py`) has one byte for the operation, a
 operation is idempotent, so it needs no session.
 """
 
-from raft.errors import InvalidConfig
-
+from ..errors import InvalidConfig
 from .session_commands import TOKENS
 from .session_table import APPLIED, INVALID, Reply
 from .snapshot_reader import MalformedSnapshot

@@ -16,9 +16,8 @@ The messages in replies, such as `NOT_KEPT`, are replicated and must never chang
 
 import heapq
 
-from raft.config import LIMIT
-from raft.errors import InvalidConfig
-
+from ..config import LIMIT
+from ..errors import InvalidConfig
 from . import result_codec
 from .snapshot_reader import MalformedSnapshot, Reader
 

@@ -5,11 +5,10 @@ before, under any leader, the wrapper returns the original reply, and the state 
 (thesis section 6.3). The decision depends only on replicated state, so it is the same on every member.
 """
 
-from raft.entries import COMMAND
-from raft.errors import ReadFailed
-from raft.features import BASE_LEVEL, FEATURE_LEVEL, SCHEMA_LEVEL
-from raft.members.state_comparison import PROMPT_LEVEL
-
+from ..entries import COMMAND
+from ..errors import ReadFailed
+from ..features import BASE_LEVEL, FEATURE_LEVEL, SCHEMA_LEVEL
+from ..members.state_comparison import PROMPT_LEVEL
 from . import result_codec, revocations, sections
 from .capabilities import Capabilities
 from .chunks import chunks_of
@@ -54,8 +53,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
     from typing import Any
 
-    from raft.entries import Entry
-
+    from ..entries import Entry
     from .protocols import Section, SnapshotMachine, StateMachine
     from .session_commands import Command
 

@@ -4,9 +4,8 @@ Its commands have their own entry kinds (see `session_commands`), its queries ar
 section of the snapshot. Until its first command it costs nothing, and leaves no trace in the log or in snapshots.
 """
 
-from raft.errors import ReadFailed
-from raft.features import FEATURE_LEVEL
-
+from ..errors import ReadFailed
+from ..features import FEATURE_LEVEL
 from . import kv_quota, result_codec
 from .kv import KeyValue
 from .session_commands import STORE_LEVEL, StoreBytes

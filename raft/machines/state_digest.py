@@ -9,8 +9,7 @@ stops again.
 
 import binascii
 
-from raft import errors
-
+from .. import errors
 from .session_commands import compare, expect_state
 
 TYPE_CHECKING = False

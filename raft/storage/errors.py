@@ -1,6 +1,6 @@
 """Errors about data directories."""
 
-from raft.errors import NoEffect
+from ..errors import NoEffect
 
 REPLACE_MEMBER = (
     "The node must not start from it: remove the member from the cluster, then add it again with an empty directory"

@@ -4,8 +4,7 @@ The next segment is created in advance, with its space preallocated, so that eve
 written even when the disk is full (contract D2).
 """
 
-from raft.entries import OVERHEAD_BYTES
-
+from ..entries import OVERHEAD_BYTES
 from .disk import CREATE, DELETE, RENAME, SYNC, SYNC_DIRECTORY, WRITE
 from .segment import (
     BASE,

@@ -7,9 +7,8 @@ damage, and stops the node (contract D1).
 Unless the last shutdown was clean, readable data may exist only in the page cache; see `renewal.py` and `closing.py`.
 """
 
-from raft.entries import Entry
-from raft.ready import Restored
-
+from ..entries import Entry
+from ..ready import Restored
 from . import snapshots
 from .ballot import FILE as BALLOT
 from .ballot import read_hard_state

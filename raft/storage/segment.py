@@ -15,8 +15,7 @@ position: incarnation, segment and offset. Zeros are neither a valid record nor 
 import struct
 from binascii import crc32
 
-from raft.config import LIMIT
-
+from ..config import LIMIT
 from .codec import is_sealed, seal
 from .errors import DamagedStorage, NewerFormat
 

@@ -14,10 +14,9 @@ resume after the last intact full piece.
 import struct
 from binascii import crc32
 
-from raft.errors import MalformedConfiguration, ProgramTooOld
-from raft.membership import Configuration
-from raft.snapshot import Download, Snapshot
-
+from ..errors import MalformedConfiguration, ProgramTooOld
+from ..membership import Configuration
+from ..snapshot import Download, Snapshot
 from .codec import is_sealed, seal
 from .disk import CREATE, RENAME, SYNC, SYNC_DIRECTORY, WRITE
 from .errors import DamagedStorage, NewerFormat

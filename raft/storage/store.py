@@ -4,8 +4,7 @@
 `Write` becomes durable as `raft.driver.ports.Storage.write` requires.
 """
 
-from raft.entries import CONFIGURATION
-
+from ..entries import CONFIGURATION
 from . import ballot, closing, snapshots
 from .ballot import HardState
 from .disk import CREATE, DELETE, SYNC, SYNC_DIRECTORY, perform
@@ -19,11 +18,10 @@ from .snapshots import SAVED_PART, Received, SnapshotFile, SnapshotWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from raft.entries import Entry
-    from raft.messages import SnapshotChunk
-    from raft.ready import Write
-    from raft.snapshot import Snapshot
-
+    from ..entries import Entry
+    from ..messages import SnapshotChunk
+    from ..ready import Write
+    from ..snapshot import Snapshot
     from .disk import Operations
 
 KEPT_SNAPSHOTS = 2

@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.address_book import MAX_PEERS, AddressBook, Entry
-from actors.storage import address_file
-from raft.changes import LEARNER, VOTER
-from raft.membership import Configuration
-from raft.messages import Heartbeat, VoteReply, WrongIncarnation
+from quorate.actors.address_book import MAX_PEERS, AddressBook, Entry
+from quorate.actors.storage import address_file
+from quorate.raft.changes import LEARNER, VOTER
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Heartbeat, VoteReply, WrongIncarnation
 
 pytestmark = pytest.mark.contract("M11")
 

@@ -9,8 +9,8 @@ import threading
 import gevent
 import pytest
 
-from actors.runtime import background, sigint
-from actors.runtime.loop import TimedOut
+from quorate.actors.runtime import background, sigint
+from quorate.actors.runtime.loop import TimedOut
 from tests.support.forked import in_a_fork
 from tests.support.threads import directly, in_a_thread
 

@@ -5,13 +5,13 @@ import time
 import gevent
 import pytest
 
-from actors.client.deadline import Deadline
-from actors.client.requester import Requester
-from actors.errors import NodeStopped, Unavailable
-from actors.runtime.gevent_actor import GeventFuture
-from actors.runtime.loop import run
-from actors.supervision.leadership import Leadership
-from raft.errors import (
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.requester import Requester
+from quorate.actors.errors import NodeStopped, Unavailable
+from quorate.actors.runtime.gevent_actor import GeventFuture
+from quorate.actors.runtime.loop import run
+from quorate.actors.supervision.leadership import Leadership
+from quorate.raft.errors import (
     ChangeInProgress,
     EntryTooLarge,
     InvalidChange,
@@ -29,8 +29,8 @@ from raft.errors import (
     TransferInProgress,
     TransferRefused,
 )
-from raft.events.observer import RoleChanged
-from raft.membership import Configuration
+from quorate.raft.events.observer import RoleChanged
+from quorate.raft.membership import Configuration
 
 MEMBERS = ("n1", "n2", "n3")
 SILENCE = object()

@@ -10,8 +10,8 @@ import time
 import gevent
 import pytest
 
-from actors.debugging.flight_recorder import MAX_EVENTS, FlightRecorder
-from actors.debugging.loop_watch import (
+from quorate.actors.debugging.flight_recorder import MAX_EVENTS, FlightRecorder
+from quorate.actors.debugging.loop_watch import (
     AGAIN_S,
     IDLE_POLL_S,
     LIMIT_S,
@@ -21,12 +21,12 @@ from actors.debugging.loop_watch import (
     LoopWatch,
     Stall,
 )
-from actors.debugging.redaction import figures, redacted, without_passwords
-from raft.entries import COMMAND, Entry
-from raft.events.observer import Committed, ConfigurationChanged, MessageReceived, MessageSent
-from raft.membership import Configuration
-from raft.messages import Append, SnapshotChunk
-from raft.snapshot import Snapshot
+from quorate.actors.debugging.redaction import figures, redacted, without_passwords
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.events.observer import Committed, ConfigurationChanged, MessageReceived, MessageSent
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Append, SnapshotChunk
+from quorate.raft.snapshot import Snapshot
 from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
 
@@ -91,8 +91,8 @@ def test_url_passwords_are_masked_and_long_strings_truncated():
 @pytest.mark.real_time
 def test_blocked_event_loop_is_reported_with_its_stack(logged, monkeypatch):
     # a busy machine may block it elsewhere, too
-    monkeypatch.setattr("actors.debugging.loop_watch.MAX_REPORTED_FUNCTIONS", 1000)
-    monkeypatch.setattr("actors.debugging.loop_watch.WARN_AFTER_S", LIMIT_S)
+    monkeypatch.setattr("quorate.actors.debugging.loop_watch.MAX_REPORTED_FUNCTIONS", 1000)
+    monkeypatch.setattr("quorate.actors.debugging.loop_watch.WARN_AFTER_S", LIMIT_S)
     monkeypatch.setattr(Stall, "cause", WAITING)  # test_stall_causes.py covers the others
     watch = LoopWatch()
 

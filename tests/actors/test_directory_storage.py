@@ -6,19 +6,19 @@ import os
 import gevent
 import pytest
 
-from actors import LocalCluster, OutcomeUnknown
-from actors.storage import batches, transfers
-from actors.storage.directory import DirectoryStorage
-from actors.storage.policy import ALWAYS, NEVER
-from raft.driver.actor import DownloadChecked, Persisted, SpaceLeft, StorageBroke
-from raft.entries import COMMAND, Entry
-from raft.membership import Configuration
-from raft.messages import SnapshotChunk
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from raft.storage.errors import WrongOwner
-from raft.storage.fingerprint import EMPTY, extended
-from raft.storage.snapshots import PIECE_BYTES
+from quorate import LocalCluster, OutcomeUnknown
+from quorate.actors.storage import batches, transfers
+from quorate.actors.storage.directory import DirectoryStorage
+from quorate.actors.storage.policy import ALWAYS, NEVER
+from quorate.raft.driver.actor import DownloadChecked, Persisted, SpaceLeft, StorageBroke
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.errors import WrongOwner
+from quorate.raft.storage.fingerprint import EMPTY, extended
+from quorate.raft.storage.snapshots import PIECE_BYTES
 from tests.support.leaks import open_descriptors
 from tests.support.waiting import until
 

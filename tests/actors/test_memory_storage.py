@@ -1,16 +1,16 @@
 import gevent
 import pytest
 
-from actors.runtime.gevent_actor import GeventActor
-from actors.storage.memory import MemoryStorage
-from raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved
-from raft.driver.snapshot_schedule import SnapshotAborted
-from raft.entries import COMMAND, Entry
-from raft.membership import Configuration
-from raft.messages import SnapshotChunk
-from raft.ready import Write
-from raft.snapshot import ChunkRequest, Download, Snapshot
-from raft.storage.fingerprint import EMPTY, extended
+from quorate.actors.runtime.gevent_actor import GeventActor
+from quorate.actors.storage.memory import MemoryStorage
+from quorate.raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved
+from quorate.raft.driver.snapshot_schedule import SnapshotAborted
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import ChunkRequest, Download, Snapshot
+from quorate.raft.storage.fingerprint import EMPTY, extended
 
 
 class Mailbox(GeventActor):

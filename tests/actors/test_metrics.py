@@ -10,20 +10,20 @@ import pytest
 from gevent import socket
 
 import raft
-from actors import InvalidConfig, LocalCluster, Metrics
-from actors.metrics.catalogue import COUNTER, GAUGE, HISTOGRAM, METRICS
-from actors.metrics.metrics import DiskMetrics
-from actors.metrics.node import CAMPAIGN_LOST, LEADERSHIP_LOST, MAX_BATCHES, MESSAGE_REFUSED, NodeMetrics
-from actors.metrics.process import LoopMetrics
-from actors.metrics.prometheus import exposition
-from actors.metrics.registry import Histogram, Registry, Sample
-from actors.metrics.requests import RequestTimes
-from actors.metrics.selection import selected
-from actors.metrics.statsd import StatsdSink
-from raft.driver.requests import STALE, Backup, Propose, ProposeAll, Read, ReadAll
-from raft.errors import NotLeader, OutcomeUnknown
-from raft.events.observer import CampaignLost, RoleChanged, TransferEnded
-from raft.members.eligibility import _MAY_HAVE_LOST
+from quorate import InvalidConfig, LocalCluster, Metrics
+from quorate.actors.metrics.catalogue import COUNTER, GAUGE, HISTOGRAM, METRICS
+from quorate.actors.metrics.metrics import DiskMetrics
+from quorate.actors.metrics.node import CAMPAIGN_LOST, LEADERSHIP_LOST, MAX_BATCHES, MESSAGE_REFUSED, NodeMetrics
+from quorate.actors.metrics.process import LoopMetrics
+from quorate.actors.metrics.prometheus import exposition
+from quorate.actors.metrics.registry import Histogram, Registry, Sample
+from quorate.actors.metrics.requests import RequestTimes
+from quorate.actors.metrics.selection import selected
+from quorate.actors.metrics.statsd import StatsdSink
+from quorate.raft.driver.requests import STALE, Backup, Propose, ProposeAll, Read, ReadAll
+from quorate.raft.errors import NotLeader, OutcomeUnknown
+from quorate.raft.events.observer import CampaignLost, RoleChanged, TransferEnded
+from quorate.raft.members.eligibility import _MAY_HAVE_LOST
 from tests.support.local_clusters import raft_status
 from tests.support.metrics import parsed, value
 from tests.support.waiting import T, until
@@ -279,9 +279,9 @@ def test_each_request_is_timed_once_unless_it_is_redirected(monkeypatch):
     writes, redirected = ProposeAll([b"a", b"b", b"c"], reply), ProposeAll([b"d"], reply)
     write, read, reads = Propose(b"e", reply), Read(b"f", STALE, reply), ReadAll([b"g", b"h"], STALE, reply)
     backup = Backup(reply)
-    monkeypatch.setattr("actors.metrics.requests.monotonic", lambda: 10.0)
+    monkeypatch.setattr("quorate.actors.metrics.requests.monotonic", lambda: 10.0)
     times.start([writes, redirected, write, read, reads, backup])
-    monkeypatch.setattr("actors.metrics.requests.monotonic", lambda: 12.0)
+    monkeypatch.setattr("quorate.actors.metrics.requests.monotonic", lambda: 12.0)
     writes.reply(None, [1], 0, 1)
     writes.reply(OutcomeUnknown("the leader has changed"), None, 1, 3)
     redirected.reply(NotLeader("n2"), None)
@@ -434,7 +434,7 @@ def test_final_counts_are_flushed_on_close(daemon):
 
 
 def test_invalid_name_or_failing_source_does_not_stop_statsd_export(logged, monkeypatch):
-    monkeypatch.setattr("actors.metrics.statsd.EVERY_S", 0.001)
+    monkeypatch.setattr("quorate.actors.metrics.statsd.EVERY_S", 0.001)
     sink = StatsdSink(Registry(), "a..b", 8125)
     sink.begin()
     until(lambda: logged)
@@ -445,14 +445,14 @@ def test_invalid_name_or_failing_source_does_not_stop_statsd_export(logged, monk
 
 
 def test_unresolvable_host_is_reported_once(logged, monkeypatch):
-    monkeypatch.setattr("actors.metrics.statsd.EVERY_S", 0.001)
+    monkeypatch.setattr("quorate.actors.metrics.statsd.EVERY_S", 0.001)
     tries = []
 
     def unknown(*args, **options):
         tries.append(args)
         raise OSError("no such name")
 
-    monkeypatch.setattr("actors.metrics.statsd.socket.getaddrinfo", unknown)
+    monkeypatch.setattr("quorate.actors.metrics.statsd.socket.getaddrinfo", unknown)
     sink = StatsdSink(Registry(), "statsd.invalid", 8125)
     sink.begin()
     until(lambda: len(tries) > 2)

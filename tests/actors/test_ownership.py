@@ -6,22 +6,22 @@ from pathlib import Path
 
 import pytest
 
-from actors import DirectoryInTheWay, LocalCluster, Unavailable
-from actors.storage import first_limits
-from actors.storage.backup_file import FileIsThere, write_backup
-from actors.storage.bootstrap import import_snapshot
-from actors.storage.directory import DirectoryStorage, warn_if_exposed
-from actors.storage.ownership import check_may_begin, clear
-from actors.storage.policy import ALWAYS, NEVER
-from actors.storage.real_disk import DirectoryInUse, RealDisk
-from raft.errors import InvalidConfig
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
-from raft.snapshot import Snapshot
-from raft.storage.disk import SYNC, perform
-from raft.storage.errors import DamagedStorage, WrongOwner
-from raft.storage.identity import Identity
-from raft.storage.store import create_from
+from quorate import DirectoryInTheWay, LocalCluster, Unavailable
+from quorate.actors.storage import first_limits
+from quorate.actors.storage.backup_file import FileIsThere, write_backup
+from quorate.actors.storage.bootstrap import import_snapshot
+from quorate.actors.storage.directory import DirectoryStorage, warn_if_exposed
+from quorate.actors.storage.ownership import check_may_begin, clear
+from quorate.actors.storage.policy import ALWAYS, NEVER
+from quorate.actors.storage.real_disk import DirectoryInUse, RealDisk
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.disk import SYNC, perform
+from quorate.raft.storage.errors import DamagedStorage, WrongOwner
+from quorate.raft.storage.identity import Identity
+from quorate.raft.storage.store import create_from
 from tests.support.logs import captured_log
 from tests.support.waiting import T
 

@@ -6,8 +6,8 @@ import time
 
 import pytest
 
-from actors.runtime.loop import TimedOut, run
-from actors.runtime.poll_loop import PollLoop
+from quorate.actors.runtime.loop import TimedOut, run
+from quorate.actors.runtime.poll_loop import PollLoop
 
 pytestmark = pytest.mark.real_time
 

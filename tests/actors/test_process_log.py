@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from actors.logging import writer
-from actors.logging.line import Line, as_human, as_json, as_text
-from actors.logging.writer import AFTER_S, FORGET_AFTER_S, MAX_KNOWN, SHOWN, Repeats, Writer
+from quorate.actors.logging import writer
+from quorate.actors.logging.line import Line, as_human, as_json, as_text
+from quorate.actors.logging.writer import AFTER_S, FORGET_AFTER_S, MAX_KNOWN, SHOWN, Repeats, Writer
 
 NOON = datetime(2026, 12, 24, 12, 0, 0, 5000, tzinfo=UTC)
 FIELDS = {"node": "n1", "event": "Committed", "index": 7, "term": 3, "role": "leader", "trace_id": "ab12"}

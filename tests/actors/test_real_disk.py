@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from actors import LocalCluster
-from actors.storage.real_disk import RealDisk, make_directory
+from quorate import LocalCluster
+from quorate.actors.storage.real_disk import RealDisk, make_directory
 
 
 @pytest.fixture

@@ -5,9 +5,9 @@ import time
 import gevent
 import pytest
 
-from actors import Config, KeyValue, LocalCluster
-from actors.supervision.restorer import SLICE_S, SMALL_BYTES, GeventRestorer
-from raft.events.observer import RestoreProgress
+from quorate import Config, KeyValue, LocalCluster
+from quorate.actors.supervision.restorer import SLICE_S, SMALL_BYTES, GeventRestorer
+from quorate.raft.events.observer import RestoreProgress
 from tests.support.local_clusters import contents, level, others
 from tests.support.waiting import T, until
 

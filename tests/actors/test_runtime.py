@@ -5,8 +5,8 @@ import gevent
 import pykka
 import pytest
 
-from actors.runtime import gevent_actor
-from actors.runtime.gevent_actor import MAX_TURN_MESSAGES, GeventActor, GeventFuture, GeventInbox, describe
+from quorate.actors.runtime import gevent_actor
+from quorate.actors.runtime.gevent_actor import MAX_TURN_MESSAGES, GeventActor, GeventFuture, GeventInbox, describe
 from tests.support.work import Work
 
 pytestmark = pytest.mark.real_time  # some of its actors block the thread

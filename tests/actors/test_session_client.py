@@ -5,7 +5,7 @@ from functools import partial
 import gevent
 import pytest
 
-from actors import (
+from quorate import (
     Config,
     InvalidConfig,
     KeyValue,
@@ -16,15 +16,15 @@ from actors import (
     SessionLimits,
     Unavailable,
 )
-from actors.client.requester import Requester
-from actors.client.session_client import SessionClient
-from actors.runtime.gevent_actor import GeventFuture
-from actors.storage.memory import MemoryStorage
-from actors.supervision.leadership import Leadership
+from quorate.actors.client.requester import Requester
+from quorate.actors.client.session_client import SessionClient
+from quorate.actors.runtime.gevent_actor import GeventFuture
+from quorate.actors.storage.memory import MemoryStorage
+from quorate.actors.supervision.leadership import Leadership
 from quorate.cluster.local_cluster import LOCAL_CONFIG
-from raft.driver.requests import Propose
-from raft.machines.session_commands import in_session, register
-from raft.machines.session_table import AHEAD, APPLIED, EXPIRED, FULL, NARROWED, REGISTERED, Reply
+from quorate.raft.driver.requests import Propose
+from quorate.raft.machines.session_commands import in_session, register
+from quorate.raft.machines.session_table import AHEAD, APPLIED, EXPIRED, FULL, NARROWED, REGISTERED, Reply
 from tests.support.local_clusters import Counter, level, others, raft_status
 from tests.support.waiting import T, until
 

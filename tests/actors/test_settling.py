@@ -5,15 +5,15 @@ import shutil
 import gevent
 import pytest
 
-from actors.storage.directory import DirectoryStorage
-from actors.storage.policy import ALWAYS, SyncPolicy
-from raft.driver.actor import Persisted
-from raft.entries import COMMAND, Entry
-from raft.membership import Configuration
-from raft.messages import SnapshotChunk
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from raft.storage.errors import DamagedStorage
+from quorate.actors.storage.directory import DirectoryStorage
+from quorate.actors.storage.policy import ALWAYS, SyncPolicy
+from quorate.raft.driver.actor import Persisted
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.errors import DamagedStorage
 
 
 class Mailbox:

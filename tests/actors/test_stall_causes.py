@@ -10,8 +10,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from actors.debugging import scheduling
-from actors.debugging.loop_watch import COMPUTING, PAUSED, STARVED, WAITING, Poll, Stall, Usage
+from quorate.actors.debugging import scheduling
+from quorate.actors.debugging.loop_watch import COMPUTING, PAUSED, STARVED, WAITING, Poll, Stall, Usage
 
 # Runs a statement as a state machine's command, in a watched loop. Prints the stall; the log goes to stderr.
 WATCHED = """

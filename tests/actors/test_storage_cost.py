@@ -6,12 +6,12 @@ import gevent
 import pytest
 from gevent.event import Event
 
-from actors.storage.batches import MAX_BATCHES
-from actors.storage.directory import DirectoryStorage
-from raft.driver.actor import Persisted, SpaceLeft
-from raft.entries import COMMAND, Entry
-from raft.ready import Write
-from raft.storage.segment import BATCH_BYTES, RECORD_BYTES
+from quorate.actors.storage.batches import MAX_BATCHES
+from quorate.actors.storage.directory import DirectoryStorage
+from quorate.raft.driver.actor import Persisted, SpaceLeft
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.ready import Write
+from quorate.raft.storage.segment import BATCH_BYTES, RECORD_BYTES
 from tests.support.work import Work
 
 pytestmark = pytest.mark.real_time

@@ -3,7 +3,7 @@
 import gevent
 import pytest
 
-from actors.storage.worker import Worker
+from quorate.actors.storage.worker import Worker
 from tests.support.waiting import T
 
 
@@ -13,7 +13,7 @@ def test_worker_recovers_after_its_thread_could_not_start(monkeypatch):
 
     worker = Worker()
     with monkeypatch.context() as patch, pytest.raises(RuntimeError):
-        patch.setattr("actors.storage.worker.start_thread", fail)
+        patch.setattr("quorate.actors.storage.worker.start_thread", fail)
         worker.wait_for(lambda: 1)
 
     assert gevent.spawn(worker.wait_for, lambda: 2).get(timeout=T) == 2

@@ -2,8 +2,8 @@
 
 import pytest
 
-from actors.log import logger, loguru_logger, using_loguru
-from actors.text import lines, one_line
+from quorate.actors.log import logger, loguru_logger, using_loguru
+from quorate.actors.text import lines, one_line
 
 pytestmark = pytest.mark.contract("A4")
 

@@ -3,9 +3,9 @@ import time
 import gevent
 import pytest
 
-from actors.runtime.gevent_actor import GeventActor
-from actors.runtime.timers import ClusterClock, GeventTimer, MonotonicClock
-from raft.driver.actor import Tick
+from quorate.actors.runtime.gevent_actor import GeventActor
+from quorate.actors.runtime.timers import ClusterClock, GeventTimer, MonotonicClock
+from quorate.raft.driver.actor import Tick
 
 pytestmark = pytest.mark.real_time  # it is about time itself
 

@@ -9,23 +9,23 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from actors.log import logger, loguru_logger, using_loguru
-from actors.runtime.loop import run
-from actors.tracing import member as limits
-from actors.tracing.client import ClientTracing
-from actors.tracing.context import CURRENT, TraceContext
-from actors.tracing.member import MemberTracing, command_name
-from actors.tracing.ports import TracedMachine
-from actors.tracing.sender import Reporting, Sender
-from actors.tracing.spans import Spans
-from raft.driver.requests import Propose
-from raft.entries import COMMAND, Entry
-from raft.errors import InvalidConfig, NotLeader
-from raft.events.observer import CampaignBegun, CampaignLost, CampaignWon, DownloadBegun, SnapshotInstalled
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import put
-from raft.machines.session_commands import StoreBytes, in_session, plain, register
-from raft.messages import Append
+from quorate.actors.log import logger, loguru_logger, using_loguru
+from quorate.actors.runtime.loop import run
+from quorate.actors.tracing import member as limits
+from quorate.actors.tracing.client import ClientTracing
+from quorate.actors.tracing.context import CURRENT, TraceContext
+from quorate.actors.tracing.member import MemberTracing, command_name
+from quorate.actors.tracing.ports import TracedMachine
+from quorate.actors.tracing.sender import Reporting, Sender
+from quorate.actors.tracing.spans import Spans
+from quorate.raft.driver.requests import Propose
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.errors import InvalidConfig, NotLeader
+from quorate.raft.events.observer import CampaignBegun, CampaignLost, CampaignWon, DownloadBegun, SnapshotInstalled
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_commands import put
+from quorate.raft.machines.session_commands import StoreBytes, in_session, plain, register
+from quorate.raft.messages import Append
 from tests.support.collector import Collector
 from tests.support.waiting import until
 
@@ -366,7 +366,7 @@ def test_failing_collector_blocks_neither_shutdown_nor_the_log(collector, caplog
 def test_shutdown_does_not_wait_for_a_failing_collectors_reply(monkeypatch, sending_threads):
     monkeypatch.setenv("NO_PROXY", "127.0.0.1")
     monkeypatch.setenv("OTEL_BSP_SCHEDULE_DELAY", "10")
-    monkeypatch.setattr("actors.tracing.spans.CLOSE_S", 60.0)
+    monkeypatch.setattr("quorate.actors.tracing.spans.CLOSE_S", 60.0)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         sender = Sender(f"http://127.0.0.1:{silent.getsockname()[1]}")
         sender._reporting.fails = True

@@ -9,12 +9,19 @@ import time
 import gevent
 import pytest
 
-from actors.storage.directory import MAX_QUICK_WRITES, QUICK_S, QUICK_WRITES, STALL_S, DirectoryStorage, DiskLatency
-from actors.storage.policy import ALWAYS, NEVER, SyncPolicy
-from actors.storage.space import SMALL_BYTES
-from raft.driver.actor import Persisted, StorageBroke
-from raft.entries import COMMAND, Entry
-from raft.ready import Write
+from quorate.actors.storage.directory import (
+    MAX_QUICK_WRITES,
+    QUICK_S,
+    QUICK_WRITES,
+    STALL_S,
+    DirectoryStorage,
+    DiskLatency,
+)
+from quorate.actors.storage.policy import ALWAYS, NEVER, SyncPolicy
+from quorate.actors.storage.space import SMALL_BYTES
+from quorate.raft.driver.actor import Persisted, StorageBroke
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.ready import Write
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.real_time  # its disks take their time in threads
@@ -40,10 +47,10 @@ class Member:
 
         monkeypatch.setattr(os, "fdatasync", fdatasync)
         # The machine that runs this may be slow; what is slow here is what says so.
-        monkeypatch.setattr("actors.storage.directory.QUICK_S", 0.3)
-        monkeypatch.setattr("actors.storage.directory.ALONE_S", 0.5)
-        monkeypatch.setattr("actors.storage.directory.STALL_S", 1.0)
-        monkeypatch.setattr("actors.storage.directory.AVERAGED_WRITES", 1)  # so that one slow write is enough
+        monkeypatch.setattr("quorate.actors.storage.directory.QUICK_S", 0.3)
+        monkeypatch.setattr("quorate.actors.storage.directory.ALONE_S", 0.5)
+        monkeypatch.setattr("quorate.actors.storage.directory.STALL_S", 1.0)
+        monkeypatch.setattr("quorate.actors.storage.directory.AVERAGED_WRITES", 1)  # so that one slow write is enough
         self.storage = DirectoryStorage(folder, "n1", policy=policy, may_wait=may_wait)
         self.storage.load()
         self.storage.open(self)

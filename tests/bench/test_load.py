@@ -2,9 +2,9 @@
 
 import pytest
 
-from actors import Config, EntryTooLarge, LocalCluster
 from bench.load import feed
-from raft.machines.kv_commands import put
+from quorate import Config, EntryTooLarge, LocalCluster
+from quorate.raft.machines.kv_commands import put
 
 T = 30.0
 

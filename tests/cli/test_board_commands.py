@@ -7,8 +7,8 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.commands.boards import command
-from transport_zmq.security.board_keys import KEY, BoardKeys
-from transport_zmq.security.client_file import ClientFile
+from quorate.transport_zmq.security.board_keys import KEY, BoardKeys
+from quorate.transport_zmq.security.client_file import ClientFile
 
 THREE = ("a=192.168.1.11", "b=192.168.1.12", "c=192.168.1.13")
 WITH_SERVERS = ("b=192.168.1.12", "--witness", "b", "--server", "n1=192.168.1.2", "--server", "n2=192.168.1.3")

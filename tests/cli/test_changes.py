@@ -2,10 +2,10 @@
 
 import pytest
 
-from actors.errors import Compacted
 from quorate import LocalCluster
+from quorate.actors.errors import Compacted
 from quorate.cli.changes import Backlog, latest_values
-from raft.machines.kv_commands import MAX_KEY_BYTES
+from quorate.raft.machines.kv_commands import MAX_KEY_BYTES
 from tests.support.waiting import until
 
 T = 60

@@ -12,8 +12,8 @@ import gevent
 import pytest
 from click.testing import CliRunner
 
-from actors import LocalCluster
-from actors.errors import Unavailable
+from quorate import Client, LocalCluster
+from quorate.actors.errors import Unavailable
 from quorate.cli.commands import member as member_module
 from quorate.cli.commands import status as status_module
 from quorate.cli.main import cli
@@ -22,7 +22,6 @@ from tests.support.keyring import Keyring
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
 from tests.support.shell import Shell
 from tests.support.waiting import until
-from transport_zmq import Client
 
 
 @pytest.fixture

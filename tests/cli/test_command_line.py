@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 
 from quorate.cli.main import SIM_COMMANDS
+from quorate.transport_sim.checks.situations import SITUATIONS
+from quorate.transport_sim.faults.fault_profile import CLIMATES
+from quorate.transport_sim.faults.kinds import KINDS
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import apply
 from tests.support.timeouts import SLOW_CALL, ScaledDeadline
-from transport_sim.checks.situations import SITUATIONS
-from transport_sim.faults.fault_profile import CLIMATES
-from transport_sim.faults.kinds import KINDS
 
 ROOT = Path(__file__).resolve().parents[2]
 KEYS = [

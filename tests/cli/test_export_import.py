@@ -5,10 +5,10 @@ import json
 
 import pytest
 
-from actors.errors import Unavailable
 from quorate import Client, OutcomeUnknown
+from quorate.actors.errors import Unavailable
 from quorate.client.store.transactions import Transaction
-from raft.machines.kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES
+from quorate.raft.machines.kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES
 from tests.support.shell import Shell
 from tests.support.waiting import T
 

@@ -6,11 +6,11 @@ import stat
 import pytest
 from click.testing import CliRunner
 
+from quorate import InvalidAllowList
 from quorate.cli.commands.keys import command
-from transport_zmq import InvalidAllowList
-from transport_zmq.security import allow_list_file
-from transport_zmq.security.allow_list import AllowList
-from transport_zmq.security.keys import KeyPair
+from quorate.transport_zmq.security import allow_list_file
+from quorate.transport_zmq.security.allow_list import AllowList
+from quorate.transport_zmq.security.keys import KeyPair
 
 
 @pytest.fixture

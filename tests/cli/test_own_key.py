@@ -3,10 +3,10 @@
 import json
 import subprocess
 
+from quorate.transport_zmq.security.allow_list_file import allow
+from quorate.transport_zmq.security.keys import KeyPair
 from tests.support.daemons import CHECKOUT, Daemon, free_ports, quorate
 from tests.support.waiting import until
-from transport_zmq.security.allow_list_file import allow
-from transport_zmq.security.keys import KeyPair
 
 # The default endpoint is a fixed port, which a test cannot count on.
 PROGRAM = """

@@ -5,7 +5,7 @@ import re
 import gevent
 import pytest
 
-from actors.errors import Unavailable
+from quorate.actors.errors import Unavailable
 from quorate.cli.commands import lease as lease_module
 from quorate.cli.commands.sizes import parse_size
 from tests.support.served import cluster, endpoints_of

@@ -4,13 +4,13 @@ import sys
 
 import pytest
 
-from actors.text import one_line
+from quorate import Client
+from quorate.actors.text import one_line
 from tests.support.children import PIPE, Child
 from tests.support.nodes import configuration_of
 from tests.support.served import ALONE, ServedNode, leading
 from tests.support.terminal import on_terminal
 from tests.support.waiting import until
-from transport_zmq import Client
 
 pytestmark = pytest.mark.contract("A4")
 

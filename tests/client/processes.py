@@ -7,11 +7,11 @@ import sys
 
 import pytest
 
+from quorate import Client
 from tests.support.children import DEVNULL, PIPE, Child
 from tests.support.daemons import CHECKOUT
 from tests.support.machines import CountingStore
 from tests.support.waiting import until
-from transport_zmq import Client
 
 IDS = ("n1", "n2", "n3")
 

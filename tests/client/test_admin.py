@@ -4,8 +4,8 @@ import time
 
 import pytest
 
-from actors.storage.backup_file import BackupWriter
 from quorate import LEARNER, Change, Client, Config, InvalidChange, LocalCluster, UnknownNode
+from quorate.actors.storage.backup_file import BackupWriter
 from tests.support.front_ends import InAsyncio
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
 from tests.support.threads import in_a_thread

@@ -6,18 +6,18 @@ import gevent
 import pytest
 from gevent._hub_local import get_hub_if_exists
 
-from actors.errors import LeaseExpired, Unavailable
-from raft.errors import OutcomeUnknown
-from raft.machines import kv_history
-from raft.machines.kv_commands import OutOfBounds
-from raft.machines.session_table import SessionLimits
+from quorate import AsyncClient, ClientClosed, Unauthorized, WrongLoop
+from quorate.actors.errors import LeaseExpired, Unavailable
+from quorate.raft.errors import OutcomeUnknown
+from quorate.raft.machines import kv_history
+from quorate.raft.machines.kv_commands import OutOfBounds
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.transport_zmq.errors import NotAdmitted
 from tests.support.front_ends import InAsyncio
 from tests.support.keyring import Keyring
 from tests.support.machines import CountingStore
 from tests.support.served import cluster, endpoints_of, leading
 from tests.support.waiting import T, until
-from transport_zmq import AsyncClient, ClientClosed, Unauthorized, WrongLoop
-from transport_zmq.errors import NotAdmitted
 
 WINDOW = 4
 

@@ -8,7 +8,9 @@ import gevent
 import pytest
 from gevent import monkey
 
-from actors.errors import Unavailable
+from quorate import Client
+from quorate.actors.errors import Unavailable
+from quorate.raft.errors import InvalidConfig, OutcomeUnknown
 from quorate.recipes import (
     AlreadyHeld,
     AsyncBarrier,
@@ -24,11 +26,9 @@ from quorate.recipes import (
     NotHeld,
     PlaceLost,
 )
-from raft.errors import InvalidConfig, OutcomeUnknown
 from tests.support.front_ends import InAsyncio
 from tests.support.served import cluster, endpoints_of
 from tests.support.waiting import T, until
-from transport_zmq import Client
 
 Event = monkey.get_original("threading", "Event")
 

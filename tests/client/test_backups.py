@@ -6,24 +6,23 @@ import io
 import gevent
 import pytest
 
-from actors.errors import TakesNoSnapshots, Unavailable
-from actors.machine import with_sessions
-from actors.storage.backup_file import DamagedBackup, FileIsThere, opened_backup
-from quorate import AsyncClient, verify_backup
+from quorate import AsyncClient, BackupCutOff, Client, NotAnswerable, NotUnderstood, PortOverloaded, verify_backup
+from quorate.actors.errors import TakesNoSnapshots, Unavailable
+from quorate.actors.machine import with_sessions
+from quorate.actors.storage.backup_file import DamagedBackup, FileIsThere, opened_backup
 from quorate.client.connections import cluster as cluster_connections
-from raft.machines import kv_commands, kv_ranges
-from raft.machines.kv import KeyValue
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
-from raft.snapshot import Snapshot
+from quorate.raft.machines import kv_commands, kv_ranges
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.raft.snapshot import Snapshot
+from quorate.transport_zmq.server import backups, client_port
+from quorate.transport_zmq.wire import client_codec
 from tests.support.front_ends import FRONT_ENDS
 from tests.support.machines import Sums
 from tests.support.nodes import leader_of
 from tests.support.served import cluster, endpoints_of, leading
 from tests.support.waiting import until
-from transport_zmq import BackupCutOff, Client, NotAnswerable, NotUnderstood, PortOverloaded
-from transport_zmq.server import backups, client_port
-from transport_zmq.wire import client_codec
 
 
 class Large(KeyValue):

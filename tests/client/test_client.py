@@ -6,32 +6,7 @@ from functools import partial
 import gevent
 import pytest
 
-from actors.errors import Unavailable, UnknownNode
-from quorate.client.connections import node as link_module
-from quorate.client.connections.cluster import CONNECT_GRACE_S
-from quorate.client.pipeline import MAX_IN_FLIGHT
-from raft.changes import LEARNER, Change
-from raft.driver.requests import LINEARIZABLE, Propose, Read, TransferLeadership
-from raft.errors import (
-    EntryTooLarge,
-    InvalidChange,
-    InvalidCommand,
-    InvalidConfig,
-    NotLeader,
-    OutcomeUnknown,
-    TransferRefused,
-)
-from raft.machines import kv_commands
-from raft.machines.kv_commands import OutOfBounds
-from raft.machines.result_codec import UnsupportedResult
-from raft.machines.session_table import SessionLimits
-from tests.support.front_ends import FRONT_ENDS
-from tests.support.machines import Sums
-from tests.support.nodes import CONFIG, configuration_of, leader_of
-from tests.support.served import ServedNode, cluster, endpoints_of, leading
-from tests.support.timeouts import Stopwatch
-from tests.support.waiting import T, until
-from transport_zmq import (
+from quorate import (
     AnotherCluster,
     Client,
     ClientClosed,
@@ -41,7 +16,32 @@ from transport_zmq import (
     NotConnected,
     WrongMachine,
 )
-from transport_zmq.refusal import TOO_LARGE
+from quorate.actors.errors import Unavailable, UnknownNode
+from quorate.client.connections import node as link_module
+from quorate.client.connections.cluster import CONNECT_GRACE_S
+from quorate.client.pipeline import MAX_IN_FLIGHT
+from quorate.raft.changes import LEARNER, Change
+from quorate.raft.driver.requests import LINEARIZABLE, Propose, Read, TransferLeadership
+from quorate.raft.errors import (
+    EntryTooLarge,
+    InvalidChange,
+    InvalidCommand,
+    InvalidConfig,
+    NotLeader,
+    OutcomeUnknown,
+    TransferRefused,
+)
+from quorate.raft.machines import kv_commands
+from quorate.raft.machines.kv_commands import OutOfBounds
+from quorate.raft.machines.result_codec import UnsupportedResult
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.transport_zmq.refusal import TOO_LARGE
+from tests.support.front_ends import FRONT_ENDS
+from tests.support.machines import Sums
+from tests.support.nodes import CONFIG, configuration_of, leader_of
+from tests.support.served import ServedNode, cluster, endpoints_of, leading
+from tests.support.timeouts import Stopwatch
+from tests.support.waiting import T, until
 
 IDS = ("n1", "n2", "n3")
 

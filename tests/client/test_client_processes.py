@@ -8,13 +8,13 @@ import time
 import gevent
 import pytest
 
-from actors.errors import Unavailable
-from raft.errors import OutcomeUnknown
+from quorate import AsyncClient
+from quorate.actors.errors import Unavailable
+from quorate.raft.errors import OutcomeUnknown
+from quorate.transport_sim.histories import CAS, DELETE, GET, KV, PUT, Recorder, check
 from tests.client.processes import connect, leader_of, members
 from tests.support.machines import CountingStore
 from tests.support.waiting import until
-from transport_sim.histories import CAS, DELETE, GET, KV, PUT, Recorder, check
-from transport_zmq import AsyncClient
 
 __all__ = ["connect", "members"]
 

@@ -2,22 +2,22 @@
 
 import pytest
 
-from actors.errors import Unavailable
-from raft.config import Config
-from raft.driver.requests import Propose
-from raft.errors import ProposalRefused
-from raft.machines.session_commands import set_limits
-from raft.machines.session_table import SessionLimits
+from quorate import Client
+from quorate.actors.errors import Unavailable
+from quorate.raft.config import Config
+from quorate.raft.driver.requests import Propose
+from quorate.raft.errors import ProposalRefused
+from quorate.raft.machines.session_commands import set_limits
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.transport_zmq.refusal import HANDSHAKE, MALFORMED, Refusal
+from quorate.transport_zmq.server.translation import farewell
+from quorate.transport_zmq.wire import client_codec
+from quorate.transport_zmq.wire.client_codec import Request
 from tests.support.front_ends import FRONT_ENDS
 from tests.support.nodes import CONFIG
 from tests.support.served import cluster, endpoints_of
 from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
-from transport_zmq import Client
-from transport_zmq.refusal import HANDSHAKE, MALFORMED, Refusal
-from transport_zmq.server.translation import farewell
-from transport_zmq.wire import client_codec
-from transport_zmq.wire.client_codec import Request
 
 pytestmark = pytest.mark.contract("C5")
 

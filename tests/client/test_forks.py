@@ -2,11 +2,11 @@
 
 import gevent
 
+from quorate import Client
 from quorate.recipes import Barrier, Lock
 from tests.support.forked import in_a_fork
 from tests.support.threads import in_a_thread
 from tests.support.waiting import until
-from transport_zmq import Client
 
 T = 20
 

@@ -5,18 +5,18 @@ import time
 import gevent
 import pytest
 
-from actors.errors import Unavailable
+from quorate.actors.errors import Unavailable
 from quorate.client.client import Client
 from quorate.client.pipeline import MAX_IN_FLIGHT
 from quorate.daemon.local_daemons import free_ports
+from quorate.transport_zmq.sockets.address import Address
+from quorate.transport_zmq.sockets.client_connection import ClientConnection
+from quorate.transport_zmq.sockets.connection import RECONNECT_MS, Route
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.wire.rows import BATCH_ITEMS
 from tests.support.nodes import configuration_of, put
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
 from tests.support.waiting import until
-from transport_zmq.sockets.address import Address
-from transport_zmq.sockets.client_connection import ClientConnection
-from transport_zmq.sockets.connection import RECONNECT_MS, Route
-from transport_zmq.sockets.network import Network
-from transport_zmq.wire.rows import BATCH_ITEMS
 
 CLIENTS = 30
 

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from quorate.client.connections.member_list import Contact, Discovery
 from quorate.client.connections.node import About
-from raft.membership import MAX_MEMBERS
+from quorate.raft.membership import MAX_MEMBERS
 
 pytestmark = pytest.mark.contract("C9")
 

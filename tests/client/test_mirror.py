@@ -6,12 +6,12 @@ from contextlib import suppress
 import pytest
 
 from quorate import Client, restore
-from raft.machines import kv_history
+from quorate.raft.machines import kv_history
+from quorate.transport_zmq.errors import AnotherCluster
 from tests.support.daemons import Daemon, free_ports
 from tests.support.front_ends import InAsyncio
 from tests.support.served import cluster, endpoints_of
 from tests.support.waiting import T, until
-from transport_zmq.errors import AnotherCluster
 
 pytestmark = pytest.mark.contract("C8")
 

@@ -5,14 +5,14 @@ import sys
 import gevent
 import pytest
 
+from quorate import Client, PortOverloaded
 from quorate.client.store import lease_keepalive
 from quorate.recipes import Election, Lock, wait_queue
+from quorate.transport_zmq.wire.limits import ClientLimits
 from tests.support.children import PIPE, Child
 from tests.support.daemons import CHECKOUT
 from tests.support.served import cluster, endpoints_of, leading
 from tests.support.waiting import T, until
-from transport_zmq import Client, PortOverloaded
-from transport_zmq.wire.limits import ClientLimits
 
 HOLDER = """
 import sys

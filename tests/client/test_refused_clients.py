@@ -5,18 +5,18 @@ import sys
 
 import pytest
 
-from actors.errors import Unavailable
-from raft.errors import InvalidConfig, OutcomeUnknown
+from quorate import Client, Unauthorized
+from quorate.actors.errors import Unavailable
+from quorate.raft.errors import InvalidConfig, OutcomeUnknown
+from quorate.transport_zmq.errors import NotAdmitted
+from quorate.transport_zmq.security.keys import KeyPair
+from quorate.transport_zmq.sockets import connection
 from tests.support.children import PIPE, Child
 from tests.support.daemons import CHECKOUT, CLEAN_ENV, free_ports
 from tests.support.keyring import Keyring
 from tests.support.served import cluster, endpoints_of
 from tests.support.timeouts import Stopwatch
 from tests.support.waiting import T, until
-from transport_zmq import Client, Unauthorized
-from transport_zmq.errors import NotAdmitted
-from transport_zmq.security.keys import KeyPair
-from transport_zmq.sockets import connection
 
 pytestmark = pytest.mark.contract("C4")
 

@@ -4,10 +4,10 @@ import socket
 
 import pytest
 
+from quorate import AnotherCluster, Client
 from tests.support.nodes import configuration_of
 from tests.support.served import ServedNode, cluster
 from tests.support.waiting import until
-from transport_zmq import AnotherCluster, Client
 
 
 @pytest.mark.contract("M14")

@@ -3,9 +3,9 @@
 import pytest
 
 from quorate import Client, Config, KeyValue, NotWatchable, Unauthorized, Unavailable, WrongMachine
-from raft.driver.requests import Propose
-from raft.machines import kv_commands, kv_quota
-from raft.machines.session_commands import StoreBytes, plain
+from quorate.raft.driver.requests import Propose
+from quorate.raft.machines import kv_commands, kv_quota
+from quorate.raft.machines.session_commands import StoreBytes, plain
 from tests.support.front_ends import FRONT_ENDS
 from tests.support.keyring import Keyring
 from tests.support.machines import Sums

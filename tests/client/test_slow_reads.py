@@ -6,16 +6,16 @@ import weakref
 import gevent
 import pytest
 
-from actors.client.deadline import Deadline
-from actors.runtime.loop import run
 from quorate import Client
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime.loop import run
 from quorate.client.connections import node as node_connection
 from quorate.client.core import Call
 from quorate.client.read_attempts import ReadAttempts
-from raft.driver.requests import LINEARIZABLE
-from raft.errors import ReadFailed
-from raft.machines import kv_commands
-from raft.machines.session_commands import StoreBytes
+from quorate.raft.driver.requests import LINEARIZABLE
+from quorate.raft.errors import ReadFailed
+from quorate.raft.machines import kv_commands
+from quorate.raft.machines.session_commands import StoreBytes
 from tests.support.served import cluster, endpoints_of
 from tests.support.waiting import until
 

@@ -6,16 +6,16 @@ import threading
 import gevent
 import pytest
 
-from actors.errors import Unavailable
-from actors.runtime import background
-from actors.runtime.gevent_actor import GeventFuture
+from quorate import Client, ClientClosed, InvalidAddress
+from quorate.actors.errors import Unavailable
+from quorate.actors.runtime import background
+from quorate.actors.runtime.gevent_actor import GeventFuture
 from quorate.client import client as client_module
 from quorate.client.core import Core
 from quorate.recipes import Barrier, Election, Lock
 from tests.support.leaks import no_descriptor_leaked, open_descriptors
 from tests.support.threads import directly, in_a_thread, in_threads
 from tests.support.waiting import until
-from transport_zmq import Client, ClientClosed, InvalidAddress
 
 T = 20
 

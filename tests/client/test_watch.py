@@ -5,12 +5,16 @@ import gc
 import gevent
 import pytest
 
-from actors.errors import Compacted, NodeStopped, NotWatchable
+from quorate import Client, ClientClosed, ClientLimits, PortOverloaded
+from quorate.actors.errors import Compacted, NodeStopped, NotWatchable
 from quorate.client.connections import node as link_module
 from quorate.client.store.watches import Event
-from raft.errors import InvalidConfig
-from raft.machines import kv_history, result_codec
-from raft.machines.kv_commands import OutOfBounds
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines import kv_history, result_codec
+from quorate.raft.machines.kv_commands import OutOfBounds
+from quorate.transport_zmq.server import client_port as port_module
+from quorate.transport_zmq.wire.client_answers import DONE, error_in
+from quorate.transport_zmq.wire.client_codec import READ, UNWATCH, WATCH
 from tests.client.watching import Collector
 from tests.support.front_ends import InAsyncio
 from tests.support.machines import Sums
@@ -19,10 +23,6 @@ from tests.support.raw_client import RawClient, one_node
 from tests.support.served import cluster, endpoints_of, leading
 from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
-from transport_zmq import Client, ClientClosed, ClientLimits, PortOverloaded
-from transport_zmq.server import client_port as port_module
-from transport_zmq.wire.client_answers import DONE, error_in
-from transport_zmq.wire.client_codec import READ, UNWATCH, WATCH
 
 NEXT_S = 20
 

@@ -3,7 +3,7 @@
 import gevent
 import pytest
 
-from raft.errors import OutcomeUnknown
+from quorate.raft.errors import OutcomeUnknown
 from tests.client.processes import connect, leader_of, members
 from tests.client.watching import Collector
 from tests.support.waiting import until

@@ -9,8 +9,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from actors import LocalCluster
-from raft.config import Config
+from quorate import LocalCluster
+from quorate.raft.config import Config
 
 SIZE = "160M"
 VALUE = bytes(1 << 20)

@@ -1,6 +1,6 @@
 """A state machine with a command that can fail, and a configuration that takes frequent snapshots."""
 
-from raft.config import Config
+from quorate.raft.config import Config
 
 CONFIG = Config(election_timeout_ms=200, heartbeat_interval_ms=20, snapshot_entries=20, snapshot_tail_entries=5)
 

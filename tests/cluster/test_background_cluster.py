@@ -6,7 +6,7 @@ import time
 import gevent
 import pytest
 
-from actors import ClusterClosed, InvalidConfig, LocalCluster, OutcomeUnknown, Unavailable
+from quorate import ClusterClosed, InvalidConfig, LocalCluster, OutcomeUnknown, Unavailable
 from quorate.recipes import Lock
 from tests.support.forked import in_a_fork
 from tests.support.threads import in_a_thread, in_threads

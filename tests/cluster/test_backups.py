@@ -8,7 +8,7 @@ from pathlib import Path
 import gevent
 import pytest
 
-from actors import (
+from quorate import (
     ClusterClosed,
     Config,
     DirectoryInTheWay,
@@ -22,14 +22,14 @@ from actors import (
     import_snapshot,
     restore,
 )
-from actors.storage import factories
-from actors.storage.backup_file import opened_backup
-from raft.driver.requests import Propose
-from raft.machines import kv_commands
-from raft.machines.session_commands import in_session, register
-from raft.members.recovery import SKIPPED
-from raft.storage.errors import WrongOwner
-from raft.storage.snapshots import PIECE_BYTES
+from quorate.actors.storage import factories
+from quorate.actors.storage.backup_file import opened_backup
+from quorate.raft.driver.requests import Propose
+from quorate.raft.machines import kv_commands
+from quorate.raft.machines.session_commands import in_session, register
+from quorate.raft.members.recovery import SKIPPED
+from quorate.raft.storage.errors import WrongOwner
+from quorate.raft.storage.snapshots import PIECE_BYTES
 from tests.support.local_clusters import leader_status, level, others, raft_status
 from tests.support.waiting import T, until
 
@@ -308,7 +308,7 @@ def test_copied_data_directory_is_not_accepted_as_a_member(tmp_path):
 
 
 def test_backup_must_be_called_from_the_clusters_thread(tmp_path):
-    from actors import WrongThread
+    from quorate import WrongThread
 
     raised = []
     with LocalCluster(1) as cluster:

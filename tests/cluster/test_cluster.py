@@ -3,7 +3,7 @@ import threading
 import gevent
 import pytest
 
-from actors import (
+from quorate import (
     AlreadyRunning,
     ClusterClosed,
     InvalidGroups,
@@ -15,8 +15,8 @@ from actors import (
     UnknownNode,
     WrongThread,
 )
-from raft.config import Config
-from raft.errors import EntryTooLarge, InvalidCommand, InvalidConfig
+from quorate.raft.config import Config
+from quorate.raft.errors import EntryTooLarge, InvalidCommand, InvalidConfig
 from tests.support.local_clusters import Counter, contents, level, others
 from tests.support.waiting import T, until
 

@@ -4,10 +4,10 @@ import re
 import pytest
 from rich.console import Console
 
-from actors import KeyValue, LocalCluster
+from quorate import KeyValue, LocalCluster
 from quorate.cli.demo import in_process as demo
-from raft.machines.kv import DONE, Result
-from raft.machines.kv_commands import PUT, decode, put
+from quorate.raft.machines.kv import DONE, Result
+from quorate.raft.machines.kv_commands import PUT, decode, put
 
 
 def show(**settings):

@@ -3,16 +3,16 @@
 import gevent
 import pytest
 
-from actors import LocalCluster
-from actors.errors import Unavailable
-from actors.storage.policy import InvalidPolicy, SyncPolicy
-from actors.storage.real_disk import DirectoryInUse, ReadableDirectory
+from quorate import LocalCluster
+from quorate.actors.errors import Unavailable
+from quorate.actors.storage.policy import InvalidPolicy, SyncPolicy
+from quorate.actors.storage.real_disk import DirectoryInUse, ReadableDirectory
 from quorate.cluster.local_cluster import LOCAL_CONFIG
-from raft.config import Config
-from raft.errors import InvalidConfig
-from raft.events.observer import AcknowledgedLost
-from raft.storage.errors import DamagedStorage, WrongOwner
-from raft.storage.identity import read_identity
+from quorate.raft.config import Config
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.events.observer import AcknowledgedLost
+from quorate.raft.storage.errors import DamagedStorage, WrongOwner
+from quorate.raft.storage.identity import read_identity
 from tests.support.local_clusters import leader_status, level, raft_status, voters
 from tests.support.waiting import T, until
 

@@ -6,12 +6,12 @@ from contextlib import suppress
 
 import pytest
 
-from actors.machine import with_sessions
-from actors.machine_guard import MachineGuard
-from actors.machine_trial import try_snapshots
-from actors.storage.bootstrap import MachineFailed, restore
 from quorate import KeyValue, LocalCluster, Metrics, OutcomeUnknown, Unavailable
-from raft.machines.session_table import SessionLimits
+from quorate.actors.machine import with_sessions
+from quorate.actors.machine_guard import MachineGuard
+from quorate.actors.machine_trial import try_snapshots
+from quorate.actors.storage.bootstrap import MachineFailed, restore
+from quorate.raft.machines.session_table import SessionLimits
 from tests.cluster.jobs import CONFIG, Jobs
 from tests.support.waiting import T, until
 
@@ -261,7 +261,7 @@ def test_slow_commands_are_logged_by_name_and_summarized(logged, monkeypatch):
         cluster.propose(b"add one", T)
         for _ in range(3):
             cluster.propose(b"sleep 0.06", T)
-        monkeypatch.setattr("actors.machine_guard.REPORT_INTERVAL_S", 0.0)
+        monkeypatch.setattr("quorate.actors.machine_guard.REPORT_INTERVAL_S", 0.0)
         cluster.propose(b"sleep 0.06", T)
 
     slow = [line for line in logged if "command sleep" in line]

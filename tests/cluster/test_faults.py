@@ -7,10 +7,10 @@ from contextlib import suppress
 import gevent
 import pytest
 
-from actors import Config, KeyValue, LocalCluster, Unavailable
-from actors.supervision.leadership import Leadership
-from raft.errors import OutcomeUnknown
-from raft.events.observer import RoleChanged
+from quorate import Config, KeyValue, LocalCluster, Unavailable
+from quorate.actors.supervision.leadership import Leadership
+from quorate.raft.errors import OutcomeUnknown
+from quorate.raft.events.observer import RoleChanged
 from tests.support.local_clusters import level
 from tests.support.waiting import T, until
 

@@ -5,7 +5,7 @@ import os
 import gevent
 import pytest
 
-from actors import LocalCluster
+from quorate import LocalCluster
 from quorate.recipes import Lock
 from tests.support.forked import in_a_fork
 from tests.support.waiting import T

@@ -8,17 +8,17 @@ import sys
 
 import pytest
 
-from actors.storage import space
-from actors.storage.directory import DirectoryStorage
-from raft.driver.actor import DownloadChecked, Persisted, SnapshotSaved, SpaceLeft
-from raft.entries import COMMAND, Entry
-from raft.membership import Configuration
-from raft.messages import SnapshotChunk
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from raft.storage.files import BALLAST
-from raft.storage.fingerprint import EMPTY, extended
-from raft.storage.log import SPARE
+from quorate.actors.storage import space
+from quorate.actors.storage.directory import DirectoryStorage
+from quorate.raft.driver.actor import DownloadChecked, Persisted, SnapshotSaved, SpaceLeft
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.files import BALLAST
+from quorate.raft.storage.fingerprint import EMPTY, extended
+from quorate.raft.storage.log import SPARE
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.contract("D2"), pytest.mark.real_time]
@@ -59,7 +59,7 @@ class Small:
         monkeypatch.setattr(os, "posix_fallocate", fallocate)
         monkeypatch.setattr(os, "pwrite", pwrite)
         monkeypatch.setattr(space, "RETRY_S", 0.02)
-        monkeypatch.setattr("actors.storage.directory.RETRY_S", 0.02)
+        monkeypatch.setattr("quorate.actors.storage.directory.RETRY_S", 0.02)
         self.storage = DirectoryStorage(folder, "n1", segment_bytes=20_000)
         self.number = self.last = 0
 

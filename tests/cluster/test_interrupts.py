@@ -11,10 +11,10 @@ from pathlib import Path
 import gevent
 import pytest
 
-from actors import LocalCluster
-from actors.runtime import sigint
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import run
+from quorate import LocalCluster
+from quorate.actors.runtime import sigint
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import run
 from tests.support.timeouts import SLOW_CALL, ScaledDeadline
 from tests.support.waiting import T
 

@@ -1,9 +1,9 @@
 import gevent
 
-from actors.runtime.loop import run
-from actors.supervision.leadership import Leadership
-from raft.events.observer import ConfigurationChanged, MessageDropped, RoleChanged
-from raft.membership import Configuration
+from quorate.actors.runtime.loop import run
+from quorate.actors.supervision.leadership import Leadership
+from quorate.raft.events.observer import ConfigurationChanged, MessageDropped, RoleChanged
+from quorate.raft.membership import Configuration
 
 
 def watch(*roles, members=("n1", "n2", "n3"), configuration=None):

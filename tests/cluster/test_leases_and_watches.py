@@ -5,7 +5,7 @@ import time
 import gevent
 import pytest
 
-from actors import (
+from quorate import (
     ClusterClosed,
     CommandRefused,
     Compacted,
@@ -16,8 +16,8 @@ from actors import (
     TooManyLeases,
 )
 from quorate.cluster.local_cluster import LOCAL_CONFIG
-from raft.errors import InvalidConfig
-from raft.machines import kv_history, kv_leases
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines import kv_history, kv_leases
 from tests.support.waiting import until
 
 

@@ -3,7 +3,7 @@
 import gevent
 import pytest
 
-from actors import (
+from quorate import (
     LEARNER,
     REMOVED,
     VOTER,
@@ -21,7 +21,7 @@ from actors import (
     UnknownNode,
     WitnessMajority,
 )
-from raft.events.observer import ConfigurationChanged
+from quorate.raft.events.observer import ConfigurationChanged
 from tests.support.local_clusters import contents, leader_status, level, others, raft_status, voters
 from tests.support.waiting import T, until
 

@@ -6,13 +6,13 @@ import gevent
 import pykka
 import pytest
 
-from actors import KeyValue, LocalCluster, NodeStopped, Unavailable
-from actors.storage.memory import MemoryStorage
-from raft.config import Config
-from raft.driver.requests import Propose
-from raft.entries import COMMAND
-from raft.errors import OutcomeUnknown
-from raft.machines import kv_commands
+from quorate import KeyValue, LocalCluster, NodeStopped, Unavailable
+from quorate.actors.storage.memory import MemoryStorage
+from quorate.raft.config import Config
+from quorate.raft.driver.requests import Propose
+from quorate.raft.entries import COMMAND
+from quorate.raft.errors import OutcomeUnknown
+from quorate.raft.machines import kv_commands
 from tests.support.local_clusters import Counter, contents, level, others, outcome, outcome_without_session, raft_status
 from tests.support.waiting import T, until
 

@@ -6,9 +6,9 @@ from functools import partial
 import gevent
 import pytest
 
-from actors import Config, InvalidConfig, LocalCluster, NodeStopped, NotReadable, StaleRead, Unavailable, UnknownNode
-from raft.driver.requests import LINEARIZABLE, Read
-from raft.machines import kv_commands
+from quorate import Config, InvalidConfig, LocalCluster, NodeStopped, NotReadable, StaleRead, Unavailable, UnknownNode
+from quorate.raft.driver.requests import LINEARIZABLE, Read
+from quorate.raft.machines import kv_commands
 from tests.support.local_clusters import Counter, ReadableCounter, level, others, raft_status
 from tests.support.waiting import T, until
 

@@ -8,15 +8,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from actors import Compacted, InvalidConfig, KeyValue, LeaseExpired, LocalCluster, restore
-from actors.storage import bootstrap
-from actors.storage.new_cluster import EPOCH_S, MachineFailed
-from actors.storage.real_disk import DirectoryInUse
-from actors.storage.survivor import recover
+from quorate import Compacted, InvalidConfig, KeyValue, LeaseExpired, LocalCluster, restore
+from quorate.actors.storage import bootstrap
+from quorate.actors.storage.new_cluster import EPOCH_S, MachineFailed
+from quorate.actors.storage.real_disk import DirectoryInUse
+from quorate.actors.storage.survivor import recover
 from quorate.client.store import watches
 from quorate.client.store.watches import RestoreDetector, Watch
+from quorate.raft.members.recovery import SKIPPED
 from quorate.recipes import Lock
-from raft.members.recovery import SKIPPED
 from tests.support.waiting import T
 
 ONE = {"n1": ""}

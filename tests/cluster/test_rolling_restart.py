@@ -3,8 +3,8 @@
 import gevent
 import pytest
 
-from actors import LocalCluster
-from raft.events.observer import RoleChanged
+from quorate import LocalCluster
+from quorate.raft.events.observer import RoleChanged
 from tests.support.local_clusters import leader_status, level, raft_status
 from tests.support.waiting import T, until
 

@@ -3,10 +3,10 @@
 import gevent
 import pytest
 
-from actors.errors import ClusterClosed, Compacted, Unavailable
 from quorate import Event, LocalCluster, OutOfBounds
+from quorate.actors.errors import ClusterClosed, Compacted, Unavailable
 from quorate.client.store import mirrors
-from raft.machines import kv_history
+from quorate.raft.machines import kv_history
 from tests.support.waiting import T
 
 pytestmark = pytest.mark.contract("C8")

@@ -5,11 +5,11 @@ import re
 import pytest
 from click.testing import CliRunner
 
-from actors.storage import skipped
-from actors.storage.member_backup import backup_directory
 from quorate import LocalCluster, OutcomeUnknown, Unavailable
+from quorate.actors.storage import skipped
+from quorate.actors.storage.member_backup import backup_directory
 from quorate.cli.commands import wal
-from raft.storage.errors import DamagedStorage
+from quorate.raft.storage.errors import DamagedStorage
 from tests.cluster.jobs import CONFIG, Jobs
 from tests.support.local_clusters import level
 from tests.support.waiting import T, until

@@ -4,13 +4,13 @@ import random
 
 import pytest
 
-from actors import Config, KeyValue, LocalCluster
-from raft.entries import COMMAND, Entry
-from raft.events.observer import DownloadBegun, SnapshotInstalled
-from raft.machines.kv_commands import delete, put
-from raft.machines.session_commands import in_session, register
-from raft.machines.session_table import SessionLimits
-from raft.machines.sessions import SnapshotSessionMachine
+from quorate import Config, KeyValue, LocalCluster
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.events.observer import DownloadBegun, SnapshotInstalled
+from quorate.raft.machines.kv_commands import delete, put
+from quorate.raft.machines.session_commands import in_session, register
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SnapshotSessionMachine
 from tests.support.local_clusters import Counter, contents, level, others, raft_status
 from tests.support.waiting import T, until
 

@@ -5,7 +5,6 @@ from types import SimpleNamespace
 import gevent
 import pytest
 
-from actors.runtime.loop import run
 from quorate import (
     CommandRefused,
     Compacted,
@@ -19,10 +18,11 @@ from quorate import (
     StoreUsage,
     Unavailable,
 )
+from quorate.actors.runtime.loop import run
 from quorate.client.store import operations
 from quorate.cluster.local_cluster import LOCAL_CONFIG
-from raft.features import FEATURE_LEVEL
-from raft.machines import kv_commands, kv_leases, kv_quota
+from quorate.raft.features import FEATURE_LEVEL
+from quorate.raft.machines import kv_commands, kv_leases, kv_quota
 from tests.support.local_clusters import leader_status
 from tests.support.waiting import T, until
 

@@ -5,7 +5,7 @@ from functools import partial
 import gevent
 import pytest
 
-from actors import (
+from quorate import (
     VOTER,
     Change,
     LocalCluster,
@@ -17,7 +17,7 @@ from actors import (
     TransferRefused,
     Unavailable,
 )
-from raft.driver.requests import Propose, TransferLeadership
+from quorate.raft.driver.requests import Propose, TransferLeadership
 from tests.support.local_clusters import leader_status, level, others, raft_status
 from tests.support.waiting import T, until
 

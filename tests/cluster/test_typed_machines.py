@@ -3,9 +3,8 @@
 import gevent
 import pytest
 
-from actors import LocalCluster, Metrics
-from actors.metrics.node import MAX_NAMES, OTHER
-from quorate import CommandFailed, InvalidConfig, Machine, WrongMachine, command
+from quorate import CommandFailed, InvalidConfig, LocalCluster, Machine, Metrics, WrongMachine, command
+from quorate.actors.metrics.node import MAX_NAMES, OTHER
 from tests.support.metrics import parsed, value
 from tests.support.waiting import T, until
 from tests.typed.faulty import Faulty

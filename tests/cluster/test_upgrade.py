@@ -2,12 +2,12 @@
 
 import pytest
 
-from actors import LocalCluster
-from actors.errors import AlreadyRunning
+from quorate import LocalCluster
+from quorate.actors.errors import AlreadyRunning
 from quorate.cluster.local_cluster import LOCAL_CONFIG
-from raft.config import Config
-from raft.errors import FatalError, InvalidConfig, ProgramTooOld
-from raft.events.observer import FeatureLevelRaised
+from quorate.raft.config import Config
+from quorate.raft.errors import FatalError, InvalidConfig, ProgramTooOld
+from quorate.raft.events.observer import FeatureLevelRaised
 from tests.support.local_clusters import contents, leader_status, level, raft_status
 from tests.support.waiting import T, until
 

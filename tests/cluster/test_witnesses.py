@@ -2,7 +2,7 @@
 
 import pytest
 
-from actors import VOTER, Change, InvalidChange, InvalidConfig, LocalCluster, TransferRefused, Unavailable
+from quorate import VOTER, Change, InvalidChange, InvalidConfig, LocalCluster, TransferRefused, Unavailable
 from tests.support.local_clusters import leader_status, raft_status, voters
 from tests.support.waiting import T, until
 

@@ -8,11 +8,11 @@ import json
 import sys
 from pathlib import Path
 
-from actors.errors import Unavailable
+from quorate import Client
+from quorate.actors.errors import Unavailable
 from tests.faults import judge, workload
 from tests.faults.store import DIGEST, DigestStore
 from tests.support.waiting import until
-from transport_zmq import Client
 
 FIRST = 100
 # Nobody reads what is stale, since it may be as old as a fault lasts, and that hangs on the machine.

@@ -2,10 +2,10 @@
 
 from functools import cached_property
 
-from actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.default_loop import GEVENT
 from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
-from raft.driver.requests import STALE
+from quorate.raft.driver.requests import STALE
 
 
 class BlockingClient(KeyValueCalls):

@@ -17,19 +17,20 @@ from itertools import count
 import gevent
 from gevent.os import make_nonblocking, nb_read
 
-from actors.client.deadline import Deadline
-from actors.client.requester import LeaderTracker, Requester
-from actors.client.session_client import SessionClient
-from actors.client.stale_read import StaleRead
-from actors.errors import NodeStopped, Unavailable
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import run
-from raft import errors
-from raft.changes import LEARNER, VOTER, Change
-from raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
-from raft.machines import result_codec
-from raft.machines.session_commands import plain
-from raft.machines.session_table import Reply, SessionLimits
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.requester import LeaderTracker, Requester
+from quorate.actors.client.session_client import SessionClient
+from quorate.actors.client.stale_read import StaleRead
+from quorate.actors.errors import NodeStopped, Unavailable
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import run
+from quorate.raft import errors
+from quorate.raft.changes import LEARNER, VOTER, Change
+from quorate.raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.session_commands import plain
+from quorate.raft.machines.session_table import Reply, SessionLimits
+from quorate.transport_zmq.security.mesh import BOARD_FILE, Mesh, NewMember
 from tests.contract.blocking_client import BlockingClient
 from tests.contract.local import RealTime, apply_in_session, close_session, open_session
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, VOTERS, Capability, Cluster, Seen, T
@@ -37,7 +38,6 @@ from tests.micropython.interpreters import find, none_found
 from tests.support.boards import launch
 from tests.support.daemons import free_ports
 from tests.support.machines import CountingStore
-from transport_zmq.security.mesh import BOARD_FILE, Mesh, NewMember
 
 SETTINGS = {
     "files": "flash",

@@ -11,14 +11,14 @@ import os
 import shutil
 import signal
 
-from raft.changes import LEARNER, VOTER, Change
-from raft.errors import OutcomeUnknown
+from quorate import Client
+from quorate.raft.changes import LEARNER, VOTER, Change
+from quorate.raft.errors import OutcomeUnknown
 from tests.contract.local import RealTime, apply_in_session, close_session, open_session
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, Cluster, Seen, T
 from tests.support.daemon_cluster import Daemons
 from tests.support.keyring import Keyring
 from tests.support.machines import CountingStore
-from transport_zmq import Client
 
 ELECTION_TIMEOUT_MS = 400
 OPTIONS = (

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from actors.errors import Unavailable
-from raft.errors import OutcomeUnknown
+from quorate.actors.errors import Unavailable
+from quorate.raft.errors import OutcomeUnknown
+from quorate.transport_sim.histories import CAS, DELETE, GET, KV, PUT, Recorder, check
 from tests.contract.port import T
-from transport_sim.histories import CAS, DELETE, GET, KV, PUT, Recorder, check
 
 ALLOWANCE_TIMEOUTS = 2  # for so many election timeouts a deposed leader goes on before it knows, see `StaleRead`
 ALLOWANCE_S = 1.0  # a heartbeat travels, and a process may wait for its turn on a busy machine

@@ -7,16 +7,16 @@ from functools import partial
 
 import gevent
 
-from actors import LocalCluster
-from actors.client.deadline import Deadline
-from actors.runtime.loop import run
+from quorate import LocalCluster
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime.loop import run
 from quorate.cluster.local_cluster import LOCAL_CONFIG
-from raft.driver.requests import Propose
-from raft.machines.session_commands import close, in_session, register
-from raft.machines.session_table import SessionLimits
+from quorate.raft.driver.requests import Propose
+from quorate.raft.machines.session_commands import close, in_session, register
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.transport_zmq.server.node_info import report
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, Cluster, Seen, T, told
 from tests.support.machines import CountingStore
-from transport_zmq.server.node_info import report
 
 
 class RealTime:

@@ -12,8 +12,8 @@ from itertools import count
 
 from gevent import socket
 
-from raft.changes import REMOVED
-from raft.driver.requests import LINEARIZABLE
+from quorate.raft.changes import REMOVED
+from quorate.raft.driver.requests import LINEARIZABLE
 from tests.contract.blocking_client import BlockingClient
 from tests.contract.daemons import DaemonCluster
 from tests.contract.port import T

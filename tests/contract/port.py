@@ -10,10 +10,10 @@ from abc import ABC, abstractmethod
 from dataclasses import dataclass
 from enum import Enum
 
-from actors.errors import SessionExpired
-from raft.changes import REMOVED, VOTER, Change
-from raft.machines.session_table import APPLIED, EXPIRED
-from raft.quorum import majority
+from quorate.actors.errors import SessionExpired
+from quorate.raft.changes import REMOVED, VOTER, Change
+from quorate.raft.machines.session_table import APPLIED, EXPIRED
+from quorate.raft.quorum import majority
 from tests.support.waiting import until
 
 T = 30.0  # seconds after which a test calls something lost; only a broken cluster takes so long

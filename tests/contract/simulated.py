@@ -11,12 +11,12 @@ from functools import partial
 
 from greenlet import getcurrent, greenlet
 
-from actors.client.stale_read import StaleRead
-from actors.errors import Unavailable
-from raft.changes import LEARNER, VOTER, Change
-from raft.config import Config
-from raft.driver.requests import LINEARIZABLE, STALE
-from raft.errors import (
+from quorate.actors.client.stale_read import StaleRead
+from quorate.actors.errors import Unavailable
+from quorate.raft.changes import LEARNER, VOTER, Change
+from quorate.raft.config import Config
+from quorate.raft.driver.requests import LINEARIZABLE, STALE
+from quorate.raft.errors import (
     ChangeInProgress,
     NotLeader,
     OutcomeUnknown,
@@ -25,25 +25,25 @@ from raft.errors import (
     TermNotCommitted,
     TransferInProgress,
 )
-from raft.machines import result_codec
-from raft.machines.session_commands import close, in_session, register
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.session_commands import close, in_session, register
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.transport_sim import cluster as simulated
+from quorate.transport_sim.checks.machine_conditions import check_final_states
+from quorate.transport_sim.recovery import Recovery
+from quorate.transport_sim.workloads.real_client import RealClient
+from quorate.transport_sim.workloads.requests import Call
+from quorate.transport_sim.workloads.requests import Query as ReadRequest
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.machine import Query, addressed
+from quorate.transport_sim.world.network import NetworkConditions
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_zmq.server.node_info import report
 from tests.contract.blocking_client import BlockingClient
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, Cluster, Seen, T, told
 from tests.support.machines import CountingStore
-from transport_sim import cluster as simulated
-from transport_sim.checks.machine_conditions import check_final_states
-from transport_sim.recovery import Recovery
-from transport_sim.workloads.real_client import RealClient
-from transport_sim.workloads.requests import Call
-from transport_sim.workloads.requests import Query as ReadRequest
-from transport_sim.world.application import Application
-from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.machine import Query, addressed
-from transport_sim.world.network import NetworkConditions
-from transport_sim.world.rng import RandomSource
-from transport_zmq.server.node_info import report
 
 SPARES = 4
 TIMEOUT_S = 5.0  # what waits in the mailbox of a member that is killed is never answered

@@ -4,8 +4,8 @@ from functools import partial
 
 import pytest
 
-from actors.errors import Unavailable
-from raft.errors import OutcomeUnknown
+from quorate.actors.errors import Unavailable
+from quorate.raft.errors import OutcomeUnknown
 from tests.contract.boards import UsersOfBoards
 from tests.contract.histories import History
 from tests.contract.workload import work

@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from raft.errors import TransferFailed, TransferRefused
+from quorate.raft.errors import TransferFailed, TransferRefused
 from tests.contract.port import T
 
 

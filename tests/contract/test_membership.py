@@ -2,8 +2,8 @@
 
 import pytest
 
-from raft.changes import REMOVED, Change
-from raft.errors import LastVoter
+from quorate.raft.changes import REMOVED, Change
+from quorate.raft.errors import LastVoter
 from tests.contract.port import LEADER, Capability, T
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from actors.errors import Unavailable
-from raft.machines.kv_commands import get
+from quorate.actors.errors import Unavailable
+from quorate.raft.machines.kv_commands import get
 from tests.contract.port import Capability, T
 
 

@@ -4,8 +4,8 @@ from functools import partial
 
 import pytest
 
-from actors.errors import Unavailable
-from raft.errors import OutcomeUnknown
+from quorate.actors.errors import Unavailable
+from quorate.raft.errors import OutcomeUnknown
 from tests.contract.port import SNAPSHOT_ENTRIES, TAIL_ENTRIES, T
 
 MANY = 3 * (SNAPSHOT_ENTRIES + TAIL_ENTRIES)

@@ -4,8 +4,8 @@ from functools import partial
 
 import pytest
 
-from actors.errors import SessionExpired
-from raft.errors import OutcomeUnknown
+from quorate.actors.errors import SessionExpired
+from quorate.raft.errors import OutcomeUnknown
 from tests.contract.port import FORGETFUL_S, SNAPSHOT_ENTRIES, TAIL_ENTRIES, Capability, T
 
 

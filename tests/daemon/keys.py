@@ -1,7 +1,7 @@
 """Key files and an allow-list for daemons."""
 
-from transport_zmq.security.allow_list_file import allow
-from transport_zmq.security.keys import KeyPair
+from quorate.transport_zmq.security.allow_list_file import allow
+from quorate.transport_zmq.security.keys import KeyPair
 
 
 class Keys:

@@ -9,7 +9,7 @@ import raft.features
 raft.features.FEATURE_LEVEL += 1  # before anybody reads it
 
 import quorate.cli.main  # noqa: E402
-from transport_zmq.wire.versions import SENT_FROM  # noqa: E402
+from quorate.transport_zmq.wire.versions import SENT_FROM  # noqa: E402
 
 SENT_FROM[max(SENT_FROM) + 1] = raft.features.FEATURE_LEVEL
 

@@ -2,9 +2,9 @@
 
 import gevent
 
+from quorate.transport_zmq.refusal import HANDSHAKE
 from tests.support.timeouts import Stopwatch
 from tests.support.waiting import T, until
-from transport_zmq.refusal import HANDSHAKE
 
 
 def refused(daemon):

@@ -5,9 +5,9 @@ import socket
 
 import pytest
 
-from actors.storage.real_disk import RealDisk
-from raft.storage import store
-from raft.storage.identity import Identity
+from quorate.actors.storage.real_disk import RealDisk
+from quorate.raft.storage import store
+from quorate.raft.storage.identity import Identity
 from tests.support.daemons import free_ports, quorate
 from tests.support.waiting import until
 

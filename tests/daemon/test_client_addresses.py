@@ -6,16 +6,16 @@ import pytest
 
 from quorate.client.client import Client
 from quorate.daemon.client_addresses import ClientAddresses
-from raft.config import Config
-from raft.features import FEATURE_LEVEL
+from quorate.raft.config import Config
+from quorate.raft.features import FEATURE_LEVEL
+from quorate.transport_zmq.peers.transport import PeerTransport
+from quorate.transport_zmq.sockets.address import Address
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.wire.limits import Limits
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import Daemon, free_ports, quorate
 from tests.support.slow_link import SlowLink
 from tests.support.waiting import T, until
-from transport_zmq.peers.transport import PeerTransport
-from transport_zmq.sockets.address import Address
-from transport_zmq.sockets.network import Network
-from transport_zmq.wire.limits import Limits
 
 FAST = ("--election-timeout-ms", "300", "--heartbeat-interval-ms", "40")
 

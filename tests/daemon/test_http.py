@@ -11,11 +11,11 @@ from quorate.daemon import http_connections
 from quorate.daemon.host_names import HostNames
 from quorate.daemon.http import HttpServer, names_of
 from quorate.daemon.server_sent_events import Streams
+from quorate.transport_zmq.errors import CannotListen
+from quorate.transport_zmq.sockets.address import Address
 from tests.daemon.raw_http import T, ask, get
 from tests.daemon.settings import NODE_IS_DOWN, settled
 from tests.support.waiting import until
-from transport_zmq.errors import CannotListen
-from transport_zmq.sockets.address import Address
 
 
 @pytest.fixture

@@ -4,16 +4,16 @@ import signal
 
 import pytest
 
-from actors import OutcomeUnknown
+from quorate import OutcomeUnknown
 from quorate.client.client import Client
+from quorate.transport_zmq.errors import Unauthorized
+from quorate.transport_zmq.refusal import REVOKED, UNKNOWN_KEY
+from quorate.transport_zmq.security.allow_list_file import revoke
 from tests.daemon.keys import Keys
 from tests.daemon.load import Writer, refused
 from tests.support.daemon_cluster import trio
 from tests.support.ports import UnknownPeer
 from tests.support.waiting import until
-from transport_zmq.errors import Unauthorized
-from transport_zmq.refusal import REVOKED, UNKNOWN_KEY
-from transport_zmq.security.allow_list_file import revoke
 
 T = 30.0
 IDS = ("n1", "n2", "n3")

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from quorate.daemon.logs import EventLog
-from raft.events.observer import (
+from quorate.raft.events.observer import (
     AcknowledgedLost,
     CampaignBegun,
     CampaignLost,
@@ -20,7 +20,7 @@ from raft.events.observer import (
     SpaceChanged,
     StorageFault,
 )
-from raft.membership import Configuration
+from quorate.raft.membership import Configuration
 from tests.support.daemons import Daemon, free_ports
 from tests.support.waiting import until
 

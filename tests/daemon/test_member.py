@@ -6,12 +6,12 @@ import threading
 import gevent
 import pytest
 
-from actors.runtime.loop import run
+from quorate.actors.runtime.loop import run
 from quorate.client.client import Client
+from quorate.raft.errors import OutcomeUnknown, RaftError
+from quorate.raft.machines.kv_commands import put
 from quorate.runtime.assembly import assemble
 from quorate.runtime.system import system_ports
-from raft.errors import OutcomeUnknown, RaftError
-from raft.machines.kv_commands import put
 from tests.daemon.settings import settled
 from tests.support.waiting import until
 

@@ -2,15 +2,15 @@
 
 import socket
 
-from actors.metrics.catalogue import METRICS
+from quorate.actors.metrics.catalogue import METRICS
 from quorate.client.client import Client
 from quorate.daemon.metrics import DROP_REASONS
+from quorate.transport_zmq import statistics as counters
+from quorate.transport_zmq.refusal import REASONS
+from quorate.transport_zmq.statistics import MAX_ERRORS, OTHER, Statistics
 from tests.support.daemon_cluster import trio
 from tests.support.metrics import scrape
 from tests.support.waiting import until
-from transport_zmq import statistics as counters
-from transport_zmq.refusal import REASONS
-from transport_zmq.statistics import MAX_ERRORS, OTHER, Statistics
 
 T = 30.0
 

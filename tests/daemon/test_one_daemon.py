@@ -8,15 +8,15 @@ import subprocess
 
 import pytest
 
-from actors import OutcomeUnknown, RaftError
+from quorate import OutcomeUnknown, RaftError
 from quorate.client.client import Client
-from raft.errors import EntryTooLarge
+from quorate.raft.errors import EntryTooLarge
+from quorate.transport_zmq.security.allow_list_file import allow, revoke
+from quorate.transport_zmq.security.keys import KeyPair
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import FAST, Daemon, bootstrapper, free_ports, quorate, ready
 from tests.support.waiting import T, until
 from tests.typed.machines import Stock
-from transport_zmq.security.allow_list_file import allow, revoke
-from transport_zmq.security.keys import KeyPair
 
 
 def test_member_joins_over_curve_and_a_key_is_revoked_at_run_time(tmp_path, closing):

@@ -60,7 +60,7 @@ def test_variable_that_prevents_tracing_is_named_in_one_warning(logged, otlp, na
 
 
 def test_inherited_endpoint_without_the_tracing_extra_causes_one_warning(monkeypatch, logged):
-    monkeypatch.setitem(sys.modules, "actors.tracing.sender", None)
+    monkeypatch.setitem(sys.modules, "quorate.actors.tracing.sender", None)
     assert spans_of(settled(), INHERITED) is None
     (line,) = logged
     assert "pip install 'quorate-raft[tracing]'" in line

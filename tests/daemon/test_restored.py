@@ -6,7 +6,7 @@ from contextlib import contextmanager
 import gevent
 import pytest
 
-from actors import Compacted
+from quorate import AnotherCluster, Compacted
 from quorate.client.client import Client
 from quorate.recipes import Lock
 from tests.daemon.commands import run, served
@@ -14,7 +14,6 @@ from tests.support.daemon_cluster import trio
 from tests.support.daemons import Daemon, free_ports, leader_of
 from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
-from transport_zmq import AnotherCluster
 
 T = 30.0
 

@@ -3,13 +3,13 @@
 import pytest
 
 from quorate.client.client import Client
-from raft.features import FEATURE_LEVEL
+from quorate.raft.features import FEATURE_LEVEL
+from quorate.transport_zmq.refusal import VERSION
+from quorate.transport_zmq.wire.versions import version_at
 from tests.daemon.load import Writer, refused
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import leader_of
 from tests.support.waiting import until
-from transport_zmq.refusal import VERSION
-from transport_zmq.wire.versions import version_at
 
 pytestmark = pytest.mark.contract("M10")
 

@@ -10,11 +10,11 @@ from quorate.cli.commands.keys import command as keys
 from quorate.client.client import Client
 from quorate.daemon.errors import SettingsError, SettingsFileError
 from quorate.daemon.settings import gather, settle
-from transport_zmq.errors import InvalidAddress, InvalidAllowList, KeyFileError
-from transport_zmq.security import allow_list_file
-from transport_zmq.security.allow_list import AllowList
-from transport_zmq.security.board_keys import BoardKeys
-from transport_zmq.security.keys import KeyPair
+from quorate.transport_zmq.errors import InvalidAddress, InvalidAllowList, KeyFileError
+from quorate.transport_zmq.security import allow_list_file
+from quorate.transport_zmq.security.allow_list import AllowList
+from quorate.transport_zmq.security.board_keys import BoardKeys
+from quorate.transport_zmq.security.keys import KeyPair
 
 pytestmark = pytest.mark.contract("A6")
 

@@ -14,8 +14,8 @@ from quorate.daemon.errors import (
 )
 from quorate.daemon.options import OPTIONS
 from quorate.daemon.settings import gather, settle
+from quorate.transport_zmq.sockets.address import Address
 from tests.daemon.settings import NEEDED, settled
-from transport_zmq.sockets.address import Address
 
 # Of every option three values that it can have, none of them its default (but the one feature level that there is).
 VALUES = {

@@ -12,19 +12,12 @@ import pytest
 import zmq
 
 from quorate.client.client import Client
-from raft.config import Config
-from raft.machines import kv_commands, result_codec
-from raft.machines.session_commands import plain as without_session
-from raft.messages import Heartbeat
-from tests.daemon.load import Writer, refused
-from tests.support import wire
-from tests.support.daemon_cluster import trio
-from tests.support.daemons import Daemon, free_ports, leader_of
-from tests.support.ports import UnknownPeer
-from tests.support.raw_connections import GREETING, greeted
-from tests.support.waiting import T, until
-from transport_zmq.errors import Unauthorized
-from transport_zmq.refusal import (
+from quorate.raft.config import Config
+from quorate.raft.machines import kv_commands, result_codec
+from quorate.raft.machines.session_commands import plain as without_session
+from quorate.raft.messages import Heartbeat
+from quorate.transport_zmq.errors import Unauthorized
+from quorate.transport_zmq.refusal import (
     CLUSTER,
     HANDSHAKE,
     NOT_ADMIN,
@@ -41,11 +34,18 @@ from transport_zmq.refusal import (
     UNKNOWN_KEY,
     VERSION,
 )
-from transport_zmq.security.allow_list_file import allow
-from transport_zmq.security.keys import KeyPair
-from transport_zmq.wire.client_codec import HELLO, PROPOSE, READ, REQUESTS, Request, RowPacker, frame_of
-from transport_zmq.wire.frame import PEER, Header
-from transport_zmq.wire.limits import ClientLimits, Limits
+from quorate.transport_zmq.security.allow_list_file import allow
+from quorate.transport_zmq.security.keys import KeyPair
+from quorate.transport_zmq.wire.client_codec import HELLO, PROPOSE, READ, REQUESTS, Request, RowPacker, frame_of
+from quorate.transport_zmq.wire.frame import PEER, Header
+from quorate.transport_zmq.wire.limits import ClientLimits, Limits
+from tests.daemon.load import Writer, refused
+from tests.support import wire
+from tests.support.daemon_cluster import trio
+from tests.support.daemons import Daemon, free_ports, leader_of
+from tests.support.ports import UnknownPeer
+from tests.support.raw_connections import GREETING, greeted
+from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("C4")
 

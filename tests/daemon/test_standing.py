@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from actors.errors import Unavailable
+from quorate.actors.errors import Unavailable
 from quorate.client.client import Client
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import Daemon, free_ports, quorate

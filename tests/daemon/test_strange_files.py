@@ -10,9 +10,9 @@ import pytest
 from quorate.daemon import settings_file
 from quorate.daemon.errors import SettingsError, SettingsFileError
 from quorate.daemon.settings import gather
-from transport_zmq.errors import AllowListExposed, InvalidAllowList, KeyFileError
-from transport_zmq.security.allow_list import AllowList
-from transport_zmq.security.keys import KeyPair
+from quorate.transport_zmq.errors import AllowListExposed, InvalidAllowList, KeyFileError
+from quorate.transport_zmq.security.allow_list import AllowList
+from quorate.transport_zmq.security.keys import KeyPair
 
 pytestmark = pytest.mark.contract("A6")
 SECRET = "rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7"

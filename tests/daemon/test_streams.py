@@ -7,23 +7,23 @@ import gevent
 import pytest
 from gevent import socket
 
-from actors.runtime.loop import run
+from quorate.actors.runtime.loop import run
 from quorate.daemon import server_sent_events as streams_module
 from quorate.daemon.event_history import MAX_CHARACTERS, MAX_EVENTS, EventHistory
 from quorate.daemon.http import HttpServer
 from quorate.daemon.server_sent_events import MAX_STREAMS, Streams
+from quorate.raft.driver.requests import Propose
+from quorate.raft.events.observer import CampaignWon, ChangeEnded, ConfigurationChanged
+from quorate.raft.machines.kv_commands import put
+from quorate.raft.membership import Configuration
 from quorate.runtime.assembly import assemble
 from quorate.runtime.system import system_ports
-from raft.driver.requests import Propose
-from raft.events.observer import CampaignWon, ChangeEnded, ConfigurationChanged
-from raft.machines.kv_commands import put
-from raft.membership import Configuration
+from quorate.transport_zmq.sockets.address import Address
 from tests.daemon.raw_http import get
 from tests.daemon.settings import NODE_IS_DOWN, settled
 from tests.daemon.streaming import Watcher
 from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
-from transport_zmq.sockets.address import Address
 
 OTHER = "127.0.0.1:7302"
 

@@ -9,7 +9,7 @@ from opentelemetry.sdk.resources import Resource
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 
-from actors.tracing.client import ClientTracing
+from quorate.actors.tracing.client import ClientTracing
 from quorate.client.client import Client
 from quorate.daemon.errors import MissingLibrary
 from quorate.runtime.assembly import assemble
@@ -117,7 +117,7 @@ def test_member_traces_its_own_work_and_commands_of_untraced_clients(tmp_path, c
 
 
 def test_missing_tracing_library_error_says_what_to_install(monkeypatch):
-    monkeypatch.delitem(sys.modules, "actors.tracing.sender", raising=False)
+    monkeypatch.delitem(sys.modules, "quorate.actors.tracing.sender", raising=False)
     monkeypatch.setitem(sys.modules, "opentelemetry.exporter.otlp.proto.http.trace_exporter", None)
     settings = settled(name="n1", peers="n1=127.0.0.1:1", otlp="http://127.0.0.1:4318")
 

@@ -6,10 +6,10 @@ import threading
 import pytest
 
 from quorate import Client
+from quorate.transport_zmq.errors import WrongMachine
 from tests.support.daemon_cluster import trio
 from tests.support.waiting import until
 from tests.typed.machines import Reservation, SoldOut, Stock
-from transport_zmq.errors import WrongMachine
 
 T = 30.0
 

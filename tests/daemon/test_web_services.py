@@ -9,10 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from quorate import Client
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import CHECKOUT, CLEAN_ENV, free_ports, leader_of
 from tests.support.waiting import T, until
-from transport_zmq import Client
 
 FAST = ("--election-timeout-ms", "400", "--heartbeat-interval-ms", "50")
 GUESTS = 4

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from actors.errors import Compacted
+from quorate.actors.errors import Compacted
 from quorate.client.client import Client
 from tests.support.daemon_cluster import IDS
 from tests.support.operated import DISK_LOST, KEY, LONG_AFTER_S, Cluster, has_run, quorate

@@ -9,18 +9,18 @@ from collections import Counter
 from contextlib import suppress
 from dataclasses import replace
 
-from actors.errors import ReplayDiffers, SchemaDiffers
 from quorate import NeedsVersion, UnknownCommand
+from quorate.actors.errors import ReplayDiffers, SchemaDiffers
+from quorate.raft.errors import StateDiffers
+from quorate.raft.machines.state_digest import EVERY_MS
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.machine import SnapshotMachine
+from quorate.transport_sim.world.rng import RandomSource
 from quorate.typed.snapshots import UnreadableField
-from raft.errors import StateDiffers
-from raft.machines.state_digest import EVERY_MS
 from tests.deploys.designs import ALARM_MS
 from tests.deploys.edits import BEHAVIOUR, DECLARED, SAFE, UNDECLARED, Edit, Editor
 from tests.deploys.model import Call, Model, by_id
 from tests.support.scenario import Scenario
-from transport_sim.world.application import Application
-from transport_sim.world.machine import SnapshotMachine
-from transport_sim.world.rng import RandomSource
 
 CLEAN, KILLED, POWER_LOSS = "clean", "killed", "power loss"
 TIMEOUT_MS = 300

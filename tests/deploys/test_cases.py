@@ -4,13 +4,13 @@ from collections import Counter
 
 import pytest
 
-from actors.replay_check import ReplayCheck
+from quorate.actors.replay_check import ReplayCheck
+from quorate.raft.driver.server import TypedActor
 from quorate.typed import replica
 from quorate.typed.compatibility import Compatibility
 from quorate.typed.hooks import Hooks
 from quorate.typed.in_force import SchemaInForce
 from quorate.typed.specification import Specification
-from raft.driver.server import TypedActor
 from tests.deploys.cases import run
 from tests.support.seeds import first_find
 

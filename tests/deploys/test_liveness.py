@@ -2,14 +2,14 @@
 
 import pytest
 
-from raft.members.schema_changes import SchemaNote
+from quorate import Simulation
+from quorate.raft.members.schema_changes import SchemaNote
+from quorate.transport_sim.recovery import Recovery
+from quorate.transport_sim.workloads.bank import Extended, First, Migrated
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.deploys.cases import Releases
 from tests.support.scenario import Scenario
-from transport_sim import Simulation
-from transport_sim.recovery import Recovery
-from transport_sim.workloads.bank import Extended, First, Migrated
-from transport_sim.world.application import Application
-from transport_sim.world.checker_state import InvariantError
 
 IDS = ("n1", "n2", "n3")
 

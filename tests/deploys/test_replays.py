@@ -2,7 +2,7 @@
 
 import pytest
 
-from actors.errors import ReplayDiffers
+from quorate.actors.errors import ReplayDiffers
 from tests.deploys.cases import Releases
 from tests.support.logs import captured_log
 from tests.support.scenario import Scenario

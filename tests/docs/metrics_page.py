@@ -1,6 +1,6 @@
 """Writes docs/metrics.md from the catalogue in the code: `python -m tests.docs.metrics_page`."""
 
-from actors.metrics.catalogue import PREFIX, SECTIONS
+from quorate.actors.metrics.catalogue import PREFIX, SECTIONS
 from tests.docs.pages import CHECKOUT
 from tests.docs.settings_page import cell
 

@@ -13,14 +13,14 @@ from contextlib import contextmanager, suppress
 import gevent
 from gevent.lock import BoundedSemaphore
 
-from raft.errors import RaftError
+from quorate import Client
+from quorate.raft.errors import RaftError
 from tests.faults.conditions import LEASE_PROMISE_S, Conditions, Out, bound_s
 from tests.faults.disks import Disk, build
 from tests.faults.lan import Lan, run
 from tests.faults.store import DigestStore
 from tests.support.daemons import CHECKOUT, CLEAN_ENV, Daemon
 from tests.support.waiting import until
-from transport_zmq import Client
 
 INITIAL_MEMBERS = ("n1", "n2", "n3")
 LATER = "n4"  # joins while all runs

@@ -5,7 +5,7 @@ from contextlib import ExitStack, suppress
 
 import gevent
 
-from raft.errors import RaftError
+from quorate.raft.errors import RaftError
 from tests.faults.cluster import DISK
 from tests.faults.conditions import ELECTION_TIMEOUT_S, Out, Slow
 from tests.faults.victims import WITHIN_S, NotDone, leader_or_any, names, taken

@@ -6,7 +6,7 @@ import random
 import threading
 import time
 
-from transport_sim.histories import ADD, CAS, COUNTER, GET, KV, PUT, Recorder
+from quorate.transport_sim.histories import ADD, CAS, COUNTER, GET, KV, PUT, Recorder
 
 PAUSE_S = 0.06
 # Keys are used for a while only, so that the checker's work stays small and many are at rest when a fault comes.

@@ -4,11 +4,11 @@ import time
 
 from gevent.pool import Pool
 
-from actors.errors import Unavailable
+from quorate.actors.errors import Unavailable
+from quorate.transport_sim.histories import COUNTER, GET, KV, Recorder, check, read_history, write_history
 from tests.faults.cluster import read_log
 from tests.faults.schedule import LASTS_S
 from tests.faults.store import DIGEST
-from transport_sim.histories import COUNTER, GET, KV, Recorder, check, read_history, write_history
 
 READERS = 16
 CHECK_S = 120.0

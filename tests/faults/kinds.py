@@ -11,7 +11,7 @@ from itertools import permutations
 
 import gevent
 
-from raft.errors import RaftError
+from quorate.raft.errors import RaftError
 from tests.faults.cluster import CLIENT_HOSTS
 from tests.faults.conditions import Changing, Cut, Out, Poor
 from tests.faults.disk_kinds import failing_disk, full_disk, hanging_disk, power_loss, slow_disk, slow_disks

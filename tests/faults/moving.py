@@ -9,10 +9,10 @@ import sys
 import time
 from pathlib import Path
 
+from quorate import Client
 from tests.faults.lan import Lan, run
 from tests.support.daemons import Daemon
 from tests.support.waiting import until
-from transport_zmq import Client
 
 IDS = ("n1", "n2", "n3")
 PORTS = (7101, 7201, 7301)

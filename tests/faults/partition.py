@@ -5,14 +5,14 @@ Runs in a private network and prints how long frames took to arrive again after 
 
 import gevent
 
+from quorate.transport_zmq.sockets import connection
+from quorate.transport_zmq.sockets.address import Address
+from quorate.transport_zmq.sockets.connection import Connection, Route
+from quorate.transport_zmq.sockets.listener import Listener
+from quorate.transport_zmq.sockets.network import Network
 from tests.faults.lan import run
 from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
-from transport_zmq.sockets import connection
-from transport_zmq.sockets.address import Address
-from transport_zmq.sockets.connection import Connection, Route
-from transport_zmq.sockets.listener import Listener
-from transport_zmq.sockets.network import Network
 
 SILENCE_MS = 500
 LARGE_BYTES = 8_000_000  # more than the system holds for a connection

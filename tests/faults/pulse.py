@@ -4,10 +4,10 @@ from contextlib import suppress
 
 import gevent
 
-from actors.errors import Unavailable
-from raft.errors import OutcomeUnknown
+from quorate import Client
+from quorate.actors.errors import Unavailable
+from quorate.raft.errors import OutcomeUnknown
 from tests.faults.store import DigestStore
-from transport_zmq import Client
 
 PAUSE_S = 0.1
 TIMEOUT_S = 60.0

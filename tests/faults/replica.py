@@ -11,8 +11,8 @@ from contextlib import asynccontextmanager, suppress
 from fastapi import FastAPI, Request
 from fastapi.responses import JSONResponse
 
-from actors.supervision.state_lock import BUSY
 from quorate import AsyncMember, NotAppliedHere, OutcomeUnknown, ReadFailed, Unavailable
+from quorate.actors.supervision.state_lock import BUSY
 from tests.faults.ledger import Ledger, record
 
 TICK_S = 0.05

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import gevent
 
-from raft.errors import RaftError
+from quorate.raft.errors import RaftError
 from tests.faults import judge
 from tests.faults.cluster import CLIENT_HOSTS, INITIAL_MEMBERS, UNTIL_JUDGED, Cluster
 from tests.faults.conditions import ELECTION_TIMEOUT_S, judged, stalls

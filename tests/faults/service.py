@@ -14,6 +14,7 @@ from collections import Counter
 from itertools import product
 from pathlib import Path
 
+from quorate.transport_sim.histories import COUNTER, GET, KV, Recorder, check, read_history, write_history
 from tests.faults import tenures
 from tests.faults.http_load import Worker, request
 from tests.faults.judge import CHECK_S
@@ -22,7 +23,6 @@ from tests.faults.schedule import PAUSE_S
 from tests.faults.tenures import ELECTION_TIMEOUT_S, LATE_TICKS, Cut
 from tests.support.daemons import quorate
 from tests.support.waiting import until
-from transport_sim.histories import COUNTER, GET, KV, Recorder, check, read_history, write_history
 
 HOSTS = {"n1": "10.77.0.1", "n2": "10.77.0.2", "n3": "10.77.0.3"}
 PEER_PORT, HTTP_PORT = 7101, 8000

@@ -2,7 +2,7 @@
 
 import hashlib
 
-from raft.machines.kv import DONE, Result
+from quorate.raft.machines.kv import DONE, Result
 from tests.support.machines import CountingStore
 
 DIGEST = b"digest"

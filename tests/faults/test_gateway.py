@@ -11,12 +11,12 @@ from contextlib import ExitStack
 import httpx
 import pytest
 
+from quorate.transport_sim.histories import ADD, CAS, COUNTER, DELETE, GET, KV, PUT, Recorder, check
 from tests.gateway.served import Gateway, connect
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import leader_of
 from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
-from transport_sim.histories import ADD, CAS, COUNTER, DELETE, GET, KV, PUT, Recorder, check
 
 WRITES_PER_STEP = 60
 CALLERS_PER_SESSION = 3

@@ -14,12 +14,12 @@ from pathlib import Path
 import gevent
 from gevent.event import AsyncResult
 
-from actors.errors import Unavailable
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE
-from raft.errors import OutcomeUnknown
+from quorate import Client
+from quorate.actors.errors import Unavailable
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
+from quorate.raft.errors import OutcomeUnknown
+from quorate.transport_sim.histories import ADD, CAS, COUNTER, DELETE, GET, KV, PUT, Recorder, write_history
 from tests.faults.store import DigestStore
-from transport_sim.histories import ADD, CAS, COUNTER, DELETE, GET, KV, PUT, Recorder, write_history
-from transport_zmq import Client
 
 # Of each client in a process. A short timeout sees many unknown outcomes; who writes waits where nothing can be
 # written, and only who reads nothing but sees what a leader tells that does not know of its successor.

@@ -1,9 +1,9 @@
 """The client behind `quorate put --mesh`, on the network of the emulated boards."""
 
+from quorate.transport_zmq.peers.mesh_caller import MeshCaller
+from quorate.transport_zmq.security.client_file import BoardAccess, ClientFile
 from tests.firmware.emulator import Network
 from tests.firmware.mesh import PORT
-from transport_zmq.peers.mesh_caller import MeshCaller
-from transport_zmq.security.client_file import BoardAccess, ClientFile
 
 KEY = bytes(range(32))
 CLIENTS = {"laptop": {"key": KEY.hex()}}  # for board.json

@@ -1,6 +1,6 @@
 """A board with 32-bit floats encodes values as CPython does."""
 
-from micro.values import encode
+from quorate.micro.values import encode
 from tests.firmware import build
 from tests.firmware.emulator import KB, Network
 from tests.micro.values import SAMPLE

@@ -1,8 +1,8 @@
 """An allow-list."""
 
+from quorate.transport_zmq.errors import KeyFileError
+from quorate.transport_zmq.security.allow_list import AllowList
 from tests.fuzz.strange_file import file_of
-from transport_zmq.errors import KeyFileError
-from transport_zmq.security.allow_list import AllowList
 
 FILE = file_of("allowed")
 KEYS = "rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7", "Yne@$w-vo<fVvi]a<NY6T1ed:M$fCG*[IaLV{hID"

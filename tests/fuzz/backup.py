@@ -1,16 +1,16 @@
 """A backup: the sessions and the store in it, too, since `quorate restore` looks at them."""
 
-from actors.machine import with_sessions
-from raft.entries import COMMAND, Entry
-from raft.errors import ProgramTooOld
-from raft.features import FEATURE_LEVEL
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import MalformedCommand, put
-from raft.machines.session_commands import in_session, plain, register
-from raft.machines.session_table import SessionLimits
-from raft.machines.snapshot_reader import MalformedSnapshot
-from raft.storage.errors import StorageError
-from raft.storage.snapshots import SnapshotFile
+from quorate.actors.machine import with_sessions
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.errors import ProgramTooOld
+from quorate.raft.features import FEATURE_LEVEL
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_commands import MalformedCommand, put
+from quorate.raft.machines.session_commands import in_session, plain, register
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.snapshot_reader import MalformedSnapshot
+from quorate.raft.storage.errors import StorageError
+from quorate.raft.storage.snapshots import SnapshotFile
 from tests.fuzz.memory_disk import MemoryDisk, without_checksums
 from tests.fuzz.snapshot import written
 from tests.fuzz.store_request import FIRST_COMMANDS

@@ -1,8 +1,8 @@
 """The file with the keys of boards."""
 
+from quorate.transport_zmq.errors import KeyFileError
+from quorate.transport_zmq.security.board_keys import BoardKeys
 from tests.fuzz.strange_file import file_of
-from transport_zmq.errors import KeyFileError
-from transport_zmq.security.board_keys import BoardKeys
 
 FILE = file_of("board-keys")
 

@@ -2,16 +2,16 @@
 
 from contextlib import suppress
 
-from raft.changes import VOTER, Change
-from raft.config import Config
-from raft.errors import NotLeader, RaftError
-from raft.machines import result_codec
-from raft.machines.kv_commands import get, put
-from raft.machines.session_commands import plain
-from transport_zmq.refusal import Refusal
-from transport_zmq.server.translation import farewell, message_of
-from transport_zmq.wire.client_answers import encode_changes, error_in, of_error
-from transport_zmq.wire.client_codec import (
+from quorate.raft.changes import VOTER, Change
+from quorate.raft.config import Config
+from quorate.raft.errors import NotLeader, RaftError
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.kv_commands import get, put
+from quorate.raft.machines.session_commands import plain
+from quorate.transport_zmq.refusal import Refusal
+from quorate.transport_zmq.server.translation import farewell, message_of
+from quorate.transport_zmq.wire.client_answers import encode_changes, error_in, of_error
+from quorate.transport_zmq.wire.client_codec import (
     ANSWERS,
     CHANGE,
     DUMP,
@@ -29,7 +29,7 @@ from transport_zmq.wire.client_codec import (
     frame_of,
     split,
 )
-from transport_zmq.wire.limits import ClientLimits
+from quorate.transport_zmq.wire.limits import ClientLimits
 
 LIMITS = ClientLimits.of(Config())
 

@@ -1,9 +1,9 @@
 """A frame on the peer port that wraps a frame of the client protocol."""
 
+from quorate.transport_zmq.refusal import Refusal
+from quorate.transport_zmq.wire import calls
+from quorate.transport_zmq.wire.frame import Header, split
 from tests.fuzz import client_frame
-from transport_zmq.refusal import Refusal
-from transport_zmq.wire import calls
-from transport_zmq.wire.frame import Header, split
 
 
 def samples():

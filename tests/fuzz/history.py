@@ -2,9 +2,9 @@
 
 import json
 
+from quorate.transport_sim.histories.files import read_history
+from quorate.transport_sim.histories.validation import KV, LIST, InvalidHistory
 from tests.fuzz.strange_file import file_of
-from transport_sim.histories.files import read_history
-from transport_sim.histories.validation import KV, LIST, InvalidHistory
 
 FILE = file_of("history.ndjson")
 OPERATIONS = [

@@ -7,8 +7,8 @@ from unittest.mock import patch
 from quorate.daemon.http import HttpServer
 from quorate.daemon.http_connections import Handler, Server
 from quorate.daemon.server_sent_events import Streams
-from transport_zmq.sockets.address import Address
-from transport_zmq.statistics import Statistics
+from quorate.transport_zmq.sockets.address import Address
+from quorate.transport_zmq.statistics import Statistics
 
 
 class Busy(Streams):

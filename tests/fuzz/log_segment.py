@@ -2,18 +2,18 @@
 
 from contextlib import suppress
 
-from raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
-from raft.errors import ProgramTooOld
-from raft.ready import Write
-from raft.storage.disk import perform
-from raft.storage.errors import StorageError
-from raft.storage.identity import Identity
-from raft.storage.recovery import recover
-from raft.storage.store import Store, create
-from raft.storage.walk import walk
+from quorate.raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
+from quorate.raft.errors import ProgramTooOld
+from quorate.raft.ready import Write
+from quorate.raft.storage.disk import perform
+from quorate.raft.storage.errors import StorageError
+from quorate.raft.storage.identity import Identity
+from quorate.raft.storage.recovery import recover
+from quorate.raft.storage.store import Store, create
+from quorate.raft.storage.walk import walk
+from quorate.transport_sim.world.faulty_disk import FaultyDisk
 from tests.fuzz.memory_disk import MemoryDisk, without_checksums
 from tests.fuzz.snapshot import CONFIGURATION as MEMBERS
-from transport_sim.world.faulty_disk import FaultyDisk
 
 LOG = "0000000000000001.wal"
 

@@ -1,12 +1,12 @@
 """A small file of a data directory; the first byte selects which."""
 
-from actors.address_book import Entry as Place
-from actors.storage import address_file, first_limits
-from raft.errors import ProgramTooOld
-from raft.machines.session_table import SessionLimits
-from raft.storage import ballot, closing, identity
-from raft.storage.errors import StorageError
-from raft.storage.recovery import recover
+from quorate.actors.address_book import Entry as Place
+from quorate.actors.storage import address_file, first_limits
+from quorate.raft.errors import ProgramTooOld
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.storage import ballot, closing, identity
+from quorate.raft.storage.errors import StorageError
+from quorate.raft.storage.recovery import recover
 from tests.fuzz.log_segment import FILES
 from tests.fuzz.memory_disk import MemoryDisk, without_checksums
 

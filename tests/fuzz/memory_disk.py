@@ -45,11 +45,11 @@ class MemoryDisk:
 def without_checksums():
     """Let every checksum of a file be 0: mutations get past them, and are as many bytes as before."""
     with (
-        patch("raft.storage.codec.crc32", _zero),
-        patch("raft.storage.segment.crc32", _zero),
-        patch("raft.storage.scan.crc32", _zero),
-        patch("raft.storage.snapshots.crc32", _zero),
-        patch("raft.storage.fingerprint.crc32", _zero),
+        patch("quorate.raft.storage.codec.crc32", _zero),
+        patch("quorate.raft.storage.segment.crc32", _zero),
+        patch("quorate.raft.storage.scan.crc32", _zero),
+        patch("quorate.raft.storage.snapshots.crc32", _zero),
+        patch("quorate.raft.storage.fingerprint.crc32", _zero),
     ):
         yield
 

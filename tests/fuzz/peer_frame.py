@@ -1,13 +1,13 @@
 """A frame on the peer port; the core validates the content of its messages."""
 
-from raft.config import Config
-from raft.messages import Message
+from quorate.raft.config import Config
+from quorate.raft.messages import Message
+from quorate.transport_zmq.refusal import Refusal
+from quorate.transport_zmq.wire.codec import MessageUnpacker
+from quorate.transport_zmq.wire.frame import PEER, Header, split
+from quorate.transport_zmq.wire.limits import Limits
 from tests.golden.wire import samples as wire_samples
 from tests.support import wire
-from transport_zmq.refusal import Refusal
-from transport_zmq.wire.codec import MessageUnpacker
-from transport_zmq.wire.frame import PEER, Header, split
-from transport_zmq.wire.limits import Limits
 
 HEADER = Header(PEER, 7, 9, "n1", "n2", "db1.example:7101")
 LIMITS = Limits.of(Config())

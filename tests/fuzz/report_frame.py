@@ -1,10 +1,10 @@
 """A report on the peer port, which may come from a member of any cluster."""
 
-from raft.changes import is_plain
-from raft.membership import Configuration
-from transport_zmq.refusal import Refusal
-from transport_zmq.wire.frame import Header, split
-from transport_zmq.wire.reports import REPORT, UNKNOWN_AGE_MS, Report, report_in
+from quorate.raft.changes import is_plain
+from quorate.raft.membership import Configuration
+from quorate.transport_zmq.refusal import Refusal
+from quorate.transport_zmq.wire.frame import Header, split
+from quorate.transport_zmq.wire.reports import REPORT, UNKNOWN_AGE_MS, Report, report_in
 
 
 def samples():

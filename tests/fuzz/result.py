@@ -2,8 +2,8 @@
 
 from contextlib import suppress
 
-from raft.machines import result_codec
-from raft.machines.result_codec import Budget, MalformedResult
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.result_codec import Budget, MalformedResult
 
 
 def samples():

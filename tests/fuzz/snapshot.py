@@ -1,10 +1,10 @@
 """A snapshot in a data directory: whole, or received in part."""
 
-from raft.errors import ProgramTooOld
-from raft.membership import Configuration
-from raft.snapshot import Snapshot
-from raft.storage.errors import StorageError
-from raft.storage.snapshots import PIECE_BYTES, SnapshotFile, SnapshotWriter, find_received, received_part
+from quorate.raft.errors import ProgramTooOld
+from quorate.raft.membership import Configuration
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.errors import StorageError
+from quorate.raft.storage.snapshots import PIECE_BYTES, SnapshotFile, SnapshotWriter, find_received, received_part
 from tests.fuzz.memory_disk import MemoryDisk, without_checksums
 
 CONFIGURATION = Configuration(

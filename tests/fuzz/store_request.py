@@ -1,8 +1,8 @@
 """A command or a query for the key-value store at feature level 5."""
 
-from raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
-from raft.machines.kv import INVALID, KeyValue
-from raft.machines.kv_commands import COUNTING_LEVEL, DELETE, GET, PUT, PUT_WITH_TTL
+from quorate.raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
+from quorate.raft.machines.kv import INVALID, KeyValue
+from quorate.raft.machines.kv_commands import COUNTING_LEVEL, DELETE, GET, PUT, PUT_WITH_TTL
 
 FIRST_COMMANDS = (
     kv_quota.set_quota(3000),

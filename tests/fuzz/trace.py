@@ -2,8 +2,8 @@
 
 import json
 
+from quorate.transport_sim.traces.reading import TraceError, opened
 from tests.fuzz.strange_file import file_of
-from transport_sim.traces.reading import TraceError, opened
 
 FILE = file_of("trace.ndjson")
 MEMBERS = [{"id": "n1", "part": "voter"}, {"id": "n2", "part": "witness"}]

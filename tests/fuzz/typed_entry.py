@@ -1,11 +1,11 @@
 """An entry that the leader of a typed machine writes: a schema, a clock or a verdict. It may only stop a member."""
 
-from actors.errors import SchemaDiffers
-from raft.entries import COMMAND, Entry
-from raft.errors import StateDiffers
-from raft.machines.session_commands import TYPED_KINDS, check, set_clock, set_schema, verdict
-from raft.machines.session_table import APPLIED, SessionLimits
-from raft.machines.sessions import SnapshotSessionMachine
+from quorate.actors.errors import SchemaDiffers
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.errors import StateDiffers
+from quorate.raft.machines.session_commands import TYPED_KINDS, check, set_clock, set_schema, verdict
+from quorate.raft.machines.session_table import APPLIED, SessionLimits
+from quorate.raft.machines.sessions import SnapshotSessionMachine
 from tests.fuzz.typed_machine import Everything, requests
 
 

@@ -1,6 +1,6 @@
 """A snapshot of a typed machine, in both encodings, and with a schema."""
 
-from actors.errors import SchemaDiffers
+from quorate.actors.errors import SchemaDiffers
 from tests.fuzz.typed_machine import Everything, requests
 
 

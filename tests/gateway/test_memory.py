@@ -12,10 +12,10 @@ from quorate.gateway import pools
 from quorate.gateway.feeds import MAX_COPIES, Feed
 from quorate.gateway.pools import PIECE_BYTES, RESERVE, Memory, read_permit, take_turn
 from quorate.gateway.problems import Problem
-from raft.machines import kv_history
+from quorate.raft.machines import kv_history
+from quorate.transport_zmq.pool import Pool
+from quorate.transport_zmq.security.secret import Secrets, generate
 from tests.gateway.served import Gateway, one_member
-from transport_zmq.pool import Pool
-from transport_zmq.security.secret import Secrets, generate
 
 pytestmark = pytest.mark.contract("G5")
 

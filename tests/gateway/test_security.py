@@ -18,12 +18,12 @@ from quorate.gateway.feeds import MAX_COPIES
 from quorate.gateway.limits import Limits
 from quorate.gateway.problems import Problem
 from quorate.gateway.server import Certificate
+from quorate.transport_zmq.security.secret import Secrets, generate
+from quorate.transport_zmq.security.tokens import Token
 from tests.gateway.served import Gateway, T, connect, one_member, problem
 from tests.gateway.wire import dial, head, read_response, read_to_end
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
-from transport_zmq.security.secret import Secrets, generate
-from transport_zmq.security.tokens import Token
 
 pytestmark = pytest.mark.contract("G5")
 

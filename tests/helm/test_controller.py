@@ -12,11 +12,11 @@ from quorate.kubernetes import controller, membership
 from quorate.kubernetes.controller import Controller, stuck_pods
 from quorate.kubernetes.credentials import Credentials
 from quorate.kubernetes.release import Live, Rejected, Release
+from quorate.transport_zmq.security import secret
+from quorate.transport_zmq.security.secret import Secrets
+from quorate.transport_zmq.security.tokens import Token
 from tests.helm.chart import KEY, deletion_before_restore, objects
 from tests.helm.stand_ins import Kubernetes, Members, claim, cluster, node, release
-from transport_zmq.security import secret
-from transport_zmq.security.secret import Secrets
-from transport_zmq.security.tokens import Token
 
 THREE = ("q-0", "q-1", "q-2")
 FIVE = (*THREE, "q-3", "q-4")

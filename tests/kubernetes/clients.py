@@ -6,9 +6,9 @@ import sys
 import tempfile
 from pathlib import Path
 
+from quorate.transport_sim.histories import KV, check, read_history, write_history
 from tests.kubernetes.waiting import eventually, finish
 from tests.kubernetes.workload import ONCE
-from transport_sim.histories import KV, check, read_history, write_history
 
 WORKLOAD = (sys.executable, "-m", "tests.kubernetes.workload")
 CHECK_S = 120.0

@@ -15,8 +15,8 @@ from itertools import count
 import gevent
 
 from quorate import Client
+from quorate.transport_sim.histories import GET, KV, PUT, Recorder, read_history, write_history
 from tests.faults.judge import read_all
-from transport_sim.histories import GET, KV, PUT, Recorder, read_history, write_history
 
 WORKERS = 2
 PAUSE_S = 0.2  # other tests need the CPU

@@ -8,14 +8,14 @@ import sys
 import traceback
 from collections import Counter
 
-from actors.log import MUTED
+from quorate.actors.log import MUTED
 from quorate.daemon.membership.yielding import YOUNG_S
 from quorate.daemon.options import AUTO
+from quorate.transport_sim.checks.quorums import is_quorum
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.network import NetworkConditions
+from quorate.transport_sim.world.rng import RandomSource
 from tests.lives.life import NAMES, E, Life
-from transport_sim.checks.quorums import is_quorum
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.network import NetworkConditions
-from transport_sim.world.rng import RandomSource
 
 YIELD_TIMEOUTS = 5  # contract M19
 

@@ -8,28 +8,28 @@ from collections import Counter
 from functools import partial
 from types import SimpleNamespace
 
-from actors.client.deadline import Deadline
-from actors.storage.ownership import JOINING, ORIGIN
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.storage.ownership import JOINING, ORIGIN
 from quorate.daemon.options import AUTO
-from raft.changes import REMOVED
-from raft.config import Config
-from raft.driver.actor import Tick
-from raft.entries import CONFIGURATION
-from raft.errors import ProposalRefused, QuorateError
-from raft.machines.session_commands import plain
-from raft.machines.session_table import SessionLimits
-from raft.members.tenure import Tenures
-from raft.membership import Configuration
-from raft.messages import HeartbeatEcho
-from transport_sim.cluster import Cluster
-from transport_sim.workloads.member_ports import SimMember
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.host import Setting
-from transport_sim.world.network import NetworkConditions
-from transport_sim.world.places import initial_address
-from transport_sim.world.rng import RandomSource
-from transport_zmq.wire.frame import PEER, Header
+from quorate.raft.changes import REMOVED
+from quorate.raft.config import Config
+from quorate.raft.driver.actor import Tick
+from quorate.raft.entries import CONFIGURATION
+from quorate.raft.errors import ProposalRefused, QuorateError
+from quorate.raft.machines.session_commands import plain
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.members.tenure import Tenures
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import HeartbeatEcho
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.workloads.member_ports import SimMember
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.host import Setting
+from quorate.transport_sim.world.network import NetworkConditions
+from quorate.transport_sim.world.places import initial_address
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_zmq.wire.frame import PEER, Header
 
 NAMES = tuple(f"n{number}" for number in range(1, 10))
 E = 1000

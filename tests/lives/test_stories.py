@@ -5,12 +5,12 @@ import json
 
 import pytest
 
-from actors.log import MUTED
-from actors.storage.ownership import ORIGIN
+from quorate.actors.log import MUTED
+from quorate.actors.storage.ownership import ORIGIN
 from quorate.daemon.membership.yielding import HOLD_TIMEOUTS
-from raft.changes import REMOVED, Change
-from raft.errors import InvalidChange, LastVoter, OutcomeUnknown
-from raft.features import FEATURE_LEVEL
+from quorate.raft.changes import REMOVED, Change
+from quorate.raft.errors import InvalidChange, LastVoter, OutcomeUnknown
+from quorate.raft.features import FEATURE_LEVEL
 from tests.lives.cases import YIELD_TIMEOUTS
 from tests.lives.life import E, Life
 

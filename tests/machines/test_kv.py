@@ -8,9 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import raft
-from raft.machines import kv_commands
-from raft.machines.kv import CONFLICT, DONE, INVALID, KeyValue, Result
-from raft.machines.kv_commands import (
+from quorate.raft.machines import kv_commands
+from quorate.raft.machines.kv import CONFLICT, DONE, INVALID, KeyValue, Result
+from quorate.raft.machines.kv_commands import (
     CAS,
     DELETE,
     GET,

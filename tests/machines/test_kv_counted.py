@@ -6,9 +6,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_snapshot, kv_transactions
-from raft.machines.kv import COMPACTED, CROWDED, DONE, INVALID, NO_LEASE, KeyValue, Result
-from raft.machines.kv_commands import (
+from quorate.raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_snapshot, kv_transactions
+from quorate.raft.machines.kv import COMPACTED, CROWDED, DONE, INVALID, NO_LEASE, KeyValue, Result
+from quorate.raft.machines.kv_commands import (
     DELETE,
     GET,
     MAX_VALUE_BYTES,
@@ -20,7 +20,7 @@ from raft.machines.kv_commands import (
     get,
     put,
 )
-from raft.machines.kv_transactions import ABSENT, PRESENT, REVISION, VALUE, encode
+from quorate.raft.machines.kv_transactions import ABSENT, PRESENT, REVISION, VALUE, encode
 from tests.support.work import Work
 
 BEGIN = encode([], [], [])

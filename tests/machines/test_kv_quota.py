@@ -5,13 +5,13 @@ import tracemalloc
 
 import pytest
 
-from raft.entries import COMMAND, Entry
-from raft.machines import kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_snapshot, kv_transactions
-from raft.machines.kv import COMPACTED, CROWDED, DONE, INVALID, KeyValue
-from raft.machines.kv_commands import COUNTING_LEVEL, DELETE, PUT, PUT_WITH_TTL
-from raft.machines.session_commands import plain
-from raft.machines.session_table import SessionLimits
-from raft.machines.sessions import SnapshotSessionMachine
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.machines import kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_snapshot, kv_transactions
+from quorate.raft.machines.kv import COMPACTED, CROWDED, DONE, INVALID, KeyValue
+from quorate.raft.machines.kv_commands import COUNTING_LEVEL, DELETE, PUT, PUT_WITH_TTL
+from quorate.raft.machines.session_commands import plain
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SnapshotSessionMachine
 
 pytestmark = pytest.mark.contract("C6")
 

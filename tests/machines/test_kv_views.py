@@ -6,11 +6,11 @@ import random
 
 import pytest
 
-from raft.machines import kv_commands, kv_leases, kv_ranges, state_digest
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import GET, delete, put
-from raft.machines.kv_ranges import between
-from raft.machines.kv_transactions import MAX_ANSWER_BYTES, encode
+from quorate.raft.machines import kv_commands, kv_leases, kv_ranges, state_digest
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_commands import GET, delete, put
+from quorate.raft.machines.kv_ranges import between
+from quorate.raft.machines.kv_transactions import MAX_ANSWER_BYTES, encode
 from tests.support.work import Work
 
 BEGIN = encode([], [], [])

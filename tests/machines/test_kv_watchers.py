@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.machines import kv_history, kv_leases, kv_summary
-from raft.machines.kv import COMPACTED, DONE, INVALID, KeyValue
-from raft.machines.kv_commands import DELETE, MAX_VALUE_BYTES, PUT, delete, put
-from raft.machines.kv_history import DETAILED, MAX_CHANGES, MAX_REPORTED, PREVIOUS
-from raft.machines.kv_transactions import encode
+from quorate.raft.machines import kv_history, kv_leases, kv_summary
+from quorate.raft.machines.kv import COMPACTED, DONE, INVALID, KeyValue
+from quorate.raft.machines.kv_commands import DELETE, MAX_VALUE_BYTES, PUT, delete, put
+from quorate.raft.machines.kv_history import DETAILED, MAX_CHANGES, MAX_REPORTED, PREVIOUS
+from quorate.raft.machines.kv_transactions import encode
 from tests.support.work import Work
 
 pytestmark = pytest.mark.contract("C7")

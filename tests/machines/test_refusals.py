@@ -4,16 +4,24 @@ import struct
 
 import pytest
 
-from raft.errors import InvalidConfig, MachineDiffers
-from raft.machines import kv_commands, kv_history_details, kv_leases, kv_quota, kv_ranges, result_codec, sections
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import MalformedCommand, OutOfBounds
-from raft.machines.kv_transactions import MAX_NUMBER
-from raft.machines.machine_version import MachineVersion
-from raft.machines.result_codec import Budget, MalformedResult, TooManyValues
-from raft.machines.revocations import Revocations, check_name
-from raft.machines.session_table import SessionLimits, SessionTable
-from raft.machines.snapshot_reader import MalformedSnapshot, Reader
+from quorate.raft.errors import InvalidConfig, MachineDiffers
+from quorate.raft.machines import (
+    kv_commands,
+    kv_history_details,
+    kv_leases,
+    kv_quota,
+    kv_ranges,
+    result_codec,
+    sections,
+)
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_commands import MalformedCommand, OutOfBounds
+from quorate.raft.machines.kv_transactions import MAX_NUMBER
+from quorate.raft.machines.machine_version import MachineVersion
+from quorate.raft.machines.result_codec import Budget, MalformedResult, TooManyValues
+from quorate.raft.machines.revocations import Revocations, check_name
+from quorate.raft.machines.session_table import SessionLimits, SessionTable
+from quorate.raft.machines.snapshot_reader import MalformedSnapshot, Reader
 
 
 @pytest.mark.parametrize(

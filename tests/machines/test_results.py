@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.machines import result_codec
-from raft.machines.result_codec import MAX_DEPTH, MalformedResult, UnsupportedResult
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.result_codec import MAX_DEPTH, MalformedResult, UnsupportedResult
 
 plain = st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.text() | st.binary()
 keys = plain | st.tuples(plain, plain)

@@ -2,14 +2,14 @@
 
 import pytest
 
-from actors.machine import with_sessions
 from quorate import Config, InvalidConfig, KeyValue, LocalCluster, ProposalRefused, restore
+from quorate.actors.machine import with_sessions
 from quorate.client.store import operations
-from raft.entries import COMMAND, Entry
-from raft.machines import revocations, sections
-from raft.machines.revocations import LIST, REINSTATE, REVOKE, Revocations, token_command
-from raft.machines.session_table import APPLIED, INVALID, SessionLimits
-from raft.machines.snapshot_reader import MalformedSnapshot
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.machines import revocations, sections
+from quorate.raft.machines.revocations import LIST, REINSTATE, REVOKE, Revocations, token_command
+from quorate.raft.machines.session_table import APPLIED, INVALID, SessionLimits
+from quorate.raft.machines.snapshot_reader import MalformedSnapshot
 from tests.typed.machines import Stock
 
 pytestmark = pytest.mark.contract("A9")

@@ -4,12 +4,12 @@ import random
 
 import pytest
 
-from raft.entries import COMMAND, NOOP, Entry
-from raft.machines import kv_commands, kv_leases, kv_quota
-from raft.machines.kv import KeyValue
-from raft.machines.session_commands import FIRST_CHOSEN, in_session, open_as, plain, set_limits
-from raft.machines.session_table import SessionLimits
-from raft.machines.sessions import SnapshotSessionMachine
+from quorate.raft.entries import COMMAND, NOOP, Entry
+from quorate.raft.machines import kv_commands, kv_leases, kv_quota
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.session_commands import FIRST_CHOSEN, in_session, open_as, plain, set_limits
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SnapshotSessionMachine
 
 SESSIONS = (FIRST_CHOSEN, FIRST_CHOSEN + 1)
 HISTORIES = 60

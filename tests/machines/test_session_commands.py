@@ -11,7 +11,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 import raft
-from raft.machines.session_commands import (
+from quorate.raft.machines.session_commands import (
     CLOSE,
     COMPARE,
     EXPECT,

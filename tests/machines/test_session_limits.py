@@ -3,18 +3,26 @@
 import gevent
 import pytest
 
-from actors import LocalCluster
-from actors.machine import with_sessions
-from actors.storage.bootstrap import restore
-from actors.storage.member_backup import backup_directory
+from quorate import LocalCluster
+from quorate.actors.machine import with_sessions
+from quorate.actors.storage.bootstrap import restore
+from quorate.actors.storage.member_backup import backup_directory
 from quorate.cluster.local_cluster import LOCAL_CONFIG
-from raft.entries import COMMAND, Entry
-from raft.machines import result_codec
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import GET, put
-from raft.machines.kv_transactions import encode
-from raft.machines.session_commands import CLOSING_LEVEL, FIRST_CHOSEN, close, in_session, open_as, register, set_limits
-from raft.machines.session_table import (
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_commands import GET, put
+from quorate.raft.machines.kv_transactions import encode
+from quorate.raft.machines.session_commands import (
+    CLOSING_LEVEL,
+    FIRST_CHOSEN,
+    close,
+    in_session,
+    open_as,
+    register,
+    set_limits,
+)
+from quorate.raft.machines.session_table import (
     ANSWERED,
     APPLIED,
     CROWDED,
@@ -29,9 +37,9 @@ from raft.machines.session_table import (
     Reply,
     SessionLimits,
 )
+from quorate.transport_sim.world.machine import SnapshotMachine as Machine
 from tests.support.local_clusters import level
 from tests.support.waiting import T, until
-from transport_sim.world.machine import SnapshotMachine as Machine
 
 pytestmark = pytest.mark.contract("C5")
 

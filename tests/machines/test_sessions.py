@@ -4,14 +4,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from actors.machine import with_sessions
-from raft.entries import COMMAND, Entry
-from raft.errors import InvalidConfig
-from raft.machines import result_codec
-from raft.machines.kv import KeyValue, Result
-from raft.machines.kv_commands import put
-from raft.machines.session_commands import close, in_session, plain, register, set_limits
-from raft.machines.session_table import (
+from quorate.actors.machine import with_sessions
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.kv import KeyValue, Result
+from quorate.raft.machines.kv_commands import put
+from quorate.raft.machines.session_commands import close, in_session, plain, register, set_limits
+from quorate.raft.machines.session_table import (
     AHEAD,
     ANSWERED,
     APPLIED,
@@ -26,8 +26,8 @@ from raft.machines.session_table import (
     Reply,
     SessionLimits,
 )
-from transport_sim.checks.session_model import SessionModel
-from transport_sim.world.machine import SnapshotMachine as Machine
+from quorate.transport_sim.checks.session_model import SessionModel
+from quorate.transport_sim.world.machine import SnapshotMachine as Machine
 
 pytestmark = pytest.mark.contract("C1")
 

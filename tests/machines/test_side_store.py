@@ -4,7 +4,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.machine import is_store, with_sessions
 from quorate import (
     Compacted,
     Config,
@@ -23,12 +22,13 @@ from quorate import (
     restore,
     verify_backup,
 )
-from raft.entries import COMMAND, Entry
-from raft.machines import kv_commands, kv_leases, kv_transactions, result_codec, sections
-from raft.machines.session_commands import StoreBytes, compare, in_session, plain, register, stamp
-from raft.machines.session_table import APPLIED, EXPIRED, INVALID, Reply, SessionLimits
-from raft.machines.side_store import FIRST_QUOTA_BYTES, decode_query, encode_query
-from raft.machines.snapshot_reader import MalformedSnapshot, Reader
+from quorate.actors.machine import is_store, with_sessions
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.machines import kv_commands, kv_leases, kv_transactions, result_codec, sections
+from quorate.raft.machines.session_commands import StoreBytes, compare, in_session, plain, register, stamp
+from quorate.raft.machines.session_table import APPLIED, EXPIRED, INVALID, Reply, SessionLimits
+from quorate.raft.machines.side_store import FIRST_QUOTA_BYTES, decode_query, encode_query
+from quorate.raft.machines.snapshot_reader import MalformedSnapshot, Reader
 from tests.support.local_clusters import Counter, level
 from tests.support.waiting import T, until
 

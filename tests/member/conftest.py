@@ -5,10 +5,10 @@ from traceback import format_exception
 import gevent
 import pytest
 
-from actors.runtime import background
 from quorate import Member
-from raft.leader import Leader
-from raft.members.eligibility import Eligibility
+from quorate.actors.runtime import background
+from quorate.raft.leader import Leader
+from quorate.raft.members.eligibility import Eligibility
 from tests.member.ledger import CALLS, HOOKS
 from tests.member.members import create, running
 from tests.member.roles import FOREVER_MS

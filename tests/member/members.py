@@ -3,8 +3,8 @@
 import json
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 
-from actors.runtime import background
 from quorate import AsyncMember, Machine, Member, command, query
+from quorate.actors.runtime import background
 from tests.support.daemons import free_ports
 from tests.support.waiting import T, until
 

@@ -2,8 +2,8 @@
 
 from contextlib import suppress
 
-from actors.runtime import background
 from quorate import TransferFailed, TransferRefused
+from quorate.actors.runtime import background
 from tests.member.members import T, leader_of, runtime_of
 from tests.support.waiting import until
 

@@ -5,8 +5,8 @@ import shutil
 import pytest
 
 from quorate import InvalidConfig
+from quorate.transport_zmq.security.secret import generate
 from tests.member.members import T, bound, configuration_of, free_peers, line_with, ready, says
-from transport_zmq.security.secret import generate
 
 pytestmark = pytest.mark.contract("M18")
 

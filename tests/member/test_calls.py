@@ -10,8 +10,6 @@ from contextlib import ExitStack, contextmanager
 import gevent
 import pytest
 
-from actors.runtime import background
-from actors.runtime.native_threads import NativeEvent
 from quorate import (
     AsyncLock,
     AsyncMember,
@@ -27,15 +25,17 @@ from quorate import (
     command,
     query,
 )
+from quorate.actors.runtime import background
+from quorate.actors.runtime.native_threads import NativeEvent
 from quorate.client.connections import node as node_connection
 from quorate.client.core import Call
 from quorate.client.dispatch.background import BackgroundCall
-from raft.machines import kv_commands
-from raft.messages import Append, SnapshotChunk
+from quorate.raft.machines import kv_commands
+from quorate.raft.messages import Append, SnapshotChunk
+from quorate.transport_zmq.wire.calls import CALLS, RESULTS
 from tests.member.members import T, async_running, create, running, runtime_of
 from tests.member.roles import FOREVER_MS, fixed_roles, node_of, roles, transfer
 from tests.support.waiting import async_until, until
-from transport_zmq.wire.calls import CALLS, RESULTS
 
 
 class Tally(Machine):

@@ -7,8 +7,8 @@ from contextlib import suppress
 
 import pytest
 
-from actors.runtime import background
 from quorate import AsyncMember, QuorateError, UsageError, WrongArgument
+from quorate.actors.runtime import background
 from quorate.member import changes
 from tests.member.ledger import CALLS, Ledger, pause_until
 from tests.member.members import Flags, T, async_running, create, leader_of, running, runtime_of

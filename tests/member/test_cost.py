@@ -16,9 +16,9 @@ from traceback import walk_stack
 
 import gevent
 
-from actors.runtime import background
-from actors.storage import directory
-from raft.node import Node
+from quorate.actors.runtime import background
+from quorate.actors.storage import directory
+from quorate.raft.node import Node
 from tests.member.members import T, create, leader_of, running
 from tests.support import timeouts
 from tests.support.daemons import CHECKOUT

@@ -4,14 +4,14 @@ from functools import partial
 
 import pytest
 
-from actors.runtime import background
 from quorate import Client, KeyPair, Member, Unauthorized
-from raft.machines import kv_commands
+from quorate.actors.runtime import background
+from quorate.raft.machines import kv_commands
+from quorate.transport_zmq.security.allow_list_file import allow
 from tests.member.members import QUICK, T, running, runtime_of
 from tests.member.roles import fixed_roles, transfer
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
-from transport_zmq.security.allow_list_file import allow
 
 
 @pytest.fixture(scope="module")

@@ -8,8 +8,8 @@ from functools import partial
 import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 
-from actors.debugging import gil_watch, scheduling
-from actors.runtime import background
+from quorate.actors.debugging import gil_watch, scheduling
+from quorate.actors.runtime import background
 from quorate.member.settings import settings_from
 from tests.member.host_program import run_host
 from tests.member.members import create, running

@@ -4,19 +4,19 @@ import shutil
 
 import pytest
 
-from actors.runtime import background
-from actors.runtime.gevent_actor import GeventFuture
-from actors.storage.small_file import DirectoryFile
 from quorate import Member, MemberNotReady
+from quorate.actors.runtime import background
+from quorate.actors.runtime.gevent_actor import GeventFuture
+from quorate.actors.storage.small_file import DirectoryFile
 from quorate.daemon.membership.joining import Joining
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.driver.requests import ChangeMembership, Read
-from raft.messages import Append
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.driver.requests import ChangeMembership, Read
+from quorate.raft.messages import Append
+from quorate.transport_zmq.refusal import SENDER
+from quorate.transport_zmq.security.secret import generate
 from tests.member.members import QUICK, Flags, T, configuration_of, create, leader_of, peers_of, running, runtime_of
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
-from transport_zmq.refusal import SENDER
-from transport_zmq.security.secret import generate
 
 SECRET = generate()
 

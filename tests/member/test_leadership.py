@@ -8,10 +8,10 @@ from functools import partial
 
 import pytest
 
-from actors.runtime import background
-from actors.runtime.native_threads import NativeEvent
 from quorate import AsyncMember, InvalidConfig, Machine, Member, QuorateError, command, recover, restore
-from raft.leader import Leader
+from quorate.actors.runtime import background
+from quorate.actors.runtime.native_threads import NativeEvent
+from quorate.raft.leader import Leader
 from tests.member.members import QUICK, Flags, T, async_running, create, running
 from tests.support import timeouts
 from tests.support.daemons import CHECKOUT, CLEAN_ENV, free_ports

@@ -14,7 +14,6 @@ from concurrent.futures import ThreadPoolExecutor
 import gevent
 import pytest
 
-from actors.runtime import background
 from quorate import (
     AlreadyRunning,
     AsyncLock,
@@ -35,6 +34,7 @@ from quorate import (
     command,
     query,
 )
+from quorate.actors.runtime import background
 from tests.member.members import QUICK, Flags, T, async_running, create, leader_of, running, runtime_of
 from tests.support.daemons import free_ports
 from tests.support.forked import in_a_fork
@@ -202,7 +202,7 @@ def test_address_of_another_machine_suggests_listen(tmp_path, monkeypatch, names
     def bind(transport):
         raise CannotListen("nat.example:7101", os.strerror(errno.EADDRNOTAVAIL))
 
-    monkeypatch.setattr("transport_zmq.peers.transport.PeerTransport.listen", bind)
+    monkeypatch.setattr("quorate.transport_zmq.peers.transport.PeerTransport.listen", bind)
     with pytest.raises(CannotListen, match=r'as behind NAT, pass listen="0.0.0.0:7101"'):
         Member(name="n1", peers="n1=nat.example:7101", data_dir=tmp_path).start()
 
@@ -293,7 +293,7 @@ def test_interrupted_start_releases_the_member(tmp_path, monkeypatch):
 def names(monkeypatch):
     """The host names that resolve."""
     known = {}
-    monkeypatch.setattr("transport_zmq.sockets.address.look_up", lambda host: known.get(host, []))
+    monkeypatch.setattr("quorate.transport_zmq.sockets.address.look_up", lambda host: known.get(host, []))
     return known
 
 

@@ -6,9 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from actors.runtime import background
-from actors.supervision import state_lock
-from actors.supervision.restorer import SMALL_BYTES
 from quorate import (
     MemberClosed,
     MemberFailed,
@@ -20,6 +17,9 @@ from quorate import (
     UsageError,
     WrongArgument,
 )
+from quorate.actors.runtime import background
+from quorate.actors.supervision import state_lock
+from quorate.actors.supervision.restorer import SMALL_BYTES
 from tests.member.ledger import CALLS, Ledger, pause_until
 from tests.member.members import Flags, T, create, leader_of, running, runtime_of
 from tests.support.waiting import until
@@ -210,7 +210,7 @@ def test_witness_and_removed_member_refuse_reads(start):
 @pytest.mark.contract("H4")
 def test_restarted_member_refuses_reads_until_it_has_replayed_its_log(tmp_path, monkeypatch):
     # A last snapshot may cover the whole log, which leaves nothing to replay.
-    monkeypatch.setattr("raft.driver.server.TypedActor.take_last_snapshot", lambda self: False)
+    monkeypatch.setattr("quorate.raft.driver.server.TypedActor.take_last_snapshot", lambda self: False)
     members = first, second, _ = create(tmp_path, 3, Flags)
     with pytest.raises(MemberNotStarted):
         first.local.all()

@@ -138,7 +138,7 @@ def test_new_timetable_owes_only_the_tick_that_was_due(start):
 
 def test_ticks_that_the_clock_jumps_over_are_missed(start, monkeypatch):
     (member,), ticks, clock = start(1), [], [1]
-    monkeypatch.setattr("actors.runtime.timers.SystemWall.wall_ms", lambda _: clock[-1])
+    monkeypatch.setattr("quorate.actors.runtime.timers.SystemWall.wall_ms", lambda _: clock[-1])
     pause = member._jobs.pause
     monkeypatch.setattr(member._jobs, "pause", lambda lead, _: (clock.append(5 * HOUR_MS + 1), pause(lead, 0.01))[1])
 

@@ -7,13 +7,13 @@ import pytest
 
 from quorate import Client, InvalidConfig, Member, MemberNotReady, QuorateError, Unauthorized
 from quorate.daemon import keys
+from quorate.transport_zmq.security.secret import Secrets
 from tests.member.members import QUICK, T, runtime_of
 from tests.support.daemons import free_ports
 from tests.support.keyring import Keyring
 from tests.support.logs import captured_log
 from tests.support.tokens import NEW, OLD, assert_is_locked_out, token
 from tests.support.waiting import until
-from transport_zmq.security.secret import Secrets
 
 NAMES = ("n1", "n2", "n3")
 PLACEHOLDER = "<replace-with-your-generated-secret>"

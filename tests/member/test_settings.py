@@ -8,9 +8,9 @@ from quorate import InvalidConfig, Member
 from quorate.daemon.options import as_keywords
 from quorate.daemon.settings import gather, settle
 from quorate.member.settings import settings_from
+from quorate.transport_zmq.sockets.address import Address
 from tests.member.members import QUICK, Flags, create, running
 from tests.support.logs import captured_log
-from transport_zmq.sockets.address import Address
 
 REQUIRED = {"name": "n1", "data_dir": "/srv/data", "peers": "n1=db1.example:7101,n2=db2.example:7101"}
 

@@ -9,9 +9,9 @@ import sys
 
 import pytest
 
-from actors.storage.real_disk import RealDisk
 from quorate import MemberFailed, VolumeUnusable
-from raft.storage.files import BALLAST
+from quorate.actors.storage.real_disk import RealDisk
+from quorate.raft.storage.files import BALLAST
 from tests.member.members import T, create
 from tests.support.waiting import until
 

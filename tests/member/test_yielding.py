@@ -4,12 +4,12 @@ import shutil
 
 import pytest
 
-from actors.runtime import background
 from quorate import QuorateError, Unavailable, recover, restore
+from quorate.actors.runtime import background
 from quorate.daemon.membership import yielding
+from quorate.transport_zmq.security.secret import generate
 from tests.member.members import T, bound, free_peers, leader_of, line_with, origin_has, ready, runtime_of, says
 from tests.support.waiting import until
-from transport_zmq.security.secret import generate
 
 # A member that votes again before it learns the id of its cluster does not know that it took part in the bootstrap.
 pytestmark = [pytest.mark.contract("M19"), pytest.mark.usefixtures("steady_leader")]

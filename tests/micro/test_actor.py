@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from micro.actor import MAILBOX, Actor, ActorDeadError, MailboxFull
-from raft.membership import MAX_MEMBERS
+from quorate.micro.actor import MAILBOX, Actor, ActorDeadError, MailboxFull
+from quorate.raft.membership import MAX_MEMBERS
 from tests.micropython.interpreters import micropython  # noqa: F401
 
 CHECKOUT = Path(__file__).resolve().parents[2]

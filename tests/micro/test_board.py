@@ -7,11 +7,11 @@ from random import Random
 
 import pytest
 
-from micro.board import _UNKNOWN, NUMBERS, Board
-from raft.config import Config
-from raft.errors import InvalidConfig
-from raft.membership import Configuration
-from raft.ready import Restored
+from quorate.micro.board import _UNKNOWN, NUMBERS, Board
+from quorate.raft.config import Config
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.membership import Configuration
+from quorate.raft.ready import Restored
 from tests.micropython.interpreters import micropython  # noqa: F401
 
 

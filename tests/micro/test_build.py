@@ -9,9 +9,9 @@ import symtable
 
 import pytest
 
-from micro.build import write_sources
-from micro.passes.program import Module, bound, nodes_of
-from raft.errors import LastVoter
+from quorate.micro.build import write_sources
+from quorate.micro.passes.program import Module, bound, nodes_of
+from quorate.raft.errors import LastVoter
 from tests.micro.compiled import board, compile_with, run  # noqa: F401
 from tests.micro.packages import CHECKOUT, listed
 from tests.micro.scripts import SCENARIOS

@@ -5,12 +5,12 @@ import errno
 import pytest
 
 import micro.files
-from micro.flash import fitting
-from micro.ring import RingIsFull
-from raft.config import Config
-from raft.errors import InvalidConfig
-from raft.membership import MAX_INCARNATION, MAX_MEMBERS, Configuration
-from raft.messages import Append
+from quorate.micro.flash import fitting
+from quorate.micro.ring import RingIsFull
+from quorate.raft.config import Config
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.membership import MAX_INCARNATION, MAX_MEMBERS, Configuration
+from quorate.raft.messages import Append
 from tests.micro.boards import Boards
 
 CAPACITY_BYTES = 4096

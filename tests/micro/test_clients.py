@@ -8,20 +8,20 @@ from types import SimpleNamespace
 
 import pytest
 
-from actors.errors import Unavailable
-from micro import clients
-from micro.board import Refused
-from micro.link import Link
-from micro.map import Map, put
-from micro.requests import Request
-from micro.values import encode
+from quorate.actors.errors import Unavailable
 from quorate.cli.mesh_client import MeshClient
 from quorate.client.store.as_json import Json
-from raft.errors import OutcomeUnknown, ProposalRefused, UsageError
-from raft.messages import Append
+from quorate.micro import clients
+from quorate.micro.board import Refused
+from quorate.micro.link import Link
+from quorate.micro.map import Map, put
+from quorate.micro.requests import Request
+from quorate.micro.values import encode
+from quorate.raft.errors import OutcomeUnknown, ProposalRefused, UsageError
+from quorate.raft.messages import Append
+from quorate.transport_zmq.peers.mesh_caller import MeshCaller
+from quorate.transport_zmq.security.client_file import BoardAccess, ClientFile
 from tests.micro.mesh import Mesh, key
-from transport_zmq.peers.mesh_caller import MeshCaller
-from transport_zmq.security.client_file import BoardAccess, ClientFile
 
 TIMEOUT_S = 5.0
 

@@ -6,19 +6,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from micro.codec import END, MAX_ROWS, Malformed, pack, unpack
-from micro.requests import Request, Response
-from raft.entries import COMMAND, Entry
-from raft.membership import Configuration
-from raft.messages import MESSAGES, Append, HigherTerm, SnapshotChunk
-from raft.snapshot import Snapshot
+from quorate.micro.codec import END, MAX_ROWS, Malformed, pack, unpack
+from quorate.micro.requests import Request, Response
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import MESSAGES, Append, HigherTerm, SnapshotChunk
+from quorate.raft.snapshot import Snapshot
+from quorate.transport_zmq.refusal import Refusal
+from quorate.transport_zmq.wire.codec import MessageUnpacker
+from quorate.transport_zmq.wire.frame import PEER, Header, split
+from quorate.transport_zmq.wire.versions import SENT_FROM
 from tests.micro.bad_bodies import BODIES
 from tests.micro.scripts import run
 from tests.support.wire import LIMITS, frame_of, of_kind
-from transport_zmq.refusal import Refusal
-from transport_zmq.wire.codec import MessageUnpacker
-from transport_zmq.wire.frame import PEER, Header, split
-from transport_zmq.wire.versions import SENT_FROM
 
 GOLDEN = f"tests/golden/wire/v{max(SENT_FROM)}"
 WHOLE = 1 << 20  # nothing is divided

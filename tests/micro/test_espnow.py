@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from micro.espnow import IN_TRANSIT, PEERS, SILENT_MS, EspNowTransport, address_of, channel_of
-from micro.espnow import Radio as BoardRadio
+from quorate.micro.espnow import IN_TRANSIT, PEERS, SILENT_MS, EspNowTransport, address_of, channel_of
+from quorate.micro.espnow import Radio as BoardRadio
 from tests.micro.air import Air, Mesh, address, key
 from tests.micro.packages import CHECKOUT
 from tests.micropython.interpreters import micropython  # noqa: F401

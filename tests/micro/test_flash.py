@@ -8,11 +8,11 @@ import pytest
 
 import micro.files
 import micro.flash
-from raft.entries import COMMAND
-from raft.ready import Write
-from raft.snapshot import ChunkRequest, Snapshot
-from raft.storage.errors import StorageError
-from raft.storage.fingerprint import EMPTY, extended
+from quorate.raft.entries import COMMAND
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import ChunkRequest, Snapshot
+from quorate.raft.storage.errors import StorageError
+from quorate.raft.storage.fingerprint import EMPTY, extended
 from tests.micro.acts import acts
 from tests.micro.flash_life import CAPACITY_BYTES, CONFIGURATION, Life, Member
 from tests.micro.packages import CHECKOUT

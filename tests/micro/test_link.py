@@ -5,12 +5,12 @@ import hmac
 
 import pytest
 
-from micro import link as links
-from micro.link import HELLO_MS, Link, sender_of
-from micro.requests import Request
-from raft.entries import COMMAND, Entry
-from raft.errors import InvalidConfig
-from raft.messages import Append, Heartbeat, VoteReply
+from quorate.micro import link as links
+from quorate.micro.link import HELLO_MS, Link, sender_of
+from quorate.micro.requests import Request
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.messages import Append, Heartbeat, VoteReply
 from tests.micro.network import KEY, SIGNATURE, Network, other, state_of
 from tests.micro.scripts import run
 

@@ -11,7 +11,7 @@ import subprocess
 import mpy_cross
 import pytest
 
-from micro.build import build
+from quorate.micro.build import build
 from tests.micro.packages import CHECKOUT
 from tests.micropython.interpreters import find, none_found
 

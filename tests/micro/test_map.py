@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from micro.map import Map, delete, limit, put
-from raft.entries import COMMAND, Entry
+from quorate.micro.map import Map, delete, limit, put
+from quorate.raft.entries import COMMAND, Entry
 
 
 def apply(machine, command):

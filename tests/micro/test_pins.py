@@ -4,7 +4,7 @@ import asyncio
 import sys
 from types import SimpleNamespace
 
-from micro import pins
+from quorate.micro import pins
 
 
 class Pin:

@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from micro import wifi
-from micro.supervisor import supervise
-from micro.udp import UdpTransport
-from raft.messages import Heartbeat
+from quorate.micro import wifi
+from quorate.micro.supervisor import supervise
+from quorate.micro.udp import UdpTransport
+from quorate.raft.messages import Heartbeat
 from tests.micro.hardware import Esp32Station, PicoStation
 
 HOME = {"ssid": "home", "password": "open sesame"}

@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from micro.ring import Ring, RingIsFull
-from micro.terms import Terms
-from raft.entries import COMMAND, CONFIGURATION, NOOP, OVERHEAD_BYTES, Entry
-from raft.log import Log
-from raft.membership import Configuration
+from quorate.micro.ring import Ring, RingIsFull
+from quorate.micro.terms import Terms
+from quorate.raft.entries import COMMAND, CONFIGURATION, NOOP, OVERHEAD_BYTES, Entry
+from quorate.raft.log import Log
+from quorate.raft.membership import Configuration
 
 CONFIGURATION_DATA = Configuration(("a", "b")).encode()
 CHECKOUT = Path(__file__).resolve().parents[2]

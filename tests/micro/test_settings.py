@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from micro import settings
+from quorate.micro import settings
 from tests.micro.settings_verdicts import verdict
 
 CHECKOUT = Path(__file__).resolve().parents[2]

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from quorate.transport_sim.histories import KV, Operation, check
 from tests.micropython.interpreters import find, micropython  # noqa: F401
 from tests.support import timeouts
-from transport_sim.histories import KV, Operation, check
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 SEEDS = (3, 4)  # an upgrade with a witness, and a new mesh whose leader stalls

@@ -3,9 +3,9 @@
 import asyncio
 from random import Random
 
-from micro.link import FORGED
-from micro.transport import AT_ONCE, WAITING, DatagramTransport
-from raft.messages import Heartbeat, HigherTerm
+from quorate.micro.link import FORGED
+from quorate.micro.transport import AT_ONCE, WAITING, DatagramTransport
+from quorate.raft.messages import Heartbeat, HigherTerm
 
 KEY = "5e" * 32
 

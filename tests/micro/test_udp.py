@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from micro.udp import Socket, address_of
+from quorate.micro.udp import Socket, address_of
 from tests.micro.packages import CHECKOUT
 from tests.support.boards import launch
 from tests.support.daemons import free_ports

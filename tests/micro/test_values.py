@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from micro.values import decode, encode
+from quorate.micro.values import decode, encode
 from tests.micro.values import SAMPLE
 from tests.micropython.interpreters import micropython  # noqa: F401
 

@@ -13,7 +13,7 @@ from tempfile import NamedTemporaryFile
 
 import pytest
 
-from raft.messages import HigherTerm
+from quorate.raft.messages import HigherTerm
 from tests.micropython.replay import Digest
 from tests.micropython.scenarios.clusters import CLUSTERS, Record, recorded, scenario, text
 from tests.micropython.scenarios.reached import MARKS

@@ -61,7 +61,7 @@ def _give_up(*_):
 
 
 def _simulation(seed):
-    from transport_sim import Simulation
+    from quorate import Simulation
 
     return Simulation(seed, nodes=3 if seed % 2 else 5, seconds=SECONDS)
 

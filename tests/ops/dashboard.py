@@ -9,7 +9,7 @@ import re
 from string import ascii_uppercase
 from typing import NamedTuple
 
-from actors.metrics.catalogue import METRICS, PREFIX
+from quorate.actors.metrics.catalogue import METRICS, PREFIX
 from tests.docs.pages import CHECKOUT
 
 FILE = CHECKOUT / "ops" / "helm" / "quorate" / "files" / "grafana" / "dashboards" / "quorate.json"

@@ -5,13 +5,13 @@ import subprocess
 
 import pytest
 
-from actors.metrics.catalogue import METRICS, PREFIX
+from quorate.actors.metrics.catalogue import METRICS, PREFIX
+from quorate.transport_zmq.refusal import REASONS
 from tests.docs.markdown import anchors
 from tests.docs.pages import CHECKOUT
 from tests.helm.chart import CHART
 from tests.ops.dashboard import FILE, ROWS, dashboard
 from tests.ops.prometheus import RULES, promtool
-from transport_zmq.refusal import REASONS
 
 RUNBOOK = CHECKOUT / "docs" / "runbook.md"
 CHART_RULES = CHART / "templates" / "_alerts.tpl"

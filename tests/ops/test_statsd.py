@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from actors import LocalCluster, Metrics
+from quorate import LocalCluster, Metrics
 from tests.docs.pages import CHECKOUT
 from tests.ops.prometheus import missing, program
 from tests.support.daemons import free_ports

@@ -7,14 +7,14 @@ from contextlib import contextmanager, suppress
 import gevent
 import zmq
 
-from actors.errors import Unavailable
-from raft.errors import OutcomeUnknown, TransferFailed, TransferRefused
+from quorate import Client
+from quorate.actors.errors import Unavailable
+from quorate.raft.errors import OutcomeUnknown, TransferFailed, TransferRefused
 from tests.faults.disks import Disk, build
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import leader_of
 from tests.support.ports import UnknownPeer
 from tests.support.waiting import T, until
-from transport_zmq import Client
 
 DISK_BYTES = 400 << 20
 ON_SMALL_DISK = ("unshare", "--map-root-user", "--mount", "sh", "-ec")

@@ -4,12 +4,12 @@ Nothing moves by itself. `deliver` moves one message, `settle` all of them, `run
 After everything that happens, the invariants S1 to S8 are checked (`invariants.py`).
 """
 
-from raft.entries import COMMAND
-from raft.errors import ProgramTooOld
-from raft.features import BASE_LEVEL
-from raft.membership import Configuration
-from raft.node import Node
-from raft.ready import Restored
+from quorate.raft.entries import COMMAND
+from quorate.raft.errors import ProgramTooOld
+from quorate.raft.features import BASE_LEVEL
+from quorate.raft.membership import Configuration
+from quorate.raft.node import Node
+from quorate.raft.ready import Restored
 from tests.raft.invariants import Invariants
 from tests.raft.member import ELECTION_TIMEOUT_MS, config_of, entries, terms
 

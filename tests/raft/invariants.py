@@ -1,6 +1,6 @@
 """The safety invariants S1 to S8 of the contract, checked over a whole cluster after every single event."""
 
-from raft.entries import CONFIGURATION
+from quorate.raft.entries import CONFIGURATION
 
 
 class Invariants:

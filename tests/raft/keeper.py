@@ -1,6 +1,6 @@
 """One node under the hand of a test, with a state machine and a storage that keeps snapshots."""
 
-from raft.messages import SnapshotChunk
+from quorate.raft.messages import SnapshotChunk
 from tests.raft.member import Member
 
 

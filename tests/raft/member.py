@@ -1,13 +1,13 @@
 """One node under the hand of a test. The other members exist only as the messages that the test sends in their name."""
 
-from raft.config import Config
-from raft.entries import COMMAND, Entry
-from raft.events.observer import DEBUG
-from raft.features import BASE_LEVEL
-from raft.membership import Configuration
-from raft.messages import AppendAccepted, HeartbeatEcho, PreVoteReply, PreVoteRequest, VoteReply
-from raft.node import Node
-from raft.ready import Restored
+from quorate.raft.config import Config
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.events.observer import DEBUG
+from quorate.raft.features import BASE_LEVEL
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import AppendAccepted, HeartbeatEcho, PreVoteReply, PreVoteRequest, VoteReply
+from quorate.raft.node import Node
+from quorate.raft.ready import Restored
 
 ELECTION_TIMEOUT_MS = 1000  # the default
 

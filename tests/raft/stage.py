@@ -1,12 +1,12 @@
 """One `RaftActor` with in-memory ports, driven by hand."""
 
-from raft.config import Config
-from raft.driver.actor import Persisted, RaftActor, Tick
-from raft.driver.requests import Propose
-from raft.events.observer import ESSENTIAL
-from raft.membership import Configuration
-from raft.messages import AppendAccepted, PreVoteReply, VoteReply
-from raft.node import Node
+from quorate.raft.config import Config
+from quorate.raft.driver.actor import Persisted, RaftActor, Tick
+from quorate.raft.driver.requests import Propose
+from quorate.raft.events.observer import ESSENTIAL
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import AppendAccepted, PreVoteReply, VoteReply
+from quorate.raft.node import Node
 
 
 class Surroundings:

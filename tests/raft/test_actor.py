@@ -1,14 +1,14 @@
 import pytest
 
-from raft.driver.actor import Persisted, StorageBroke, Tick
-from raft.driver.ports import MachineWrapper, StateMachine
-from raft.driver.requests import LINEARIZABLE, Backup, ProposeAll, ReadAll
-from raft.entries import COMMAND, Entry
-from raft.errors import InvalidCommand, NotLeader, OutcomeUnknown, Overloaded, ReadFailed, StorageFailed
-from raft.events.observer import RoleChanged
-from raft.membership import Configuration, Configurations
-from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, HigherTerm
-from raft.ready import Restored
+from quorate.raft.driver.actor import Persisted, StorageBroke, Tick
+from quorate.raft.driver.ports import MachineWrapper, StateMachine
+from quorate.raft.driver.requests import LINEARIZABLE, Backup, ProposeAll, ReadAll
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.errors import InvalidCommand, NotLeader, OutcomeUnknown, Overloaded, ReadFailed, StorageFailed
+from quorate.raft.events.observer import RoleChanged
+from quorate.raft.membership import Configuration, Configurations
+from quorate.raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, HigherTerm
+from quorate.raft.ready import Restored
 from tests.raft.member import entries
 from tests.raft.stage import Stage, Surroundings
 

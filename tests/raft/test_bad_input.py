@@ -4,11 +4,11 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from raft.config import Config
-from raft.entries import COMMAND, CONFIGURATION, Entry
-from raft.errors import FatalError, InvalidConfig, InvalidRestore, NotLeader, ProposalRefused
-from raft.membership import Configuration
-from raft.messages import (
+from quorate.raft.config import Config
+from quorate.raft.entries import COMMAND, CONFIGURATION, Entry
+from quorate.raft.errors import FatalError, InvalidConfig, InvalidRestore, NotLeader, ProposalRefused
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import (
     LIMIT,
     MESSAGES,
     Append,
@@ -31,9 +31,9 @@ from raft.messages import (
     VoteRequest,
     WrongIncarnation,
 )
-from raft.node import Node
-from raft.ready import Restored
-from raft.snapshot import Snapshot
+from quorate.raft.node import Node
+from quorate.raft.ready import Restored
+from quorate.raft.snapshot import Snapshot
 from tests.raft.member import Member, entries, picture, signed
 
 ABC = Configuration(("a", "b", "c"))

@@ -2,11 +2,11 @@
 
 import pytest
 
-from raft.driver.actor import Tick
-from raft.driver.blocking_queries import StopWaiting, WaitFor
-from raft.driver.requests import Propose
-from raft.errors import ReadFailed, TooManyReads
-from raft.messages import AppendAccepted, HeartbeatEcho
+from quorate.raft.driver.actor import Tick
+from quorate.raft.driver.blocking_queries import StopWaiting, WaitFor
+from quorate.raft.driver.requests import Propose
+from quorate.raft.errors import ReadFailed, TooManyReads
+from quorate.raft.messages import AppendAccepted, HeartbeatEcho
 from tests.raft.stage import Stage, Surroundings, Told, leading
 
 STAMP = b"stamp"

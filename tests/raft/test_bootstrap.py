@@ -2,9 +2,9 @@
 
 import pytest
 
-from raft.events.observer import RefusalEnded, Refused
-from raft.membership import Configuration
-from raft.messages import (
+from quorate.raft.events.observer import RefusalEnded, Refused
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import (
     Append,
     Heartbeat,
     HigherTerm,

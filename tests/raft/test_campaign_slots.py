@@ -2,7 +2,7 @@
 
 import pytest
 
-from raft.messages import PreVoteRequest, VoteRequest
+from quorate.raft.messages import PreVoteRequest, VoteRequest
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member
 
 HEARTBEAT_MS = 100

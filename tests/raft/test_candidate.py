@@ -1,6 +1,6 @@
 import pytest
 
-from raft.messages import (
+from quorate.raft.messages import (
     Append,
     AppendAccepted,
     Heartbeat,
@@ -11,7 +11,7 @@ from raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from raft.ready import Write
+from quorate.raft.ready import Write
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, only, picture
 
 

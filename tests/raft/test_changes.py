@@ -2,13 +2,13 @@
 
 import pytest
 
-from raft.changes import LEARNER, REMOVED, VOTER, Change, changed, next_step
-from raft.entries import CONFIGURATION, Entry
-from raft.errors import NotCaughtUp, OutcomeUnknown
-from raft.events.observer import ConfigurationChanged
-from raft.membership import Configuration
-from raft.messages import Append, AppendAccepted, HigherTerm, TimeoutNow, VoteReply, VoteRequest
-from raft.ready import Restored
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change, changed, next_step
+from quorate.raft.entries import CONFIGURATION, Entry
+from quorate.raft.errors import NotCaughtUp, OutcomeUnknown
+from quorate.raft.events.observer import ConfigurationChanged
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Append, AppendAccepted, HigherTerm, TimeoutNow, VoteReply, VoteRequest
+from quorate.raft.ready import Restored
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, leading, only, shown, signed, terms
 
 BEAT_MS = 100

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, ReadRequest
+from quorate.raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, ReadRequest
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member
 
 DELAY_MS = 5

@@ -1,8 +1,8 @@
 import pytest
 
-from raft.config import Config
-from raft.errors import InvalidConfig
-from raft.features import BASE_LEVEL, FEATURE_LEVEL
+from quorate.raft.config import Config
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL
 from tests.raft.member import ProgramToCome
 
 LIMIT = 2**30 - 1

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.entries import CONFIGURATION, Entry
-from raft.errors import FatalError, MalformedConfiguration, ProgramTooOld
-from raft.features import BASE_LEVEL, FEATURE_LEVEL, HIGHEST_LEVEL
-from raft.membership import MAX_MEMBERS, Configuration
-from raft.messages import Append
+from quorate.raft.entries import CONFIGURATION, Entry
+from quorate.raft.errors import FatalError, MalformedConfiguration, ProgramTooOld
+from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL, HIGHEST_LEVEL
+from quorate.raft.membership import MAX_MEMBERS, Configuration
+from quorate.raft.messages import Append
 
 SAMPLE = Configuration(
     voters=("a", "b", "w"),

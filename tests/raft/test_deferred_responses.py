@@ -2,10 +2,10 @@
 
 import pytest
 
-from raft.driver.deferred_responses import can_defer
-from raft.messages import AppendAccepted
+from quorate import Simulation
+from quorate.raft.driver.deferred_responses import can_defer
+from quorate.raft.messages import AppendAccepted
 from tests.raft.member import leading
-from transport_sim import Simulation
 
 
 def acknowledgement(member, sender):
@@ -50,5 +50,5 @@ def test_acknowledgement_of_a_successor_wakes_the_leader():
 
 @pytest.mark.parametrize("seed", range(1, 21))
 def test_guarantees_hold_under_faults_with_deferred_acknowledgements(monkeypatch, seed):
-    monkeypatch.setattr("transport_sim.world.host.is_idle_echo", can_defer)
+    monkeypatch.setattr("quorate.transport_sim.world.host.is_idle_echo", can_defer)
     assert Simulation(seed, nodes=3, seconds=4).run().violation is None

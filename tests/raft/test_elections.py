@@ -5,8 +5,16 @@ from statistics import median
 
 import pytest
 
-from raft.errors import NotLeader
-from raft.messages import Append, AppendAccepted, HeartbeatEcho, PreVoteReply, PreVoteRequest, VoteReply, VoteRequest
+from quorate.raft.errors import NotLeader
+from quorate.raft.messages import (
+    Append,
+    AppendAccepted,
+    HeartbeatEcho,
+    PreVoteReply,
+    PreVoteRequest,
+    VoteReply,
+    VoteRequest,
+)
 from tests.raft.cluster import Cluster, Disk
 from tests.raft.member import ELECTION_TIMEOUT_MS, entries
 

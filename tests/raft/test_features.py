@@ -2,18 +2,18 @@
 
 import pytest
 
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.config import Config
-from raft.entries import CONFIGURATION, Entry
-from raft.errors import InvalidConfig, MemberTooOld, NotCaughtUp, ProgramTooOld
-from raft.events.observer import FeatureLevelRaised
-from raft.features import BASE_LEVEL, FEATURE_LEVEL, HIGHEST_LEVEL
-from raft.members.recovery import found_new_cluster_and_lose_what_others_held, found_new_cluster_with_a_backup
-from raft.membership import Configuration
-from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, SnapshotChunk
-from raft.node import Node
-from raft.ready import Restored
-from raft.snapshot import Snapshot
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.config import Config
+from quorate.raft.entries import CONFIGURATION, Entry
+from quorate.raft.errors import InvalidConfig, MemberTooOld, NotCaughtUp, ProgramTooOld
+from quorate.raft.events.observer import FeatureLevelRaised
+from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL, HIGHEST_LEVEL
+from quorate.raft.members.recovery import found_new_cluster_and_lose_what_others_held, found_new_cluster_with_a_backup
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, SnapshotChunk
+from quorate.raft.node import Node
+from quorate.raft.ready import Restored
+from quorate.raft.snapshot import Snapshot
 from tests.raft.cluster import Cluster
 from tests.raft.keeper import Keeper
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, ProgramToCome, config_of, entries, leading, only, signed

@@ -1,7 +1,7 @@
 import pytest
 
-from raft.errors import CommittedEntryConflict, NotLeader
-from raft.messages import (
+from quorate.raft.errors import CommittedEntryConflict, NotLeader
+from quorate.raft.messages import (
     Append,
     AppendAccepted,
     AppendRejected,

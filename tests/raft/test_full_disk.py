@@ -2,13 +2,13 @@
 
 import pytest
 
-from raft.config import Config
-from raft.entries import COMMAND, NOOP, OVERHEAD_BYTES, Entry
-from raft.errors import NoSpace, Overloaded
-from raft.events.observer import SpaceChanged
-from raft.membership import Configuration
-from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, NoRoom, TimeoutNow
-from raft.node import Node
+from quorate.raft.config import Config
+from quorate.raft.entries import COMMAND, NOOP, OVERHEAD_BYTES, Entry
+from quorate.raft.errors import NoSpace, Overloaded
+from quorate.raft.events.observer import SpaceChanged
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, NoRoom, TimeoutNow
+from quorate.raft.node import Node
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, leading
 
 pytestmark = pytest.mark.contract("D2")

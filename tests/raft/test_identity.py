@@ -2,12 +2,12 @@
 
 import pytest
 
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.entries import CONFIGURATION, Entry
-from raft.errors import InvalidChange
-from raft.events.observer import Refused
-from raft.membership import Configuration
-from raft.messages import (
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.entries import CONFIGURATION, Entry
+from quorate.raft.errors import InvalidChange
+from quorate.raft.events.observer import Refused
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import (
     Append,
     AppendAccepted,
     Heartbeat,
@@ -22,8 +22,8 @@ from raft.messages import (
     VoteRequest,
     WrongIncarnation,
 )
-from raft.node import Node
-from raft.ready import Restored
+from quorate.raft.node import Node
+from quorate.raft.ready import Restored
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, picture, signed
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raft.entries import COMMAND, Entry
+from quorate.raft.entries import COMMAND, Entry
 from tests.raft.cluster import Cluster
 
 

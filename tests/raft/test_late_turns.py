@@ -2,10 +2,10 @@
 
 import pytest
 
-from raft.driver.actor import Tick
-from raft.driver.blocking_queries import WaitFor
-from raft.driver.requests import LINEARIZABLE, Propose, Read
-from raft.errors import ReadFailed
+from quorate.raft.driver.actor import Tick
+from quorate.raft.driver.blocking_queries import WaitFor
+from quorate.raft.driver.requests import LINEARIZABLE, Propose, Read
+from quorate.raft.errors import ReadFailed
 from tests.raft.stage import Told, leading
 
 pytestmark = pytest.mark.contract("A3")

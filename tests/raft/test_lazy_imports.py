@@ -4,14 +4,14 @@ import sys
 
 import pytest
 
-from raft.membership import Configuration
-from raft.node import Node
-from raft.ready import Restored
+from quorate.raft.membership import Configuration
+from quorate.raft.node import Node
+from quorate.raft.ready import Restored
 
 
 def test_only_a_full_member_imports_the_leader_at_start(monkeypatch):
-    monkeypatch.delattr("raft.leader", raising=False)
-    monkeypatch.setitem(sys.modules, "raft.leader", None)
+    monkeypatch.delattr("quorate.raft.leader", raising=False)
+    monkeypatch.setitem(sys.modules, "quorate.raft.leader", None)
 
     Node("w", None, restored=Restored(is_witness=True))
     Node("w", Configuration(("a", "w"), witnesses=("w",)))

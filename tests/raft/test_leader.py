@@ -3,10 +3,10 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_state_machine_as_test
 
-from raft.entries import COMMAND, NOOP, OVERHEAD_BYTES, Entry
-from raft.errors import EntryTooLarge, InvalidCommand, NotLeader, Overloaded
-from raft.events.observer import FollowerHealth
-from raft.messages import (
+from quorate.raft.entries import COMMAND, NOOP, OVERHEAD_BYTES, Entry
+from quorate.raft.errors import EntryTooLarge, InvalidCommand, NotLeader, Overloaded
+from quorate.raft.events.observer import FollowerHealth
+from quorate.raft.messages import (
     Append,
     AppendAccepted,
     AppendRejected,

@@ -2,9 +2,9 @@
 
 import pytest
 
-from raft.entries import CONFIGURATION, Entry
-from raft.membership import Configuration
-from raft.messages import (
+from quorate.raft.entries import CONFIGURATION, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import (
     Append,
     Heartbeat,
     HeartbeatEcho,

@@ -3,11 +3,11 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
-from raft.entries import COMMAND, NOOP, OVERHEAD_BYTES, Entry
-from raft.errors import CommittedEntryConflict, InvalidRestore
-from raft.log import Log
-from raft.membership import Configuration
-from raft.snapshot import Snapshot
+from quorate.raft.entries import COMMAND, NOOP, OVERHEAD_BYTES, Entry
+from quorate.raft.errors import CommittedEntryConflict, InvalidRestore
+from quorate.raft.log import Log
+from quorate.raft.membership import Configuration
+from quorate.raft.snapshot import Snapshot
 from tests.raft.member import entries, terms
 
 ABC = Configuration(("a", "b", "c"))

@@ -2,11 +2,11 @@
 
 import pytest
 
-from raft.changes import VOTER, Change
-from raft.entries import CONFIGURATION
-from raft.events.observer import AcknowledgedLost
-from raft.membership import Configuration
-from raft.messages import (
+from quorate.raft.changes import VOTER, Change
+from quorate.raft.entries import CONFIGURATION
+from quorate.raft.events.observer import AcknowledgedLost
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import (
     Append,
     AppendAccepted,
     AppendRejected,
@@ -16,7 +16,7 @@ from raft.messages import (
     VoteReply,
     WrongIncarnation,
 )
-from raft.progress import PROBE, REPLICATE, Progress
+from quorate.raft.progress import PROBE, REPLICATE, Progress
 from tests.raft.member import Member, entries, leading, only, signed
 
 LOSSY = {"may_lose_acknowledged": 1}

@@ -1,7 +1,7 @@
 import pytest
 
-from raft.errors import InvalidConfig
-from raft.membership import MAX_ID_LENGTH, MAX_MEMBERS, Configuration
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.membership import MAX_ID_LENGTH, MAX_MEMBERS, Configuration
 
 
 def test_simple_configuration_has_one_voter_set():

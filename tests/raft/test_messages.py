@@ -2,10 +2,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
-from raft.features import HIGHEST_LEVEL
-from raft.membership import Configuration
-from raft.messages import (
+from quorate.raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
+from quorate.raft.features import HIGHEST_LEVEL
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import (
     LIMIT,
     MESSAGES,
     Append,
@@ -28,8 +28,8 @@ from raft.messages import (
     VoteRequest,
     WrongIncarnation,
 )
-from raft.role import Role
-from raft.snapshot import Snapshot
+from quorate.raft.role import Role
+from quorate.raft.snapshot import Snapshot
 from tests.raft.member import entries
 
 ABC = Configuration(("a", "b", "c"))

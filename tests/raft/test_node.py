@@ -1,12 +1,12 @@
 import pytest
 
-from raft.entries import COMMAND, NOOP, Entry
-from raft.errors import InvalidConfig, InvalidRestore
-from raft.events.observer import FollowerHealth, MessageDropped, RoleChanged
-from raft.membership import Configuration
-from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, HigherTerm, VoteReply, VoteRequest
-from raft.node import Node
-from raft.ready import Restored
+from quorate.raft.entries import COMMAND, NOOP, Entry
+from quorate.raft.errors import InvalidConfig, InvalidRestore
+from quorate.raft.events.observer import FollowerHealth, MessageDropped, RoleChanged
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, HigherTerm, VoteReply, VoteRequest
+from quorate.raft.node import Node
+from quorate.raft.ready import Restored
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, picture
 
 ABC = Configuration(("a", "b", "c"))

@@ -4,14 +4,14 @@ from collections import deque
 
 import pytest
 
-from raft.changes import REMOVED, VOTER, Change
-from raft.config import Config
-from raft.driver.actor import Persisted, RaftActor, SpaceLeft, StorageBroke, Tick
-from raft.driver.requests import Propose
-from raft.driver.snapshot_schedule import SnapshotScheduler
-from raft.errors import InvalidConfig, StorageFailed
-from raft.events.null_tracer import NullTracer
-from raft.events.observer import (
+from quorate.raft.changes import REMOVED, VOTER, Change
+from quorate.raft.config import Config
+from quorate.raft.driver.actor import Persisted, RaftActor, SpaceLeft, StorageBroke, Tick
+from quorate.raft.driver.requests import Propose
+from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
+from quorate.raft.errors import InvalidConfig, StorageFailed
+from quorate.raft.events.null_tracer import NullTracer
+from quorate.raft.events.observer import (
     DEBUG,
     ESSENTIAL,
     EVENTS,
@@ -49,10 +49,10 @@ from raft.events.observer import (
     WriteBegun,
     WriteCompleted,
 )
-from raft.events.tracer import Tracer
-from raft.features import BASE_LEVEL
-from raft.membership import Configuration
-from raft.messages import (
+from quorate.raft.events.tracer import Tracer
+from quorate.raft.features import BASE_LEVEL
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import (
     Append,
     AppendAccepted,
     AppendRejected,
@@ -67,9 +67,9 @@ from raft.messages import (
     VoteRequest,
     WrongIncarnation,
 )
-from raft.node import Node
-from raft.snapshot import Snapshot
-from raft.status import Restoring
+from quorate.raft.node import Node
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.status import Restoring
 from tests.raft.keeper import Keeper
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, signed
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raft.messages import HeartbeatEcho, PreVoteReply, PreVoteRequest, TimeoutNow, VoteReply, VoteRequest
+from quorate.raft.messages import HeartbeatEcho, PreVoteReply, PreVoteRequest, TimeoutNow, VoteReply, VoteRequest
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, leading, only
 

@@ -2,7 +2,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.prng import BITS, MASK, Prng
+from quorate.raft.prng import BITS, MASK, Prng
 
 PERIOD = 2**30 - 1
 PRIME_FACTORS = (3, 7, 11, 31, 151, 331)  # 9 * 7 * 11 * 31 * 151 * 331 == PERIOD

@@ -2,10 +2,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.config import Config
-from raft.membership import Configuration
-from raft.progress import PROBE, REPLICATE, Progress
-from raft.snapshot import Snapshot
+from quorate.raft.config import Config
+from quorate.raft.membership import Configuration
+from quorate.raft.progress import PROBE, REPLICATE, Progress
+from quorate.raft.snapshot import Snapshot
 
 WINDOW = Config(window_messages=3, window_bytes=100)
 RETRY_MS = 200

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.entries import OVERHEAD_BYTES
-from raft.errors import (
+from quorate.raft.entries import OVERHEAD_BYTES
+from quorate.raft.errors import (
     EntryTooLarge,
     InvalidCommand,
     NoSpace,

@@ -2,8 +2,8 @@
 
 import pytest
 
-from raft.changes import LEARNER, Change
-from raft.messages import Append, Heartbeat, HeartbeatEcho, PreVoteReply, PreVoteRequest, ReadRequest
+from quorate.raft.changes import LEARNER, Change
+from quorate.raft.messages import Append, Heartbeat, HeartbeatEcho, PreVoteReply, PreVoteRequest, ReadRequest
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, leading, only
 

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.quorum import LOST, PENDING, WON, majority, reached, tally
+from quorate.raft.quorum import LOST, PENDING, WON, majority, reached, tally
 
 
 @pytest.mark.parametrize(("size", "needed"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (6, 4), (7, 4)])

@@ -2,10 +2,10 @@
 
 import pytest
 
-from raft.entries import CONFIGURATION, Entry
-from raft.errors import ReadFailed, TooManyReads
-from raft.membership import Configuration
-from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, HigherTerm, ReadReply, ReadRequest
+from quorate.raft.entries import CONFIGURATION, Entry
+from quorate.raft.errors import ReadFailed, TooManyReads
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, HigherTerm, ReadReply, ReadRequest
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, leading, only
 

@@ -2,12 +2,12 @@
 
 import pytest
 
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.entries import CONFIGURATION, Entry
-from raft.errors import OutcomeUnknown, TermNotCommitted
-from raft.membership import Configuration
-from raft.messages import Append, AppendAccepted, PreVoteRequest, TimeoutNow
-from raft.ready import Restored
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.entries import CONFIGURATION, Entry
+from quorate.raft.errors import OutcomeUnknown, TermNotCommitted
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Append, AppendAccepted, PreVoteRequest, TimeoutNow
+from quorate.raft.ready import Restored
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, leading, only, shown
 

@@ -2,15 +2,15 @@
 
 import pytest
 
-from raft.config import Config
-from raft.entries import CONFIGURATION, NOOP, Entry
-from raft.errors import InvalidConfig
-from raft.members.recovery import found_new_cluster_and_lose_what_others_held
-from raft.membership import Configuration
-from raft.messages import Append, AppendAccepted, Heartbeat, SnapshotChunk, VoteRequest
-from raft.node import Node
-from raft.ready import Restored
-from raft.snapshot import Snapshot
+from quorate.raft.config import Config
+from quorate.raft.entries import CONFIGURATION, NOOP, Entry
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.members.recovery import found_new_cluster_and_lose_what_others_held
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Append, AppendAccepted, Heartbeat, SnapshotChunk, VoteRequest
+from quorate.raft.node import Node
+from quorate.raft.ready import Restored
+from quorate.raft.snapshot import Snapshot
 from tests.raft.cluster import Cluster
 from tests.raft.member import entries
 

@@ -5,8 +5,8 @@ from unicodedata import category
 
 import pytest
 
-from raft.changes import LEARNER, REMOVED, VOTER, Change, changed, is_plain
-from raft.errors import (
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change, changed, is_plain
+from quorate.raft.errors import (
     ChangeInProgress,
     ChangeRefused,
     InvalidChange,
@@ -16,7 +16,7 @@ from raft.errors import (
     TransferInProgress,
     WitnessMajority,
 )
-from raft.membership import MAX_MEMBERS, Configuration
+from quorate.raft.membership import MAX_MEMBERS, Configuration
 from tests.raft.member import Member, leading, picture, shown
 
 

@@ -4,12 +4,12 @@ from itertools import pairwise
 
 import pytest
 
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.errors import REMOVED as WAY_BACK
-from raft.errors import NotLeader, ReadFailed
-from raft.events.observer import Removed
-from raft.membership import Configuration
-from raft.messages import AppendAccepted, NotMember, PreVoteRequest, ReadRequest, VoteRequest
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.errors import REMOVED as WAY_BACK
+from quorate.raft.errors import NotLeader, ReadFailed
+from quorate.raft.events.observer import Removed
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import AppendAccepted, NotMember, PreVoteRequest, ReadRequest, VoteRequest
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, signed
 

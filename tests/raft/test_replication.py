@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raft.entries import OVERHEAD_BYTES
-from raft.errors import CommittedEntryConflict, Overloaded
-from raft.events.observer import ESSENTIAL, FollowerHealth
-from raft.messages import Append, AppendAccepted, AppendRejected
+from quorate.raft.entries import OVERHEAD_BYTES
+from quorate.raft.errors import CommittedEntryConflict, Overloaded
+from quorate.raft.events.observer import ESSENTIAL, FollowerHealth
+from quorate.raft.messages import Append, AppendAccepted, AppendRejected
 from tests.raft.cluster import Cluster, with_logs
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, terms
 

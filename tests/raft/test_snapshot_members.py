@@ -2,12 +2,20 @@
 
 import pytest
 
-from raft.changes import LEARNER, REMOVED, Change
-from raft.entries import CONFIGURATION, Entry
-from raft.membership import Configuration
-from raft.messages import Append, AppendAccepted, AppendRejected, Heartbeat, PreVoteRequest, SnapshotChunk, VoteRequest
-from raft.ready import Restored
-from raft.snapshot import Snapshot
+from quorate.raft.changes import LEARNER, REMOVED, Change
+from quorate.raft.entries import CONFIGURATION, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import (
+    Append,
+    AppendAccepted,
+    AppendRejected,
+    Heartbeat,
+    PreVoteRequest,
+    SnapshotChunk,
+    VoteRequest,
+)
+from quorate.raft.ready import Restored
+from quorate.raft.snapshot import Snapshot
 from tests.raft.keeper import Keeper
 from tests.raft.member import entries, only, shown
 

@@ -1,8 +1,8 @@
 import pytest
 
-from raft.errors import CommittedEntryConflict, InvalidRestore
-from raft.membership import Configuration
-from raft.messages import (
+from quorate.raft.errors import CommittedEntryConflict, InvalidRestore
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import (
     Append,
     AppendAccepted,
     AppendRejected,
@@ -11,10 +11,10 @@ from raft.messages import (
     SnapshotChunk,
     SnapshotReceived,
 )
-from raft.progress import REPLICATE, SNAPSHOT
-from raft.ready import Restored
-from raft.snapshot import ChunkRequest, Download, Snapshot
-from raft.snapshots import FIRST_CHUNK_BYTES, PATIENCE
+from quorate.raft.progress import REPLICATE, SNAPSHOT
+from quorate.raft.ready import Restored
+from quorate.raft.snapshot import ChunkRequest, Download, Snapshot
+from quorate.raft.snapshots import FIRST_CHUNK_BYTES, PATIENCE
 from tests.raft.keeper import Keeper
 from tests.raft.member import ELECTION_TIMEOUT_MS, entries, only, terms
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho
+from quorate.raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho
 from tests.raft.cluster import Cluster
 from tests.raft.member import Member, entries, leading
 

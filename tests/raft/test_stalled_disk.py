@@ -2,10 +2,10 @@
 
 import pytest
 
-from raft.changes import REMOVED, Change
-from raft.errors import SilentVoters
-from raft.messages import Append, Heartbeat, HeartbeatEcho, PreVoteRequest, TimeoutNow, VoteRequest
-from raft.writes import Writes
+from quorate.raft.changes import REMOVED, Change
+from quorate.raft.errors import SilentVoters
+from quorate.raft.messages import Append, Heartbeat, HeartbeatEcho, PreVoteRequest, TimeoutNow, VoteRequest
+from quorate.raft.writes import Writes
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, leading, only
 

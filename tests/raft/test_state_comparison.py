@@ -4,11 +4,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from raft.changes import REMOVED, Change
-from raft.entries import COMMAND
-from raft.machines.state_digest import StateDigest
-from raft.members.checksum_comparison import RESULTS, ChecksumComparison, ChecksumReport
-from raft.members.state_comparison import PROMPT_LEVEL, DigestReport, StateComparison
+from quorate.raft.changes import REMOVED, Change
+from quorate.raft.entries import COMMAND
+from quorate.raft.machines.state_digest import StateDigest
+from quorate.raft.members.checksum_comparison import RESULTS, ChecksumComparison, ChecksumReport
+from quorate.raft.members.state_comparison import PROMPT_LEVEL, DigestReport, StateComparison
 from tests.raft.member import Member, leading
 
 

@@ -7,8 +7,8 @@ from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
 
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.errors import ProposalRefused, ReadFailed, TransferRefused
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.errors import ProposalRefused, ReadFailed, TransferRefused
 from tests.raft.cluster import Cluster
 
 # Small enough for every limit to be met.

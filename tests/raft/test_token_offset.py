@@ -2,12 +2,12 @@
 
 import pytest
 
-from actors.storage.bootstrap import MAX_GAP
-from actors.storage.new_cluster import MAX_FLOOR
-from raft.members.recovery import SKIPPED, found_new_cluster_with_a_backup
-from raft.members.tenure import restored_cluster_id, token_offset
-from raft.membership import Configuration
-from raft.snapshot import Snapshot
+from quorate.actors.storage.bootstrap import MAX_GAP
+from quorate.actors.storage.new_cluster import MAX_FLOOR
+from quorate.raft.members.recovery import SKIPPED, found_new_cluster_with_a_backup
+from quorate.raft.members.tenure import restored_cluster_id, token_offset
+from quorate.raft.membership import Configuration
+from quorate.raft.snapshot import Snapshot
 
 pytestmark = pytest.mark.contract("H8")
 

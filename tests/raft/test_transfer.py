@@ -2,9 +2,9 @@
 
 import pytest
 
-from raft.errors import NotLeader, TransferFailed, TransferInProgress, TransferRefused
-from raft.membership import Configuration
-from raft.messages import (
+from quorate.raft.errors import NotLeader, TransferFailed, TransferInProgress, TransferRefused
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import (
     AppendAccepted,
     Heartbeat,
     HigherTerm,

@@ -4,11 +4,11 @@ from inspect import signature
 
 import pytest
 
-from raft import errors
-from raft.entries import Entry
-from raft.machines.session_table import Reply
-from raft.messages import MESSAGES
-from raft.snapshot import Download, Snapshot
+from quorate.raft import errors
+from quorate.raft.entries import Entry
+from quorate.raft.machines.session_table import Reply
+from quorate.raft.messages import MESSAGES
+from quorate.raft.snapshot import Download, Snapshot
 
 
 @pytest.mark.parametrize("kind", [Entry, Snapshot, Download, Reply, *MESSAGES])

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from raft.messages import Heartbeat, HigherTerm, PreVoteReply, PreVoteRequest, VoteReply, VoteRequest
+from quorate.raft.messages import Heartbeat, HigherTerm, PreVoteReply, PreVoteRequest, VoteReply, VoteRequest
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, picture
 
 TABLE = Path(__file__).with_name("votes.txt")

@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from raft.machines.machine_version import MachineVersion
-from raft.members.machine_versions import MachineVersions
-from raft.members.wall_clock import MAX_DRIFT_MS, WallClock
+from quorate.raft.machines.machine_version import MachineVersion
+from quorate.raft.members.machine_versions import MachineVersions
+from quorate.raft.members.wall_clock import MAX_DRIFT_MS, WallClock
 from tests.raft.member import Member, leading
 
 

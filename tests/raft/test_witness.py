@@ -4,17 +4,17 @@ import random
 
 import pytest
 
-from raft.changes import REMOVED, VOTER, Change
-from raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
-from raft.errors import ProposalRefused, WrongKind
-from raft.members.witness import WitnessMachine, WitnessMode
-from raft.membership import Configuration
-from raft.messages import Append, AppendAccepted, AppendRejected, SnapshotChunk, VoteReply, VoteRequest
-from raft.node import Node
-from raft.ready import Restored
-from raft.snapshot import Snapshot
-from raft.status import DEGRADED, NORMAL
-from raft.storage.fingerprint import EMPTY, extended
+from quorate.raft.changes import REMOVED, VOTER, Change
+from quorate.raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
+from quorate.raft.errors import ProposalRefused, WrongKind
+from quorate.raft.members.witness import WitnessMachine, WitnessMode
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Append, AppendAccepted, AppendRejected, SnapshotChunk, VoteReply, VoteRequest
+from quorate.raft.node import Node
+from quorate.raft.ready import Restored
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.status import DEGRADED, NORMAL
+from quorate.raft.storage.fingerprint import EMPTY, extended
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, entries, leading, only
 

@@ -2,7 +2,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.writes import Writes
+from quorate.raft.writes import Writes
 
 
 def issued(*first_indexes):

@@ -5,11 +5,12 @@ import time
 import gevent
 import pytest
 
-from actors import Compacted, OutOfBounds, Unavailable
-from actors.runtime.loop import run
+from quorate import Compacted, OutOfBounds, Unavailable
+from quorate.actors.runtime.loop import run
 from quorate.client.store import lease_keepalive
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.client.store.watches import AsyncWatch
+from quorate.raft.errors import InvalidConfig, OutcomeUnknown
 from quorate.recipes import (
     AlreadyHeld,
     Barrier,
@@ -27,7 +28,6 @@ from quorate.recipes import (
 from quorate.recipes import barrier as barrier_module
 from quorate.recipes.prefix_cache import PrefixCache
 from quorate.recipes.wait_queue import FrontWaiter
-from raft.errors import InvalidConfig, OutcomeUnknown
 from tests.support.local_clusters import others
 from tests.support.waiting import T, until
 

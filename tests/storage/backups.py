@@ -2,7 +2,7 @@
 
 from click.testing import CliRunner
 
-from actors import Config, LocalCluster
+from quorate import Config, LocalCluster
 from quorate.cli.main import cli
 from tests.support.local_clusters import level
 from tests.support.waiting import T, until

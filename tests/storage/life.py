@@ -1,10 +1,10 @@
 """Runs a storage script against a disk."""
 
-from raft.messages import SnapshotChunk
-from raft.ready import Write
-from raft.storage.disk import perform
-from raft.storage.identity import Identity
-from raft.storage.store import Store, create
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Write
+from quorate.raft.storage.disk import perform
+from quorate.raft.storage.identity import Identity
+from quorate.raft.storage.store import Store, create
 from tests.storage.script import Script
 
 SEGMENT_BYTES = 6_000

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from actors import LocalCluster
-from actors.storage.backup_file import opened_backup, write_backup
-from raft.snapshot import Snapshot
-from raft.storage.segment import HEADER_BYTES
+from quorate import LocalCluster
+from quorate.actors.storage.backup_file import opened_backup, write_backup
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.segment import HEADER_BYTES
 from tests.storage.backups import ConfigurationToCome, make_stopped, refused, run
 from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import T
@@ -157,7 +157,7 @@ def test_backup_of_witness_is_rejected(made, tmp_path):
 
 
 def test_backup_of_empty_member_is_rejected(tmp_path):
-    from actors.storage.directory import DirectoryStorage
+    from quorate.actors.storage.directory import DirectoryStorage
 
     storage = DirectoryStorage(tmp_path / "n5", "n5")
     storage.load()

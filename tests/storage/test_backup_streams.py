@@ -15,13 +15,13 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from actors.storage.backup_file import opened_backup, write_backup
 from quorate import KeyValue, LocalCluster, backup_directory, restore, verify_backup
+from quorate.actors.storage.backup_file import opened_backup, write_backup
 from quorate.cli.main import cli
 from quorate.errors import DamagedBackup, FileIsThere, InvalidConfig, MachineFailed, ProgramTooOld
-from raft.membership import Configuration
-from raft.snapshot import Snapshot
-from raft.storage.snapshots import PIECE_BYTES, encode_header
+from quorate.raft.membership import Configuration
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.snapshots import PIECE_BYTES, encode_header
 from tests.storage.backups import ConfigurationToCome
 from tests.support.waiting import T
 

@@ -6,21 +6,21 @@ import os
 import pytest
 from click.testing import CliRunner
 
-from actors.storage import bootstrap
-from actors.storage.backup_file import write_backup
-from actors.storage.factories import DirectoryFactory
-from actors.storage.real_disk import ReadableDirectory, WritableDirectory
+from quorate.actors.storage import bootstrap
+from quorate.actors.storage.backup_file import write_backup
+from quorate.actors.storage.factories import DirectoryFactory
+from quorate.actors.storage.real_disk import ReadableDirectory, WritableDirectory
 from quorate.cli.main import cli
-from raft.errors import InvalidConfig
-from raft.members.recovery import SKIPPED, found_new_cluster_with_a_backup
-from raft.membership import Configuration
-from raft.snapshot import Snapshot
-from raft.storage.errors import NoDataDirectory
-from raft.storage.identity import Identity
-from raft.storage.recovery import recover
-from raft.storage.store import Store, create_from
-from transport_sim.world.faulty_disk import FaultyDisk
-from transport_sim.world.rng import RandomSource
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.members.recovery import SKIPPED, found_new_cluster_with_a_backup
+from quorate.raft.membership import Configuration
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.errors import NoDataDirectory
+from quorate.raft.storage.identity import Identity
+from quorate.raft.storage.recovery import recover
+from quorate.raft.storage.store import Store, create_from
+from quorate.transport_sim.world.faulty_disk import FaultyDisk
+from quorate.transport_sim.world.rng import RandomSource
 
 SNAPSHOT = Snapshot(40, 3, 9000, Configuration(("a", "b"), incarnations={"a": 5}, cluster=77))
 CONTENT = [b"first", bytes(100_000), b"last"]

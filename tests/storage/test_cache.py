@@ -5,19 +5,19 @@ import errno
 
 import pytest
 
-from raft.entries import NOOP, Entry
-from raft.membership import Configuration
-from raft.messages import SnapshotChunk
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from raft.storage.disk import DELETE, RENAME, SYNC, SYNC_DIRECTORY, WRITE, perform
-from raft.storage.fingerprint import EMPTY, extended
-from raft.storage.log import SPARE
-from raft.storage.segment import BATCH_BYTES, HEADER_BYTES, RECORD_BYTES, file_name, read_header
-from raft.storage.store import Store, create
+from quorate.raft.entries import NOOP, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.disk import DELETE, RENAME, SYNC, SYNC_DIRECTORY, WRITE, perform
+from quorate.raft.storage.fingerprint import EMPTY, extended
+from quorate.raft.storage.log import SPARE
+from quorate.raft.storage.segment import BATCH_BYTES, HEADER_BYTES, RECORD_BYTES, file_name, read_header
+from quorate.raft.storage.store import Store, create
+from quorate.transport_sim.world.faulty_disk import FaultyDisk
+from quorate.transport_sim.world.rng import RandomSource
 from tests.storage.life import IDENTITY, SEGMENT_BYTES, Life, finish_download, seen, view
-from transport_sim.world.faulty_disk import FaultyDisk
-from transport_sim.world.rng import RandomSource
 
 STEPS = 250
 

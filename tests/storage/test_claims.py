@@ -6,28 +6,28 @@ import struct
 import pytest
 from click.testing import CliRunner
 
-from actors.storage.backup_file import DamagedBackup, write_backup
-from actors.storage.bootstrap import restore
-from actors.storage.real_disk import WritableDirectory
+from quorate.actors.storage.backup_file import DamagedBackup, write_backup
+from quorate.actors.storage.bootstrap import restore
+from quorate.actors.storage.real_disk import WritableDirectory
 from quorate.cli.main import cli
-from raft.entries import COMMAND, CONFIGURATION, Entry
-from raft.errors import MalformedConfiguration
-from raft.features import FEATURE_LEVEL
-from raft.machines import kv_snapshot
-from raft.membership import Configuration
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from raft.storage.codec import seal
-from raft.storage.disk import perform
-from raft.storage.errors import DamagedStorage
-from raft.storage.identity import Identity
-from raft.storage.recovery import recover
-from raft.storage.segment import HEADER_BYTES, MAX_SEGMENT_BYTES, encode_batch, place
-from raft.storage.snapshots import MAGIC, VERSION, SnapshotFile, find_received, received_part
-from raft.storage.store import Store, create
+from quorate.raft.entries import COMMAND, CONFIGURATION, Entry
+from quorate.raft.errors import MalformedConfiguration
+from quorate.raft.features import FEATURE_LEVEL
+from quorate.raft.machines import kv_snapshot
+from quorate.raft.membership import Configuration
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.codec import seal
+from quorate.raft.storage.disk import perform
+from quorate.raft.storage.errors import DamagedStorage
+from quorate.raft.storage.identity import Identity
+from quorate.raft.storage.recovery import recover
+from quorate.raft.storage.segment import HEADER_BYTES, MAX_SEGMENT_BYTES, encode_batch, place
+from quorate.raft.storage.snapshots import MAGIC, VERSION, SnapshotFile, find_received, received_part
+from quorate.raft.storage.store import Store, create
+from quorate.transport_sim.world.faulty_disk import FaultyDisk
 from tests.fuzz.memory_disk import MemoryDisk
 from tests.support.steps import steps_of
-from transport_sim.world.faulty_disk import FaultyDisk
 
 pytestmark = pytest.mark.contract("A6")
 LOG = "0000000000000001.wal"

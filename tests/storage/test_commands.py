@@ -5,12 +5,12 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from actors.storage.real_disk import RealDisk, read_with_retries
+from quorate.actors.storage.real_disk import RealDisk, read_with_retries
 from quorate.cli.commands import snapshot, wal
-from raft.storage.errors import DamagedStorage
-from raft.storage.segment import BATCH_BYTES
-from raft.storage.snapshots import SnapshotFile
-from raft.storage.store import Store
+from quorate.raft.storage.errors import DamagedStorage
+from quorate.raft.storage.segment import BATCH_BYTES
+from quorate.raft.storage.snapshots import SnapshotFile
+from quorate.raft.storage.store import Store
 from tests.storage.life import SEGMENT_BYTES, Life
 from tests.support.json_errors import json_error
 

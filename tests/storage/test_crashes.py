@@ -5,14 +5,14 @@ import os
 
 import pytest
 
-from raft.entries import NOOP, Entry
-from raft.ready import Write
-from raft.storage.disk import DELETE, SYNC_DIRECTORY, perform
-from raft.storage.segment import SUFFIX, file_name
-from raft.storage.store import Store, create, exists
+from quorate.raft.entries import NOOP, Entry
+from quorate.raft.ready import Write
+from quorate.raft.storage.disk import DELETE, SYNC_DIRECTORY, perform
+from quorate.raft.storage.segment import SUFFIX, file_name
+from quorate.raft.storage.store import Store, create, exists
+from quorate.transport_sim.world.faulty_disk import FaultyDisk
+from quorate.transport_sim.world.rng import RandomSource
 from tests.storage.life import IDENTITY, SEGMENT_BYTES, Life, finish_download, seen, view
-from transport_sim.world.faulty_disk import FaultyDisk
-from transport_sim.world.rng import RandomSource
 
 SEED = int(os.environ.get("QUORATE_CRASH_SEED", "0"))
 STEPS = 300

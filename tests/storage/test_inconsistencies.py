@@ -4,18 +4,18 @@ import struct
 
 import pytest
 
-from raft.entries import NOOP, Entry
-from raft.membership import Configuration
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from raft.storage import ballot, codec, identity, segment, snapshots
-from raft.storage.disk import perform
-from raft.storage.errors import DamagedStorage, NewerFormat, NoDataDirectory, WrongOwner
-from raft.storage.log import SPARE
-from raft.storage.recovery import Replayed, recover
-from raft.storage.store import Store, create
-from raft.storage.walk import walk
-from transport_sim.world.faulty_disk import FaultyDisk
+from quorate.raft.entries import NOOP, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage import ballot, codec, identity, segment, snapshots
+from quorate.raft.storage.disk import perform
+from quorate.raft.storage.errors import DamagedStorage, NewerFormat, NoDataDirectory, WrongOwner
+from quorate.raft.storage.log import SPARE
+from quorate.raft.storage.recovery import Replayed, recover
+from quorate.raft.storage.store import Store, create
+from quorate.raft.storage.walk import walk
+from quorate.transport_sim.world.faulty_disk import FaultyDisk
 
 pytestmark = pytest.mark.contract("D1")
 FIRST, SECOND, THIRD = map(segment.file_name, (1, 2, 3))

@@ -4,16 +4,16 @@ import os
 
 import pytest
 
-from raft.entries import NOOP, Entry
-from raft.ready import Write
-from raft.storage.disk import SYNC, perform
-from raft.storage.recovery import recover
-from raft.storage.scan import SegmentScan
-from raft.storage.segment import HEADER_BYTES, file_name, number_of, read_header
-from raft.storage.store import Store, create, exists
+from quorate.raft.entries import NOOP, Entry
+from quorate.raft.ready import Write
+from quorate.raft.storage.disk import SYNC, perform
+from quorate.raft.storage.recovery import recover
+from quorate.raft.storage.scan import SegmentScan
+from quorate.raft.storage.segment import HEADER_BYTES, file_name, number_of, read_header
+from quorate.raft.storage.store import Store, create, exists
+from quorate.transport_sim.world.faulty_disk import FaultyDisk
+from quorate.transport_sim.world.rng import RandomSource
 from tests.storage.life import IDENTITY, SEGMENT_BYTES, Life, seen, view
-from transport_sim.world.faulty_disk import FaultyDisk
-from transport_sim.world.rng import RandomSource
 
 SEED = int(os.environ.get("QUORATE_CRASH_SEED", "0"))
 LIVES = 150

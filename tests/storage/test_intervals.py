@@ -4,11 +4,11 @@ import copy
 
 import pytest
 
-from raft.storage.disk import perform
-from raft.storage.store import Store
+from quorate.raft.storage.disk import perform
+from quorate.raft.storage.store import Store
+from quorate.transport_sim.world.faulty_disk import FaultyDisk
+from quorate.transport_sim.world.rng import RandomSource
 from tests.storage.life import SEGMENT_BYTES, Life, seen, view
-from transport_sim.world.faulty_disk import FaultyDisk
-from transport_sim.world.rng import RandomSource
 
 pytestmark = pytest.mark.contract("D6")
 

@@ -7,16 +7,16 @@ from pathlib import Path
 
 import pytest
 
-from actors.storage.real_disk import RealDisk
-from raft.entries import COMMAND, Entry
-from raft.membership import Configuration
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from raft.storage.disk import perform
-from raft.storage.identity import Identity
-from raft.storage.log import SEGMENT_BYTES
-from raft.storage.segment import file_name
-from raft.storage.store import Store, create
+from quorate.actors.storage.real_disk import RealDisk
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.disk import perform
+from quorate.raft.storage.identity import Identity
+from quorate.raft.storage.log import SEGMENT_BYTES
+from quorate.raft.storage.segment import file_name
+from quorate.raft.storage.store import Store, create
 
 ROOT = Path(__file__).resolve().parents[2]
 MIB = 1 << 20

@@ -2,15 +2,15 @@
 
 import pytest
 
-from actors.storage.real_disk import ReadableDirectory, RealDisk
-from raft.entries import NOOP, Entry
-from raft.ready import Write
-from raft.storage.disk import perform
-from raft.storage.errors import DamagedStorage
-from raft.storage.identity import Identity
-from raft.storage.recovery import recover
-from raft.storage.segment import file_name
-from raft.storage.store import Store, create
+from quorate.actors.storage.real_disk import ReadableDirectory, RealDisk
+from quorate.raft.entries import NOOP, Entry
+from quorate.raft.ready import Write
+from quorate.raft.storage.disk import perform
+from quorate.raft.storage.errors import DamagedStorage
+from quorate.raft.storage.identity import Identity
+from quorate.raft.storage.recovery import recover
+from quorate.raft.storage.segment import file_name
+from quorate.raft.storage.store import Store, create
 
 SEGMENT_BYTES = 40_000
 ENTRIES = 15

@@ -11,14 +11,14 @@ from pathlib import Path
 
 import pytest
 
-from actors import KeyValue, LocalCluster, restore
-from actors.storage import bootstrap
-from actors.storage.real_disk import ReadableDirectory
-from actors.storage.survivor import recover
 from examples.fifo_queue import FifoQueue
-from raft.errors import InvalidConfig
-from raft.members.recovery import SKIPPED
-from raft.storage import recovery
+from quorate import KeyValue, LocalCluster, restore
+from quorate.actors.storage import bootstrap
+from quorate.actors.storage.real_disk import ReadableDirectory
+from quorate.actors.storage.survivor import recover
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.members.recovery import SKIPPED
+from quorate.raft.storage import recovery
 from tests.storage.backups import make_stopped, refused, run
 from tests.support.waiting import T
 

@@ -8,12 +8,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raft.storage.errors import DamagedStorage, NewerFormat, NoDataDirectory, StorageError
-from raft.storage.segment import BATCH_BYTES, file_name, number_of, place, read_batch
-from raft.storage.store import Store
+from quorate.raft.storage.errors import DamagedStorage, NewerFormat, NoDataDirectory, StorageError
+from quorate.raft.storage.segment import BATCH_BYTES, file_name, number_of, place, read_batch
+from quorate.raft.storage.store import Store
+from quorate.transport_sim.world.faulty_disk import FaultyDisk
 from tests.storage.life import IDENTITY, SEGMENT_BYTES, Life, finish_download, seen, view
 from tests.storage.script import INSTALLED_MS
-from transport_sim.world.faulty_disk import FaultyDisk
 
 EXAMPLES = int(os.environ.get("QUORATE_ROT_EXAMPLES", "2000"))
 

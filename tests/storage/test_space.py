@@ -6,16 +6,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raft.entries import COMMAND, NOOP, Entry
-from raft.membership import Configuration
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from raft.storage.disk import perform
-from raft.storage.files import BALLAST
-from raft.storage.identity import Identity
-from raft.storage.log import segment_bytes_for
-from raft.storage.store import Store, create
-from transport_sim.world.faulty_disk import FaultyDisk
+from quorate.raft.entries import COMMAND, NOOP, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.disk import perform
+from quorate.raft.storage.files import BALLAST
+from quorate.raft.storage.identity import Identity
+from quorate.raft.storage.log import segment_bytes_for
+from quorate.raft.storage.store import Store, create
+from quorate.transport_sim.world.faulty_disk import FaultyDisk
 
 pytestmark = pytest.mark.contract("D2")
 SEGMENT_BYTES = 4_000

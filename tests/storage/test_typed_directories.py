@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from actors.storage.ownership import DirectoryInTheWay
-from actors.storage.real_disk import read_with_retries
-from actors.storage.skipped import receipt
 from quorate import Config, InvalidConfig, LocalCluster
-from raft.storage.recovery import recover
+from quorate.actors.storage.ownership import DirectoryInTheWay
+from quorate.actors.storage.real_disk import read_with_retries
+from quorate.actors.storage.skipped import receipt
+from quorate.raft.storage.recovery import recover
 from tests.storage.banks import BANK, DOUBLED, contents, crashed, quorate, release, running
 from tests.support.waiting import until
 

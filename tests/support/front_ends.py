@@ -6,7 +6,7 @@ import inspect
 import gevent
 from gevent import monkey
 
-from transport_zmq import AsyncClient, Client
+from quorate import AsyncClient, Client
 
 Thread = monkey.get_original("threading", "Thread")
 

@@ -1,8 +1,8 @@
 """Keys for a test's members, and the allow-list that all of them share."""
 
-from transport_zmq.security.allow_list import AllowList
-from transport_zmq.security.keys import KeyPair
-from transport_zmq.sockets.security import Security
+from quorate.transport_zmq.security.allow_list import AllowList
+from quorate.transport_zmq.security.keys import KeyPair
+from quorate.transport_zmq.sockets.security import Security
 
 
 class Keyring:

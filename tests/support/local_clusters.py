@@ -1,6 +1,6 @@
 """What the tests of local clusters share: looking at them, and waiting for them as long as only a broken one takes."""
 
-from raft.errors import OutcomeUnknown
+from quorate.raft.errors import OutcomeUnknown
 from tests.support.waiting import T
 
 

@@ -3,7 +3,7 @@
 import gevent
 import pytest
 
-from actors import LocalCluster
+from quorate import LocalCluster
 from tests.support import time_lapse as lapse
 from tests.support.leaks import assert_hub_is_idle
 

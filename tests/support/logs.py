@@ -19,7 +19,7 @@ def captured_log():
     logger.setLevel(logging.DEBUG)
     logger.addHandler(handler)
     try:
-        with patch("actors.log.is_direct", True):  # as the pytest plugin does for `caplog`
+        with patch("quorate.actors.log.is_direct", True):  # as the pytest plugin does for `caplog`
             yield lines
     finally:
         logger.removeHandler(handler)

@@ -2,7 +2,7 @@
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from actors.metrics.catalogue import PREFIX
+from quorate.actors.metrics.catalogue import PREFIX
 
 
 def parsed(text):

@@ -4,25 +4,25 @@ from functools import partial
 
 import gevent
 
-from actors.errors import NodeStopped
-from actors.runtime.gevent_actor import GeventFuture
-from actors.runtime.timers import MonotonicClock
-from actors.storage.directory import DirectoryStorage
-from actors.supervision.node import NodeActor
-from raft.config import Config
-from raft.driver.requests import Propose
-from raft.errors import RaftError
-from raft.machines import kv_commands
-from raft.machines.kv import KeyValue
-from raft.machines.session_commands import plain
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
+from quorate.actors.errors import NodeStopped
+from quorate.actors.runtime.gevent_actor import GeventFuture
+from quorate.actors.runtime.timers import MonotonicClock
+from quorate.actors.storage.directory import DirectoryStorage
+from quorate.actors.supervision.node import NodeActor
+from quorate.raft.config import Config
+from quorate.raft.driver.requests import Propose
+from quorate.raft.errors import RaftError
+from quorate.raft.machines import kv_commands
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.session_commands import plain
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.transport_zmq.peers.transport import PeerTransport, RoutingObserver
+from quorate.transport_zmq.sockets.address import resolve
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.wire.limits import Limits
 from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import T
-from transport_zmq.peers.transport import PeerTransport, RoutingObserver
-from transport_zmq.sockets.address import resolve
-from transport_zmq.sockets.network import Network
-from transport_zmq.wire.limits import Limits
 
 CONFIG = Config(election_timeout_ms=500, heartbeat_interval_ms=50)
 

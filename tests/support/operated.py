@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from quorate.cli.main import cli
 from quorate.client.client import Client
-from raft.errors import RaftError
+from quorate.raft.errors import RaftError
 from tests.support.daemon_cluster import IDS, Daemons
 from tests.support.waiting import until
 

@@ -3,14 +3,14 @@
 import gevent
 import zmq
 
-from raft.membership import Configuration
+from quorate.raft.membership import Configuration
+from quorate.transport_zmq.errors import CannotListen, TransportError
+from quorate.transport_zmq.peers.transport import PeerTransport
+from quorate.transport_zmq.sockets.address import resolve
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.wire.limits import Limits
 from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
-from transport_zmq.errors import CannotListen, TransportError
-from transport_zmq.peers.transport import PeerTransport
-from transport_zmq.sockets.address import resolve
-from transport_zmq.sockets.network import Network
-from transport_zmq.wire.limits import Limits
 
 LIMITS = Limits(frame_bytes=2_000_000, frame_items=100_000, queue_bytes=4_000_000)
 

@@ -2,12 +2,12 @@
 
 import zmq
 
+from quorate.transport_zmq.wire.client_codec import ANSWERS, REQUESTS, Request, RowPacker, RowReader, frame_of, split
 from tests.support.nodes import leader_of
 from tests.support.ports import UnknownPeer
 from tests.support.raw_connections import MEBIBYTE
 from tests.support.served import cluster
 from tests.support.waiting import until
-from transport_zmq.wire.client_codec import ANSWERS, REQUESTS, Request, RowPacker, RowReader, frame_of, split
 
 TIMEOUT_MS = 5000
 

@@ -3,7 +3,7 @@
 import socket
 import struct
 
-from transport_zmq.sockets.address import Address
+from quorate.transport_zmq.sockets.address import Address
 
 MEBIBYTE = 1 << 20
 GREETING = b"\xff" + bytes(8) + b"\x7f\x03\x00NULL" + bytes(16) + bytes(32)  # as ZeroMQ begins

@@ -17,32 +17,32 @@ from collections.abc import Callable, Mapping, Sequence
 from types import TracebackType
 from typing import Any
 
-from actors.storage.policy import SyncPolicy
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.config import Config
-from raft.driver.requests import LINEARIZABLE, STALE
-from raft.entries import CONFIGURATION
-from raft.errors import ProposalRefused
-from raft.features import BASE_LEVEL
-from raft.machines.session_commands import plain
-from raft.machines.session_table import APPLIED, Reply, SessionLimits
-from raft.membership import Configuration
-from raft.messages import Message
-from raft.node import Node
-from transport_sim.cluster import Cluster
-from transport_sim.faults.injector import RECONNECT_US
-from transport_sim.recovery import Recovery
-from transport_sim.workloads.hostile_client import Readings
-from transport_sim.world.agreement import Answer
-from transport_sim.world.application import Application
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.host import MODEL, Host, Setting
-from transport_sim.world.machine import addressed
-from transport_sim.world.network import NetworkConditions
-from transport_sim.world.places import initial_address
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.traffic import Rule, Traffic
+from quorate.actors.storage.policy import SyncPolicy
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.config import Config
+from quorate.raft.driver.requests import LINEARIZABLE, STALE
+from quorate.raft.entries import CONFIGURATION
+from quorate.raft.errors import ProposalRefused
+from quorate.raft.features import BASE_LEVEL
+from quorate.raft.machines.session_commands import plain
+from quorate.raft.machines.session_table import APPLIED, Reply, SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Message
+from quorate.raft.node import Node
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.faults.injector import RECONNECT_US
+from quorate.transport_sim.recovery import Recovery
+from quorate.transport_sim.workloads.hostile_client import Readings
+from quorate.transport_sim.world.agreement import Answer
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.host import MODEL, Host, Setting
+from quorate.transport_sim.world.machine import addressed
+from quorate.transport_sim.world.network import NetworkConditions
+from quorate.transport_sim.world.places import initial_address
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.traffic import Rule, Traffic
 
 TIMEOUTS = 20
 """Default timeout of a script's conditions, in election timeouts."""

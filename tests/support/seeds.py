@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.checker_state import InvariantError
 
 SEEDS = range(40)
 RECORDS = Path(__file__).with_name("seeds.json")

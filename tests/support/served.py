@@ -1,10 +1,10 @@
 """Real nodes with a port for clients."""
 
-from raft.config import Config
+from quorate.raft.config import Config
+from quorate.transport_zmq.server.client_port import ClientPort
+from quorate.transport_zmq.wire.limits import ClientLimits
 from tests.support.nodes import CONFIG, Node, configuration_of, leader_of
 from tests.support.waiting import until
-from transport_zmq.server.client_port import ClientPort
-from transport_zmq.wire.limits import ClientLimits
 
 TRIO = Config(election_timeout_ms=400, heartbeat_interval_ms=50)
 ALONE = Config(election_timeout_ms=50, heartbeat_interval_ms=10)  # nobody is there to depose it

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from gevent.fileobject import FileObject
 
-from raft.membership import Configuration
+from quorate.raft.membership import Configuration
 from tests.support.machines import CountingStore
 from tests.support.served import ServedNode
 

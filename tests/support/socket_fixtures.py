@@ -5,11 +5,11 @@ from traceback import format_exception
 import gevent
 import pytest
 
+from quorate import Client
 from tests.support.leaks import assert_hub_is_idle
 from tests.support.ports import Port, configuration
 from tests.support.served import cluster, endpoints_of
 from tests.support.waiting import until
-from transport_zmq import Client
 
 
 @pytest.fixture

@@ -3,9 +3,9 @@
 import pytest
 
 from quorate import NotAdmitted, OutcomeUnknown
+from quorate.transport_zmq.security.secret import Secrets, generate
+from quorate.transport_zmq.security.tokens import Token
 from tests.support.waiting import T, until
-from transport_zmq.security.secret import Secrets, generate
-from transport_zmq.security.tokens import Token
 
 OLD, NEW = generate(), generate()
 

@@ -2,14 +2,14 @@
 
 from hypothesis import strategies as st
 
-from raft.config import Config
-from raft.entries import COMMAND, NOOP, Entry
-from raft.membership import MAX_INCARNATION, Configuration
-from raft.messages import LIMIT, MESSAGES
-from raft.snapshot import Snapshot
-from transport_zmq.wire.codec import END, MessagePacker
-from transport_zmq.wire.frame import PEER, Header
-from transport_zmq.wire.limits import Limits
+from quorate.raft.config import Config
+from quorate.raft.entries import COMMAND, NOOP, Entry
+from quorate.raft.membership import MAX_INCARNATION, Configuration
+from quorate.raft.messages import LIMIT, MESSAGES
+from quorate.raft.snapshot import Snapshot
+from quorate.transport_zmq.wire.codec import END, MessagePacker
+from quorate.transport_zmq.wire.frame import PEER, Header
+from quorate.transport_zmq.wire.limits import Limits
 
 LIMITS = Limits.of(Config())
 

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from actors.metrics.selection import selected
+from quorate.actors.metrics.selection import selected
 from tests.terraform.tools import HERE, SOURCE, Terraform, program
 
 MODULES = ("modules/network", "modules/observability", "modules/cluster", ".")

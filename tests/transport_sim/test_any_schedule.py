@@ -8,11 +8,11 @@ from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE
-from raft.machines.session_commands import in_session, plain, register
-from raft.machines.session_table import REGISTERED
-from transport_sim import Simulation
+from quorate import Simulation
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
+from quorate.raft.machines.session_commands import in_session, plain, register
+from quorate.raft.machines.session_table import REGISTERED
 
 MEMBERS = st.integers(0, 4)  # three first members, and two machines that stand by
 KINDS = ["drop", "reorder", "slow-disk", "busy", "drift"]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raft.changes import LEARNER, REMOVED, Change
+from quorate.raft.changes import LEARNER, REMOVED, Change
 from tests.support.scenario import Scenario
 
 

@@ -1,8 +1,8 @@
 """Some random runs exercise the actor as boards build it, without its optional features."""
 
-from transport_sim.setting import BOARDS
-from transport_sim.simulation import Simulation
-from transport_sim.world.rng import RandomSource
+from quorate.transport_sim.setting import BOARDS
+from quorate.transport_sim.simulation import Simulation
+from quorate.transport_sim.world.rng import RandomSource
 
 
 def test_board_runs_install_snapshots_without_the_optional_features():

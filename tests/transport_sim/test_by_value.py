@@ -14,7 +14,7 @@ from pathlib import Path
 import cloudpickle
 import pytest
 
-from transport_sim.hash_seeds.by_value import dumps
+from quorate.transport_sim.hash_seeds.by_value import dumps
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 FIRST = 1

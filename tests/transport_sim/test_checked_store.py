@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from raft.machines import kv, kv_history
+from quorate import Simulation
+from quorate.raft.machines import kv, kv_history
+from quorate.transport_sim.workloads import store, store_model, workload
+from quorate.transport_sim.world.rng import RandomSource
 from tests.support.seeds import first_run
-from transport_sim import Simulation
-from transport_sim.workloads import store, store_model, workload
-from transport_sim.world.rng import RandomSource
 
 
 @pytest.mark.parametrize("small_share", [0.0, 1.0], ids=["shipped limits", "small limits"])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from transport_sim import Simulation
+from quorate import Simulation
 
 
 class Clocked:

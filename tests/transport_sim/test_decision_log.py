@@ -2,8 +2,8 @@
 
 import pytest
 
-from transport_sim import Simulation
-from transport_sim.world.rng import DecisionLog, RandomSource
+from quorate import Simulation
+from quorate.transport_sim.world.rng import DecisionLog, RandomSource
 
 
 def run(seed, only=None, seconds=3, **settings):

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from transport_sim import Simulation
-from transport_sim.soaking.runner import Plan, run_seeds
+from quorate import Simulation
+from quorate.transport_sim.soaking.runner import Plan, run_seeds
 
 ROOT = Path(__file__).resolve().parents[2]
 PRINT_DIGESTS = """

@@ -2,16 +2,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.driver.actor import Persisted, SpaceLeft
-from raft.entries import COMMAND, NOOP, Entry
-from raft.membership import Configuration
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.disk import DamagedStorage, SimDisk, torn
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
+from quorate.raft.driver.actor import Persisted, SpaceLeft
+from quorate.raft.entries import COMMAND, NOOP, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.disk import DamagedStorage, SimDisk, torn
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.scheduler import Scheduler
 
 
 def entry(index, term=1):

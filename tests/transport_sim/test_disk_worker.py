@@ -1,8 +1,8 @@
 """The simulated I/O thread of a data directory."""
 
-from raft.storage.disk import SYNC
-from transport_sim.world.disk_worker import DiskWorker, Job
-from transport_sim.world.scheduler import Scheduler
+from quorate.raft.storage.disk import SYNC
+from quorate.transport_sim.world.disk_worker import DiskWorker, Job
+from quorate.transport_sim.world.scheduler import Scheduler
 
 
 def test_job_started_on_a_slow_disk_speeds_up_once_the_disk_heals():

@@ -2,14 +2,15 @@
 
 import pytest
 
-from raft.messages import Append, Heartbeat, WrongIncarnation
+from quorate import Simulation
+from quorate.raft.messages import Append, Heartbeat, WrongIncarnation
+from quorate.transport_sim import simulation
+from quorate.transport_sim.faults.operator import Operator
+from quorate.transport_sim.faults.replacement import Replacement
+from quorate.transport_sim.workloads.embedded import EmbeddedMembers
+from quorate.transport_zmq.wire import calls
+from quorate.transport_zmq.wire.frame import Header, split
 from tests.support.scenario import Scenario
-from transport_sim import Simulation, simulation
-from transport_sim.faults.operator import Operator
-from transport_sim.faults.replacement import Replacement
-from transport_sim.workloads.embedded import EmbeddedMembers
-from transport_zmq.wire import calls
-from transport_zmq.wire.frame import Header, split
 
 E = 1000
 

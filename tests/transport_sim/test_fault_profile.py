@@ -4,10 +4,10 @@ from collections import Counter
 
 import pytest
 
-from transport_sim import Simulation
-from transport_sim.faults.fault_profile import CLIMATES, STRUCK, THEMES, draw_climate, draw_profile, focus_of
-from transport_sim.faults.kinds import FAULTS, KINDS
-from transport_sim.world.rng import RandomSource
+from quorate import Simulation
+from quorate.transport_sim.faults.fault_profile import CLIMATES, STRUCK, THEMES, draw_climate, draw_profile, focus_of
+from quorate.transport_sim.faults.kinds import FAULTS, KINDS
+from quorate.transport_sim.world.rng import RandomSource
 
 
 def test_all_fault_profiles_are_drawn_with_a_bias_to_the_harshest():

@@ -7,10 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate import Machine, command
-from transport_sim import Simulation
-from transport_sim.hash_seeds.comparison import PROCESSES
-from transport_sim.result import NotVaried
+from quorate import Machine, Simulation, command
+from quorate.transport_sim.hash_seeds.comparison import PROCESSES
+from quorate.transport_sim.result import NotVaried
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 

@@ -4,12 +4,12 @@ from types import SimpleNamespace as Object
 
 import pytest
 
-from raft.events.observer import FollowerHealth
-from raft.membership import Configuration
-from raft.messages import AppendAccepted
+from quorate.raft.events.observer import FollowerHealth
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import AppendAccepted
+from quorate.transport_sim.checks.health import Health
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.scenario import Scenario
-from transport_sim.checks.health import Health
-from transport_sim.world.checker_state import InvariantError
 
 NOW_MS = 1000
 

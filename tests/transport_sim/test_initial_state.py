@@ -2,12 +2,12 @@
 
 import pytest
 
-from raft.quorum import majority
-from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.disk import SimDisk
-from transport_sim.world.initial_state import TERMS, write_initial_state
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
+from quorate.raft.quorum import majority
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.disk import SimDisk
+from quorate.transport_sim.world.initial_state import TERMS, write_initial_state
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.scheduler import Scheduler
 
 
 def past(seed, nodes):

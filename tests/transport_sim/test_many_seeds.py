@@ -4,11 +4,11 @@ import os
 
 import pytest
 
+from quorate import Simulation
+from quorate.transport_sim.checks.situations import SITUATIONS
+from quorate.transport_sim.faults.kinds import KINDS
+from quorate.transport_sim.soaking.runner import Plan, run_seeds
 from tests.support.work import Work
-from transport_sim import Simulation
-from transport_sim.checks.situations import SITUATIONS
-from transport_sim.faults.kinds import KINDS
-from transport_sim.soaking.runner import Plan, run_seeds
 
 PLAN = Plan(nodes=5, faults=tuple(KINDS), seconds=8)
 FIRST_SEEDS = 60  # three for each focus

@@ -4,9 +4,10 @@ from os.path import commonprefix
 
 import pytest
 
+from quorate import Simulation
+from quorate.transport_sim import neighbour
+from quorate.transport_sim.neighbour import BOOTSTRAPPED, RECOVERED, RESTORED
 from tests.support.seeds import first_run
-from transport_sim import Simulation, neighbour
-from transport_sim.neighbour import BOOTSTRAPPED, RECOVERED, RESTORED
 
 
 def run_beside(monkeypatch, origin, reached=lambda run: True, **settings):

@@ -1,9 +1,9 @@
 from types import SimpleNamespace
 
-from raft.messages import Append, Heartbeat
-from transport_sim.world.network import Network, NetworkConditions
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
+from quorate.raft.messages import Append, Heartbeat
+from quorate.transport_sim.world.network import Network, NetworkConditions
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.scheduler import Scheduler
 
 
 class Wire:

@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 
-from transport_sim.workloads.outliving import OutlivingVariables
+from quorate.transport_sim.workloads.outliving import OutlivingVariables
 
 BUSY = {}
 NESTED = {"a": []}

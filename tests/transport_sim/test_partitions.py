@@ -2,8 +2,8 @@
 
 import pytest
 
-from transport_sim.faults import partitions
-from transport_sim.world.rng import RandomSource
+from quorate.transport_sim.faults import partitions
+from quorate.transport_sim.world.rng import RandomSource
 
 SEEDS = range(200)
 

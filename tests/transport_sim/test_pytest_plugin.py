@@ -134,7 +134,7 @@ def test_replay_command_works_from_the_directory_where_pytest_started(tmp_path):
 
 
 def test_traces_of_failing_runs_are_kept(tmp_path):
-    from transport_sim.traces.reading import opened
+    from quorate.transport_sim.traces.reading import opened
 
     ran = run_pytest(tmp_path, "--sim-trace", "traces", code=FAILING)
     assert ran.returncode == 1

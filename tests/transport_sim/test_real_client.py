@@ -2,13 +2,13 @@
 
 import pytest
 
-from actors.client.requester import Requester
-from actors.client.session_client import SessionClient
-from raft.machines.session_table import ANSWERED, Reply
+from quorate import Simulation
+from quorate.actors.client.requester import Requester
+from quorate.actors.client.session_client import SessionClient
+from quorate.raft.machines.session_table import ANSWERED, Reply
+from quorate.transport_sim.workloads.real_client import RealClient
+from quorate.transport_sim.world.host import Host
 from tests.support.seeds import first_find
-from transport_sim import Simulation
-from transport_sim.workloads.real_client import RealClient
-from transport_sim.world.host import Host
 
 pytestmark = pytest.mark.contract("C1", "C2")
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from transport_sim.simulation import Simulation
-from transport_sim.workloads.real_client import RealClient
+from quorate.transport_sim.simulation import Simulation
+from quorate.transport_sim.workloads.real_client import RealClient
 
 
 def run(program):

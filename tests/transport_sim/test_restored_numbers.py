@@ -2,16 +2,15 @@
 
 import pytest
 
-from actors import OutcomeUnknown, Unavailable
-from raft.driver.requests import Backup
-from raft.machines import kv_history, kv_leases, kv_transactions
-from raft.machines.kv import COMPACTED, DONE, KeyValue
-from raft.machines.kv_commands import PUT
-from transport_sim import Simulation
-from transport_sim.recovery import Recovery
-from transport_sim.successors import restored
-from transport_sim.workloads.processes import start_processes
-from transport_sim.world.rng import RandomSource
+from quorate import OutcomeUnknown, Simulation, Unavailable
+from quorate.raft.driver.requests import Backup
+from quorate.raft.machines import kv_history, kv_leases, kv_transactions
+from quorate.raft.machines.kv import COMPACTED, DONE, KeyValue
+from quorate.raft.machines.kv_commands import PUT
+from quorate.transport_sim.recovery import Recovery
+from quorate.transport_sim.successors import restored
+from quorate.transport_sim.workloads.processes import start_processes
+from quorate.transport_sim.world.rng import RandomSource
 
 SEEDS = range(4)
 

@@ -1,7 +1,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.rng import RandomSource
 
 
 def test_equal_seeds_give_equal_streams():

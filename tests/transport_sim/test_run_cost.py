@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from raft.node import Node
-from transport_sim import Simulation
-from transport_sim.checks.cost import Meter
-from transport_sim.checks.rules import Rules
+from quorate import Simulation
+from quorate.raft.node import Node
+from quorate.transport_sim.checks.cost import Meter
+from quorate.transport_sim.checks.rules import Rules
 
 
 class Slow:
@@ -76,7 +76,7 @@ def most_costly(machine, client):
 
 @pytest.mark.long
 def test_run_reports_its_most_expensive_part(monkeypatch):
-    monkeypatch.setattr("transport_sim.world.stopwatch.time", Clock)
+    monkeypatch.setattr("quorate.transport_sim.world.stopwatch.time", Clock)
     assert most_costly(SlowApply, ask) == "apply"
     assert most_costly(SlowSnapshot, ask) == "snapshot"
     assert most_costly(Slow, ask_slowly) == "clients"
@@ -95,7 +95,7 @@ def test_run_reports_its_most_expensive_part(monkeypatch):
 def test_profile_separates_the_rules_from_the_core(monkeypatch, owner, method, part):
     calls, original = [], getattr(owner, method)
     monkeypatch.setattr(owner, method, lambda *args: calls.append(None) or original(*args))
-    monkeypatch.setattr("transport_sim.world.stopwatch.time", SimpleNamespace(perf_counter=lambda: len(calls)))
+    monkeypatch.setattr("quorate.transport_sim.world.stopwatch.time", SimpleNamespace(perf_counter=lambda: len(calls)))
     simulations = (Simulation(seed, 2, "none", 0.1, meter=Meter()) for seed in range(40))
     cost = next(each for each in simulations if each.neighbour is None).run().check().cost
     assert cost[part] == cost["the whole run"] > 0

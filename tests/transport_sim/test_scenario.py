@@ -3,10 +3,10 @@
 import pytest
 from pykka import ActorRegistry
 
-from raft.errors import NotLeader
-from raft.messages import Append, Heartbeat, PreVoteRequest
+from quorate.raft.errors import NotLeader
+from quorate.raft.messages import Append, Heartbeat, PreVoteRequest
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.scenario import Scenario, ScenarioError
-from transport_sim.world.checker_state import InvariantError
 
 
 def story(seed):

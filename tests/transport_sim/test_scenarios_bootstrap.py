@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from raft.errors import NotLeader
+from quorate.raft.errors import NotLeader
 from tests.support.scenario import Scenario
 
 MAJORITY_OF = {3: 2, 5: 3}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raft.changes import VOTER, Change
+from quorate.raft.changes import VOTER, Change
 from tests.support.scenario import Scenario
 
 E = 1000

@@ -4,8 +4,8 @@ from statistics import median
 
 import pytest
 
+from quorate.transport_sim.simulation import Simulation
 from tests.support.scenario import Scenario
-from transport_sim.simulation import Simulation
 
 E = 1000
 HEARTBEAT = 100

@@ -2,9 +2,9 @@
 
 import pytest
 
+from quorate import Simulation
+from quorate.transport_sim.world.host import MODEL, REAL
 from tests.support.scenario import Scenario
-from transport_sim import Simulation
-from transport_sim.world.host import MODEL, REAL
 
 pytestmark = pytest.mark.contract("N8")
 

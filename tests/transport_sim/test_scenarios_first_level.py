@@ -2,15 +2,15 @@
 
 import pytest
 
-from raft.errors import NotLeader
-from raft.features import BASE_LEVEL, FEATURE_LEVEL
-from raft.machines.kv import KeyValue
-from raft.machines.kv_quota import DEFAULT_BYTES
-from raft.members.first_level import MAX_WAIT
-from raft.membership import Configuration
-from raft.messages import HeartbeatEcho
+from quorate.raft.errors import NotLeader
+from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_quota import DEFAULT_BYTES
+from quorate.raft.members.first_level import MAX_WAIT
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import HeartbeatEcho
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.scenario import Scenario
-from transport_sim.world.checker_state import InvariantError
 
 pytestmark = pytest.mark.contract("M10")
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from raft.changes import REMOVED, Change
-from raft.errors import InvalidChange, TransferFailed, WrongKind
-from raft.messages import Append, PreVoteRequest, SnapshotChunk, TimeoutNow
+from quorate.raft.changes import REMOVED, Change
+from quorate.raft.errors import InvalidChange, TransferFailed, WrongKind
+from quorate.raft.messages import Append, PreVoteRequest, SnapshotChunk, TimeoutNow
 from tests.support.scenario import Scenario
 
 pytestmark = pytest.mark.parametrize("seed", range(3))

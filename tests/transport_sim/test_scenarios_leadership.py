@@ -2,8 +2,8 @@
 
 import pytest
 
-from raft.errors import TransferFailed, TransferInProgress, TransferRefused
-from raft.messages import Append, TimeoutNow, VoteReply
+from quorate.raft.errors import TransferFailed, TransferInProgress, TransferRefused
+from quorate.raft.messages import Append, TimeoutNow, VoteReply
 from tests.support.scenario import Scenario
 
 E = 1000

@@ -6,15 +6,15 @@ the same script must then produce a stale read.
 
 import pytest
 
-from raft.driver.requests import LEASE, LINEARIZABLE
-from raft.errors import ReadFailed
-from raft.leader import Leader
-from raft.members.eligibility import Eligibility
-from raft.messages import HeartbeatEcho, TimeoutNow, VoteReply
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE
+from quorate.raft.errors import ReadFailed
+from quorate.raft.leader import Leader
+from quorate.raft.members.eligibility import Eligibility
+from quorate.raft.messages import HeartbeatEcho, TimeoutNow, VoteReply
+from quorate.transport_sim.checks.step import Step
+from quorate.transport_sim.checks.tenures import TenureChecker
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.scenario import Scenario
-from transport_sim.checks.step import Step
-from transport_sim.checks.tenures import TenureChecker
-from transport_sim.world.checker_state import InvariantError
 
 E = 1000
 DRIFT_PPM = 200_000

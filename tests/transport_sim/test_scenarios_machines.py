@@ -2,14 +2,14 @@
 
 import pytest
 
-from raft.errors import MachineDiffers
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import put
-from raft.machines.state_digest import StateDigest
-from raft.members.machine_versions import MachineNote
-from raft.members.state_comparison import DigestReport
+from quorate.raft.errors import MachineDiffers
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_commands import put
+from quorate.raft.machines.state_digest import StateDigest
+from quorate.raft.members.machine_versions import MachineNote
+from quorate.raft.members.state_comparison import DigestReport
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.scenario import Scenario
-from transport_sim.world.checker_state import InvariantError
 
 THREE = ("n1", "n2", "n3")
 

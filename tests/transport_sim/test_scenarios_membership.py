@@ -2,8 +2,8 @@
 
 import pytest
 
-from raft.changes import REMOVED, VOTER, Change
-from raft.errors import (
+from quorate.raft.changes import REMOVED, VOTER, Change
+from quorate.raft.errors import (
     ChangeInProgress,
     InvalidChange,
     LastVoter,
@@ -12,7 +12,7 @@ from raft.errors import (
     OutcomeUnknown,
     TermNotCommitted,
 )
-from raft.messages import Append, TimeoutNow
+from quorate.raft.messages import Append, TimeoutNow
 from tests.support.scenario import Scenario
 
 CHANGES = {

@@ -5,10 +5,10 @@ The simulator checks progress continuously. These tests set up the conditions an
 
 import pytest
 
-from raft.messages import AppendAccepted, VoteReply
+from quorate.raft.messages import AppendAccepted, VoteReply
+from quorate.transport_sim.checks.liveness import STEPS
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.scenario import Scenario
-from transport_sim.checks.liveness import STEPS
-from transport_sim.world.checker_state import InvariantError
 
 TROUBLES = {
     "full": lambda cluster, id: cluster.fill_disk(id),

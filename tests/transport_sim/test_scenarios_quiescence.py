@@ -2,12 +2,12 @@
 
 import pytest
 
-from raft.driver.blocking_queries import WaitFor
-from raft.errors import NotLeader
-from raft.leader import Leader
-from raft.machines.kv import KeyValue
-from raft.machines.kv_history import changes
-from raft.messages import Append, Heartbeat
+from quorate.raft.driver.blocking_queries import WaitFor
+from quorate.raft.errors import NotLeader
+from quorate.raft.leader import Leader
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_history import changes
+from quorate.raft.messages import Append, Heartbeat
 from tests.support.scenario import Scenario
 
 E = 1000

@@ -4,9 +4,9 @@ from random import Random
 
 import pytest
 
-from raft.changes import VOTER, Change
-from raft.errors import MemberRemoved
-from raft.messages import NotMember
+from quorate.raft.changes import VOTER, Change
+from quorate.raft.errors import MemberRemoved
+from quorate.raft.messages import NotMember
 from tests.support.scenario import Scenario
 
 ALL_NEW = {f"n{number}": 3 for number in range(1, 7)}

@@ -2,8 +2,8 @@
 
 import pytest
 
-from raft.driver.requests import STALE
-from raft.errors import NotCaughtUp, ReadFailed, TransferRefused
+from quorate.raft.driver.requests import STALE
+from quorate.raft.errors import NotCaughtUp, ReadFailed, TransferRefused
 from tests.support.scenario import Scenario
 
 SETTINGS = {

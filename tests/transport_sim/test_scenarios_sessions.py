@@ -2,11 +2,11 @@
 
 import pytest
 
-from raft.config import Config
-from raft.machines.session_commands import close, in_session, register, set_limits
-from raft.machines.session_table import APPLIED, EXPIRED, INVALID, SessionLimits
+from quorate import Simulation
+from quorate.raft.config import Config
+from quorate.raft.machines.session_commands import close, in_session, register, set_limits
+from quorate.raft.machines.session_table import APPLIED, EXPIRED, INVALID, SessionLimits
 from tests.support.scenario import Scenario
-from transport_sim import Simulation
 
 pytestmark = pytest.mark.contract("C5")
 

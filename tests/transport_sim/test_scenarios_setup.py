@@ -2,13 +2,13 @@
 
 import pytest
 
-from raft.features import FEATURE_LEVEL
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import put
-from raft.machines.kv_quota import DEFAULT_BYTES, set_quota
-from raft.messages import Append
+from quorate.raft.features import FEATURE_LEVEL
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_commands import put
+from quorate.raft.machines.kv_quota import DEFAULT_BYTES, set_quota
+from quorate.raft.messages import Append
+from quorate.transport_sim.world.machine import sender_and_payload
 from tests.support.scenario import Scenario
-from transport_sim.world.machine import sender_and_payload
 
 THREE = ("n1", "n2", "n3")
 OLD, NEW = 4, FEATURE_LEVEL  # the feature levels of release 0.1 and of this one

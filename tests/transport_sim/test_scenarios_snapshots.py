@@ -2,9 +2,9 @@
 
 import pytest
 
-from raft.messages import Append, SnapshotChunk
+from quorate.raft.messages import Append, SnapshotChunk
+from quorate.transport_sim.world.delays import DiskSpeed
 from tests.support.scenario import Scenario
-from transport_sim.world.delays import DiskSpeed
 
 CHUNK_BYTES = 100
 

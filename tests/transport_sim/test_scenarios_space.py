@@ -2,7 +2,7 @@
 
 import pytest
 
-from raft.errors import NoSpace
+from quorate.raft.errors import NoSpace
 from tests.support.scenario import Scenario
 
 pytestmark = pytest.mark.contract("D2")

@@ -4,16 +4,16 @@ from contextlib import closing
 
 import pytest
 
-from actors.storage.policy import NEVER
-from raft.entries import CONFIGURATION, Entry
-from raft.errors import MemberTooOld, NotCaughtUp
-from raft.features import Upgrade
-from raft.messages import HeartbeatEcho
-from raft.snapshot import Snapshot
+from quorate.actors.storage.policy import NEVER
+from quorate.raft.entries import CONFIGURATION, Entry
+from quorate.raft.errors import MemberTooOld, NotCaughtUp
+from quorate.raft.features import Upgrade
+from quorate.raft.messages import HeartbeatEcho
+from quorate.raft.snapshot import Snapshot
+from quorate.transport_sim.simulation import Simulation
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.programs import LATEST
 from tests.support.scenario import Scenario
-from transport_sim.simulation import Simulation
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.programs import LATEST
 
 pytestmark = pytest.mark.contract("M10")
 

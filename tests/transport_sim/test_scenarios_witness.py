@@ -2,10 +2,10 @@
 
 import pytest
 
-from raft.changes import REMOVED, Change
-from raft.members.witness import WitnessMode
+from quorate.raft.changes import REMOVED, Change
+from quorate.raft.members.witness import WitnessMode
+from quorate.transport_sim.checks.step import Step
 from tests.support.scenario import Scenario
-from transport_sim.checks.step import Step
 
 E = 1000
 FULL = ("n1", "n2")

@@ -1,4 +1,4 @@
-from transport_sim.world.scheduler import Scheduler
+from quorate.transport_sim.world.scheduler import Scheduler
 
 
 def test_actions_run_in_time_order():

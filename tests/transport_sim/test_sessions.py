@@ -4,12 +4,13 @@ from collections import Counter
 
 import pytest
 
-from actors.log import logger
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE
-from raft.entries import COMMAND, Entry
-from raft.errors import OutcomeUnknown
-from raft.machines.session_commands import in_session, register
-from raft.machines.session_table import (
+from quorate import Simulation
+from quorate.actors.log import logger
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.errors import OutcomeUnknown
+from quorate.raft.machines.session_commands import in_session, register
+from quorate.raft.machines.session_table import (
     AHEAD,
     ANSWERED,
     APPLIED,
@@ -20,16 +21,15 @@ from raft.machines.session_table import (
     Reply,
     SessionLimits,
 )
+from quorate.transport_sim.checks.session_model import SessionModel
+from quorate.transport_sim.workloads import pipelining
+from quorate.transport_sim.workloads.hostile_client import HostileClient
+from quorate.transport_sim.workloads.real_client import RealClient
+from quorate.transport_sim.workloads.workload import READERS
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.scheduler import Scheduler
 from tests.support.seeds import first_run
-from transport_sim import Simulation
-from transport_sim.checks.session_model import SessionModel
-from transport_sim.workloads import pipelining
-from transport_sim.workloads.hostile_client import HostileClient
-from transport_sim.workloads.real_client import RealClient
-from transport_sim.workloads.workload import READERS
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
 
 pytestmark = pytest.mark.contract("C1")
 

@@ -10,17 +10,17 @@ from functools import partial
 
 import pytest
 
-from actors.client import shared_session
-from actors.client.deadline import Deadline
-from actors.client.requester import Requester
-from actors.client.shared_session import Numbers, SessionFull, apply_once, close_session, open_session
-from actors.errors import ResultNotKept, SessionExpired, Unavailable
-from raft.errors import NoEffect, OutcomeUnknown
-from raft.machines import result_codec
+from quorate import Simulation
+from quorate.actors.client import shared_session
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.requester import Requester
+from quorate.actors.client.shared_session import Numbers, SessionFull, apply_once, close_session, open_session
+from quorate.actors.errors import ResultNotKept, SessionExpired, Unavailable
+from quorate.raft.errors import NoEffect, OutcomeUnknown
+from quorate.raft.machines import result_codec
+from quorate.transport_sim.workloads.links import Links
+from quorate.transport_sim.world.machine import addressed
 from tests.support.seeds import first_find
-from transport_sim import Simulation
-from transport_sim.workloads.links import Links
-from transport_sim.world.machine import addressed
 
 pytestmark = pytest.mark.contract("C1", "C2", "G2")
 

@@ -6,12 +6,12 @@ import time
 
 import pytest
 
-from transport_sim import Simulation, shrink
-from transport_sim.replay.replaying import Recipe
-from transport_sim.replay.shrinking import NothingToShrink, Shrunk
-from transport_sim.replay.users_runs import SmallRun
-from transport_sim.traces.story import MAX_LINES, story
-from transport_sim.workers import NoAnswer, TimeIsUpError, Workers
+from quorate import Simulation, shrink
+from quorate.transport_sim.replay.replaying import Recipe
+from quorate.transport_sim.replay.shrinking import NothingToShrink, Shrunk
+from quorate.transport_sim.replay.users_runs import SmallRun
+from quorate.transport_sim.traces.story import MAX_LINES, story
+from quorate.transport_sim.workers import NoAnswer, TimeIsUpError, Workers
 
 
 class Locks:
@@ -102,7 +102,7 @@ def test_run_without_a_violation_cannot_be_shrunk():
 
 
 def test_clients_that_retry_immediately_do_not_hang_a_run():
-    from actors import Unavailable
+    from quorate import Unavailable
 
     tries = []
 
@@ -169,7 +169,7 @@ def test_forked_task_that_hangs_dies_or_raises_still_gets_a_result():
 
 
 def test_tasks_run_in_process_where_fork_is_unavailable(monkeypatch):
-    monkeypatch.setattr("transport_sim.workers.CAN_FORK", False)
+    monkeypatch.setattr("quorate.transport_sim.workers.CAN_FORK", False)
     here = []
     assert forked(lambda task: here.append(task) or task, [1, 2]) == [1, 2]
     assert here == [1, 2]

@@ -1,8 +1,8 @@
 import pytest
 
-from transport_sim import Simulation
-from transport_sim.faults.fault_profile import CLIMATES, STRUCK
-from transport_sim.faults.kinds import KINDS, parse_kinds
+from quorate import Simulation
+from quorate.transport_sim.faults.fault_profile import CLIMATES, STRUCK
+from quorate.transport_sim.faults.kinds import KINDS, parse_kinds
 
 
 @pytest.mark.parametrize("nodes", range(1, 10))

@@ -2,12 +2,12 @@
 
 import pytest
 
-from raft.changes import REMOVED, VOTER, Change
-from raft.messages import Append, VoteRequest
+from quorate import Simulation
+from quorate.raft.changes import REMOVED, VOTER, Change
+from quorate.raft.messages import Append, VoteRequest
+from quorate.transport_sim.checks.situations import SITUATIONS, Situations
+from quorate.transport_sim.world.disk import DiskSpeed
 from tests.support.scenario import Scenario
-from transport_sim import Simulation
-from transport_sim.checks.situations import SITUATIONS, Situations
-from transport_sim.world.disk import DiskSpeed
 
 
 def reached(cluster):

@@ -16,15 +16,22 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.sim.soak import command
+from quorate.transport_sim.faults.fault_profile import CLIMATES
+from quorate.transport_sim.simulation import Violation
+from quorate.transport_sim.soaking.journal import (
+    Failure,
+    Journal,
+    OtherSettings,
+    Progress,
+    UnreadableState,
+    UnusableDirectory,
+)
+from quorate.transport_sim.soaking.runner import Plan, run_seed
+from quorate.transport_sim.soaking.soak import soak
 from tests.mutations.run import ROOT
 from tests.support.json_errors import json_error
 from tests.support.timeouts import ScaledDeadline
 from tests.transport_sim.traces import mutated
-from transport_sim.faults.fault_profile import CLIMATES
-from transport_sim.simulation import Violation
-from transport_sim.soaking.journal import Failure, Journal, OtherSettings, Progress, UnreadableState, UnusableDirectory
-from transport_sim.soaking.runner import Plan, run_seed
-from transport_sim.soaking.soak import soak
 
 PLAN = Plan(3, ("drop", "crash"), 0.5)
 SOAK = "from quorate.cli.sim.soak import command; command()"

@@ -2,14 +2,14 @@
 
 import pytest
 
-from raft.driver.actor import StorageBroke
-from raft.errors import OutcomeUnknown
+from quorate import Simulation
+from quorate.raft.driver.actor import StorageBroke
+from quorate.raft.errors import OutcomeUnknown
+from quorate.transport_sim.checks.step import Step
+from quorate.transport_sim.recovery import Recovery
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.scenario import Scenario
 from tests.support.seeds import first_run
-from transport_sim import Simulation
-from transport_sim.checks.step import Step
-from transport_sim.recovery import Recovery
-from transport_sim.world.checker_state import InvariantError
 
 
 def test_failed_sync_stops_the_leader_and_another_member_takes_over():
@@ -86,7 +86,9 @@ def test_corrupt_disk_keeps_its_node_down():
 
 
 def test_recovery_ends_message_loss_that_keeps_a_member_from_catching_up(monkeypatch):
-    monkeypatch.setattr("transport_sim.recovery.MAX_RECOVERY_S", 16)  # the loss ends before it counts as a stall
+    monkeypatch.setattr(
+        "quorate.transport_sim.recovery.MAX_RECOVERY_S", 16
+    )  # the loss ends before it counts as a stall
     with Scenario() as cluster:
         cluster.elect("n1")
         cluster.crash("n3")

@@ -7,30 +7,30 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.storage.batches import IDLE_US, MAX_BATCHES
-from raft.driver.actor import Persisted, SpaceLeft, StorageBroke
-from raft.entries import COMMAND, NOOP, Entry
-from raft.membership import Configuration
-from raft.messages import SnapshotChunk
-from raft.ready import Restored, Write
-from raft.snapshot import ChunkRequest, Snapshot
-from raft.storage import recovery, snapshots, store
-from raft.storage.disk import RENAME, SYNC
-from raft.storage.fingerprint import EMPTY, extended
-from raft.storage.log import Log
-from raft.storage.segment import number_of
+from quorate import Simulation
+from quorate.actors.storage.batches import IDLE_US, MAX_BATCHES
+from quorate.raft.driver.actor import Persisted, SpaceLeft, StorageBroke
+from quorate.raft.entries import COMMAND, NOOP, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Restored, Write
+from quorate.raft.snapshot import ChunkRequest, Snapshot
+from quorate.raft.storage import recovery, snapshots, store
+from quorate.raft.storage.disk import RENAME, SYNC
+from quorate.raft.storage.fingerprint import EMPTY, extended
+from quorate.raft.storage.log import Log
+from quorate.raft.storage.segment import number_of
+from quorate.transport_sim.checks.durability import Durability
+from quorate.transport_sim.world import byte_disk, trials
+from quorate.transport_sim.world.byte_disk import SEGMENT_BYTES
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.disk import DamagedStorage
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.scheduler import Scheduler
+from quorate.transport_sim.world.stored_disk import StoredDisk
 from tests.support.scenario import Scenario
 from tests.support.seeds import first_run
-from transport_sim import Simulation
-from transport_sim.checks.durability import Durability
-from transport_sim.world import byte_disk, trials
-from transport_sim.world.byte_disk import SEGMENT_BYTES
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.disk import DamagedStorage
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
-from transport_sim.world.stored_disk import StoredDisk
 
 CONFIGURATION = Configuration(("n1",))
 
@@ -442,7 +442,7 @@ def test_cluster_recovers_from_power_loss_on_all_members():
 @pytest.mark.contract("D2", "N2")
 @pytest.mark.parametrize("seed", range(5))
 def test_member_without_snapshot_space_votes_and_catches_up_later(seed, monkeypatch):
-    monkeypatch.setattr("raft.storage.store._MIN_BALLAST_BYTES", 0)
+    monkeypatch.setattr("quorate.raft.storage.store._MIN_BALLAST_BYTES", 0)
     with Scenario(3, storage="real", seed=seed, snapshot_entries=10, snapshot_tail_entries=0) as cluster:
         leader = cluster.elect("n1")
         cluster.isolate("n3")

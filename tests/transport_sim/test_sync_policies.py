@@ -5,29 +5,29 @@ from functools import partial
 
 import pytest
 
-from actors.storage.policy import ALWAYS, NEVER, InvalidPolicy, SyncPolicy
-from raft.driver.actor import Persisted
-from raft.entries import COMMAND, CONFIGURATION, Entry
-from raft.errors import CommittedEntryConflict, InvalidConfig
-from raft.events.observer import AcknowledgedLost
-from raft.machines.kv import KeyValue
-from raft.messages import AppendAccepted, AppendRejected, PreVoteRequest
-from raft.ready import Write
+from quorate import Simulation
+from quorate.actors.storage.policy import ALWAYS, NEVER, InvalidPolicy, SyncPolicy
+from quorate.raft.driver.actor import Persisted
+from quorate.raft.entries import COMMAND, CONFIGURATION, Entry
+from quorate.raft.errors import CommittedEntryConflict, InvalidConfig
+from quorate.raft.events.observer import AcknowledgedLost
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.messages import AppendAccepted, AppendRejected, PreVoteRequest
+from quorate.raft.ready import Write
+from quorate.transport_sim.aftermath import Aftermath
+from quorate.transport_sim.checks.step import Step
+from quorate.transport_sim.deploys import Deploys
+from quorate.transport_sim.faults.kinds import KINDS
+from quorate.transport_sim.replay.replaying import Recipe
+from quorate.transport_sim.setting import FORGETTING, INTERVALS, _draw_policy
+from quorate.transport_sim.world.checker_state import CommittedLost, InvariantError
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.disk import SimDisk
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.scheduler import Scheduler
+from quorate.transport_sim.world.stored_disk import StoredDisk
 from tests.support.scenario import Scenario
 from tests.support.seeds import first_run
-from transport_sim import Simulation
-from transport_sim.aftermath import Aftermath
-from transport_sim.checks.step import Step
-from transport_sim.deploys import Deploys
-from transport_sim.faults.kinds import KINDS
-from transport_sim.replay.replaying import Recipe
-from transport_sim.setting import FORGETTING, INTERVALS, _draw_policy
-from transport_sim.world.checker_state import CommittedLost, InvariantError
-from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.disk import SimDisk
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
-from transport_sim.world.stored_disk import StoredDisk
 
 pytestmark = pytest.mark.contract("D6")
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from transport_sim import Simulation
-from transport_sim.faults.fault_profile import THEMES
+from quorate import Simulation
+from quorate.transport_sim.faults.fault_profile import THEMES
 
 
 def with_targeted_faults():

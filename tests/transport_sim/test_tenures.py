@@ -2,8 +2,8 @@
 
 import pytest
 
+from quorate import Simulation
 from tests.support.scenario import Scenario
-from transport_sim import Simulation
 
 E = 1000
 

@@ -6,13 +6,12 @@ detected.
 
 import pytest
 
-from actors import OutcomeUnknown, Unavailable
-from raft.machines import kv_leases, kv_transactions
-from raft.machines.kv import DONE, KeyValue
-from raft.machines.kv_commands import GET, PUT
-from raft.machines.kv_transactions import ABSENT, VALUE
+from quorate import OutcomeUnknown, Simulation, Unavailable
+from quorate.raft.machines import kv_leases, kv_transactions
+from quorate.raft.machines.kv import DONE, KeyValue
+from quorate.raft.machines.kv_commands import GET, PUT
+from quorate.raft.machines.kv_transactions import ABSENT, VALUE
 from tests.support.seeds import first_run, first_violation
-from transport_sim import Simulation
 
 SEEDS = range(3)
 TOTAL = 100

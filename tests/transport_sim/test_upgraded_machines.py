@@ -3,7 +3,7 @@
 import pytest
 
 from quorate import Machine, Simulation, command
-from raft.errors import InvalidConfig
+from quorate.raft.errors import InvalidConfig
 from tests.support.seeds import first_violation
 
 

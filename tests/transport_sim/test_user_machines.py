@@ -5,11 +5,19 @@ import time
 
 import pytest
 
-from actors import EntryTooLarge, OutcomeUnknown, ResultNotKept, SessionExpired, StaleRead, Unavailable
-from raft.errors import InvalidConfig
-from raft.machines.session_table import NOT_KEPT
+from quorate import (
+    EntryTooLarge,
+    OutcomeUnknown,
+    ResultNotKept,
+    SessionExpired,
+    Simulation,
+    SimulationFailed,
+    StaleRead,
+    Unavailable,
+)
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.session_table import NOT_KEPT
 from tests.support.seeds import first_violation
-from transport_sim import Simulation, SimulationFailed
 
 SEEDS = range(12)
 
@@ -461,8 +469,8 @@ def test_invalid_arguments_are_named_in_the_error(arguments, told):
 
 @pytest.mark.long
 def test_clients_use_the_key_value_store_by_default():
-    from actors import KeyValue
-    from raft.machines.kv_commands import cas, get
+    from quorate import KeyValue
+    from quorate.raft.machines.kv_commands import cas, get
 
     seen = []
 
@@ -493,9 +501,9 @@ def test_shrinking_can_leave_commands_out():
 
 @pytest.mark.system
 def test_user_machine_trace_can_be_read_but_not_replayed_without_the_machine(tmp_path):
-    from transport_sim.replay.replaying import replay
-    from transport_sim.traces.reading import MalformedTrace, opened
-    from transport_sim.traces.recording import trace_file
+    from quorate.transport_sim.replay.replaying import replay
+    from quorate.transport_sim.traces.reading import MalformedTrace, opened
+    from quorate.transport_sim.traces.recording import trace_file
 
     path = tmp_path / "run.ndjson"
     with trace_file(path) as write:

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from quorate.transport_sim.workers import MAX_AHEAD, NoAnswer, TimeIsUpError, Workers
 from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
-from transport_sim.workers import MAX_AHEAD, NoAnswer, TimeIsUpError, Workers
 
 ROOT = Path(__file__).resolve().parents[2]
 

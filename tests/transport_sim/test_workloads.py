@@ -2,18 +2,17 @@
 
 import pytest
 
-from actors import StaleRead
-from raft.config import Config
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import get
+from quorate import Simulation, StaleRead
+from quorate.raft.config import Config
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_commands import get
+from quorate.transport_sim.histories.files import read_history
+from quorate.transport_sim.histories.operation import Operation
+from quorate.transport_sim.workloads.store import CheckedStore, Oracle
+from quorate.transport_sim.workloads.workload import Workload, allowance_s, judge
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.rng import RandomSource
 from tests.support.seeds import first_run, first_violation
-from transport_sim import Simulation
-from transport_sim.histories.files import read_history
-from transport_sim.histories.operation import Operation
-from transport_sim.workloads.store import CheckedStore, Oracle
-from transport_sim.workloads.workload import Workload, allowance_s, judge
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.rng import RandomSource
 
 CALM_S = 0.1
 
@@ -36,7 +35,7 @@ def test_histories_of_runs_under_faults_are_linearizable():
 
 @pytest.mark.long
 def test_history_file_matches_the_recorded_history(tmp_path):
-    from transport_sim.soaking.runner import Plan, run_seeds
+    from quorate.transport_sim.soaking.runner import Plan, run_seeds
 
     path = tmp_path / "history.ndjson"
     simulation = first_run(

@@ -6,13 +6,13 @@ import time
 
 import gevent
 
-from micro.link import Link
+from quorate.micro.link import Link
+from quorate.transport_zmq.peers.boards import Boards
+from quorate.transport_zmq.peers.transport import PeerTransport
+from quorate.transport_zmq.security.board_keys import BoardKeys, new_key
+from quorate.transport_zmq.sockets.address import Address, resolve
+from quorate.transport_zmq.sockets.network import Network
 from tests.support.ports import LIMITS, Inbox
-from transport_zmq.peers.boards import Boards
-from transport_zmq.peers.transport import PeerTransport
-from transport_zmq.security.board_keys import BoardKeys, new_key
-from transport_zmq.sockets.address import Address, resolve
-from transport_zmq.sockets.network import Network
 
 SIGNATURE = (11, 99)  # incarnation and cluster
 

@@ -11,12 +11,12 @@ import time
 import gevent
 import zmq
 
+from quorate.transport_zmq.sockets.address import Address
+from quorate.transport_zmq.sockets.client_connection import ClientConnection
+from quorate.transport_zmq.sockets.connection import Route
+from quorate.transport_zmq.sockets.network import Network
 from tests.support.ports import Port
 from tests.support.waiting import until
-from transport_zmq.sockets.address import Address
-from transport_zmq.sockets.client_connection import ClientConnection
-from transport_zmq.sockets.connection import Route
-from transport_zmq.sockets.network import Network
 
 # As a PUSH socket of ZeroMQ begins: its version and mechanism, its type, a frame of one byte.
 GREETING = b"\xff" + bytes(8) + b"\x7f\x03\x00" + b"NULL".ljust(20, b"\0") + bytes(32)

@@ -10,12 +10,12 @@ from pathlib import Path
 import gevent
 from gevent.fileobject import FileObject
 
-from raft.membership import Configuration
+from quorate.raft.membership import Configuration
+from quorate.transport_zmq.refusal import HANDSHAKE
+from quorate.transport_zmq.security.allow_list import AllowList
+from quorate.transport_zmq.security.keys import KeyPair
+from quorate.transport_zmq.sockets.security import Security
 from tests.support.nodes import Node
-from transport_zmq.refusal import HANDSHAKE
-from transport_zmq.security.allow_list import AllowList
-from transport_zmq.security.keys import KeyPair
-from transport_zmq.sockets.security import Security
 
 
 def main():

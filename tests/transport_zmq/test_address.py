@@ -1,7 +1,7 @@
 import pytest
 
-from transport_zmq.errors import InvalidAddress
-from transport_zmq.sockets.address import Address, is_board, resolve
+from quorate.transport_zmq.errors import InvalidAddress
+from quorate.transport_zmq.sockets.address import Address, is_board, resolve
 
 
 @pytest.mark.parametrize(

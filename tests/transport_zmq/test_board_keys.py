@@ -4,8 +4,8 @@ import pickle
 
 import pytest
 
-from transport_zmq.errors import InvalidBoardKeys, KeyFileError, KeyFileExposed, NoBoardKey
-from transport_zmq.security.board_keys import BoardKeys, new_key
+from quorate.transport_zmq.errors import InvalidBoardKeys, KeyFileError, KeyFileExposed, NoBoardKey
+from quorate.transport_zmq.security.board_keys import BoardKeys, new_key
 
 KEY = "0f" * 32
 

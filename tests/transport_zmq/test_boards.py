@@ -4,23 +4,23 @@ from types import SimpleNamespace
 
 import pytest
 
-from micro.requests import Request, Response
-from raft.changes import LEARNER, VOTER, Change
-from raft.entries import COMMAND, Entry
-from raft.errors import InvalidChange
-from raft.machines.result_codec import Budget
-from raft.membership import Configuration
-from raft.messages import Append, Heartbeat, HeartbeatEcho
+from quorate.micro.requests import Request, Response
+from quorate.raft.changes import LEARNER, VOTER, Change
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.errors import InvalidChange
+from quorate.raft.machines.result_codec import Budget
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Append, Heartbeat, HeartbeatEcho
+from quorate.transport_zmq.refusal import CLUSTER, FORGED, NOT_OURS, SENDER, UNKNOWN_KEY
+from quorate.transport_zmq.server.translation import message_of
+from quorate.transport_zmq.wire.client_answers import encode_changes
+from quorate.transport_zmq.wire.client_codec import CHANGE
+from quorate.transport_zmq.wire.client_codec import Request as ClientRequest
+from quorate.transport_zmq.wire.frame import PEER, Header
+from quorate.transport_zmq.wire.rows import END
 from tests.support.ports import UnknownPeer
 from tests.support.waiting import until
 from tests.transport_zmq.boards import SIGNATURE, Server, TinyBoard, key_file, new_key
-from transport_zmq.refusal import CLUSTER, FORGED, NOT_OURS, SENDER, UNKNOWN_KEY
-from transport_zmq.server.translation import message_of
-from transport_zmq.wire.client_answers import encode_changes
-from transport_zmq.wire.client_codec import CHANGE
-from transport_zmq.wire.client_codec import Request as ClientRequest
-from transport_zmq.wire.frame import PEER, Header
-from transport_zmq.wire.rows import END
 
 KEY = new_key()
 

@@ -10,19 +10,19 @@ from contextlib import suppress
 import msgpack
 import pytest
 
-from raft.changes import REMOVED, Change
-from raft.config import Config
-from raft.machines import result_codec
-from raft.machines.result_codec import Budget, MalformedResult
-from raft.messages import Heartbeat
+from quorate.raft.changes import REMOVED, Change
+from quorate.raft.config import Config
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.result_codec import Budget, MalformedResult
+from quorate.raft.messages import Heartbeat
+from quorate.transport_zmq.refusal import MALFORMED, TOO_MANY, Refusal
+from quorate.transport_zmq.wire.client_answers import MAX_CHANGES, decode_changes, encode_changes
+from quorate.transport_zmq.wire.client_codec import REQUESTS, STATUS, Request, RowPacker, RowReader, frame_of, split
+from quorate.transport_zmq.wire.codec import MessageUnpacker
+from quorate.transport_zmq.wire.frame import PEER, Header
+from quorate.transport_zmq.wire.limits import ClientLimits, Limits
 from tests.support import wire
 from tests.support.work import Work
-from transport_zmq.refusal import MALFORMED, TOO_MANY, Refusal
-from transport_zmq.wire.client_answers import MAX_CHANGES, decode_changes, encode_changes
-from transport_zmq.wire.client_codec import REQUESTS, STATUS, Request, RowPacker, RowReader, frame_of, split
-from transport_zmq.wire.codec import MessageUnpacker
-from transport_zmq.wire.frame import PEER, Header
-from transport_zmq.wire.limits import ClientLimits, Limits
 
 pytestmark = pytest.mark.contract("A3")
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from transport_zmq.refusal import MALFORMED, TOO_LARGE, TRUNCATED, Refusal
-from transport_zmq.wire.calls import CALLS, MAX_TOTAL_BYTES, NUMBERED_RESULTS, RESULTS, Part, frames_of, part_in
-from transport_zmq.wire.frame import Header, split
+from quorate.transport_zmq.refusal import MALFORMED, TOO_LARGE, TRUNCATED, Refusal
+from quorate.transport_zmq.wire.calls import CALLS, MAX_TOTAL_BYTES, NUMBERED_RESULTS, RESULTS, Part, frames_of, part_in
+from quorate.transport_zmq.wire.frame import Header, split
 
 CALL = (
     "51554f52 01 06 00000000000000c1 0000000000000002 0002 0002 0000 6e32 6e31"

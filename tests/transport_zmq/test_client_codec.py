@@ -4,9 +4,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from actors.errors import NodeStopped, NotWatchable, TakesNoSnapshots
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.errors import (
+from quorate.actors.errors import NodeStopped, NotWatchable, TakesNoSnapshots
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.errors import (
     ChangeInProgress,
     ChangeRefused,
     EntryTooLarge,
@@ -25,9 +25,9 @@ from raft.errors import (
     TransferRefused,
     WitnessMajority,
 )
-from raft.machines.session_table import APPLIED, CROWDED, REGISTERED, UNSUPPORTED, Reply
-from transport_zmq.errors import AnotherCluster, NotAnswerable, NotUnderstood, PortOverloaded, Unauthorized
-from transport_zmq.refusal import (
+from quorate.raft.machines.session_table import APPLIED, CROWDED, REGISTERED, UNSUPPORTED, Reply
+from quorate.transport_zmq.errors import AnotherCluster, NotAnswerable, NotUnderstood, PortOverloaded, Unauthorized
+from quorate.transport_zmq.refusal import (
     FRAME_KIND,
     MALFORMED,
     MESSAGE_KIND,
@@ -39,9 +39,16 @@ from transport_zmq.refusal import (
     VERSION,
     Refusal,
 )
-from transport_zmq.wire import client_answers, client_codec
-from transport_zmq.wire.client_answers import decode_changes, encode_changes, error_in, of_error, of_reply, reply_in
-from transport_zmq.wire.client_codec import (
+from quorate.transport_zmq.wire import client_answers, client_codec
+from quorate.transport_zmq.wire.client_answers import (
+    decode_changes,
+    encode_changes,
+    error_in,
+    of_error,
+    of_reply,
+    reply_in,
+)
+from quorate.transport_zmq.wire.client_codec import (
     ANSWERS,
     BACKUP,
     CHANGE,
@@ -65,8 +72,8 @@ from transport_zmq.wire.client_codec import (
     frame_of,
     split,
 )
-from transport_zmq.wire.frame import PEER, Header
-from transport_zmq.wire.limits import FULL_ITEMS
+from quorate.transport_zmq.wire.frame import PEER, Header
+from quorate.transport_zmq.wire.limits import FULL_ITEMS
 
 LIMIT = 100_000
 CLUSTER = 0xC1C2C3C4C5C6C7C8

@@ -7,26 +7,17 @@ import gevent
 import pytest
 import zmq
 
-from actors.errors import NodeStopped
-from actors.runtime.gevent_actor import MAX_TURN_S
-from actors.tracing.context import TraceContext
-from quorate import StoreFull
-from raft.changes import VOTER, Change
-from raft.errors import NotLeader
-from raft.machines import kv_commands, kv_history, kv_quota, result_codec
-from raft.machines.session_commands import in_session, plain, register
-from raft.machines.session_table import CROWDED, REGISTERED, SessionLimits
-from tests.support.keyring import Keyring
-from tests.support.nodes import CONFIG
-from tests.support.ports import UnknownPeer
-from tests.support.raw_client import TIMEOUT_MS, RawClient, one_node
-from tests.support.raw_connections import MEBIBYTE, half_open, resident_bytes
-from tests.support.served import ServedNode, cluster, endpoints_of, leading
-from tests.support.timeouts import Stopwatch
-from tests.support.waiting import until
-from transport_zmq import Client, ClientLimits, PortOverloaded, Unauthorized
-from transport_zmq.errors import NotAnswerable, NotUnderstood
-from transport_zmq.refusal import (
+from quorate import Client, ClientLimits, PortOverloaded, StoreFull, Unauthorized
+from quorate.actors.errors import NodeStopped
+from quorate.actors.runtime.gevent_actor import MAX_TURN_S
+from quorate.actors.tracing.context import TraceContext
+from quorate.raft.changes import VOTER, Change
+from quorate.raft.errors import NotLeader
+from quorate.raft.machines import kv_commands, kv_history, kv_quota, result_codec
+from quorate.raft.machines.session_commands import in_session, plain, register
+from quorate.raft.machines.session_table import CROWDED, REGISTERED, SessionLimits
+from quorate.transport_zmq.errors import NotAnswerable, NotUnderstood
+from quorate.transport_zmq.refusal import (
     CLUSTER,
     DEAF,
     FRAME_KIND,
@@ -45,11 +36,11 @@ from transport_zmq.refusal import (
     UNKNOWN_KEY,
     VERSION,
 )
-from transport_zmq.server import admission, client_port, client_session
-from transport_zmq.sockets import listener
-from transport_zmq.statistics import SLOW_CLIENT, TOO_LATE
-from transport_zmq.wire.client_answers import DONE, OUTCOMES, error_in
-from transport_zmq.wire.client_codec import (
+from quorate.transport_zmq.server import admission, client_port, client_session
+from quorate.transport_zmq.sockets import listener
+from quorate.transport_zmq.statistics import SLOW_CLIENT, TOO_LATE
+from quorate.transport_zmq.wire.client_answers import DONE, OUTCOMES, error_in
+from quorate.transport_zmq.wire.client_codec import (
     ANSWERS,
     CHANGE,
     CONTEXT,
@@ -66,7 +57,15 @@ from transport_zmq.wire.client_codec import (
     RowPacker,
     frame_of,
 )
-from transport_zmq.wire.frame import PEER, Header
+from quorate.transport_zmq.wire.frame import PEER, Header
+from tests.support.keyring import Keyring
+from tests.support.nodes import CONFIG
+from tests.support.ports import UnknownPeer
+from tests.support.raw_client import TIMEOUT_MS, RawClient, one_node
+from tests.support.raw_connections import MEBIBYTE, half_open, resident_bytes
+from tests.support.served import ServedNode, cluster, endpoints_of, leading
+from tests.support.timeouts import Stopwatch
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.contract("C4")
 

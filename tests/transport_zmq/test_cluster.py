@@ -3,9 +3,9 @@
 import gevent
 import pytest
 
-from raft.changes import LEARNER, VOTER, Change
-from raft.config import Config
-from raft.driver.requests import ChangeMembership
+from quorate.raft.changes import LEARNER, VOTER, Change
+from quorate.raft.config import Config
+from quorate.raft.driver.requests import ChangeMembership
 from tests.support.keyring import Keyring
 from tests.support.nodes import Node, configuration_of, have, leader_of, put
 from tests.support.waiting import until

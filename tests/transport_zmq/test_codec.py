@@ -8,12 +8,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raft.config import Config
-from raft.entries import COMMAND, Entry
-from raft.messages import Append, Heartbeat, Message
-from tests.golden.wire import samples
-from tests.support import wire
-from transport_zmq.refusal import (
+from quorate.raft.config import Config
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.messages import Append, Heartbeat, Message
+from quorate.transport_zmq.refusal import (
     CLUSTER,
     FRAME_KIND,
     MALFORMED,
@@ -27,10 +25,12 @@ from transport_zmq.refusal import (
     VERSION,
     Refusal,
 )
-from transport_zmq.wire.codec import END, MessagePacker, MessageUnpacker
-from transport_zmq.wire.frame import HEAD_BYTES, PEER, Header, split
-from transport_zmq.wire.limits import Limits
-from transport_zmq.wire.versions import CLIENT_ADDRESSES, SENT_FROM
+from quorate.transport_zmq.wire.codec import END, MessagePacker, MessageUnpacker
+from quorate.transport_zmq.wire.frame import HEAD_BYTES, PEER, Header, split
+from quorate.transport_zmq.wire.limits import Limits
+from quorate.transport_zmq.wire.versions import CLIENT_ADDRESSES, SENT_FROM
+from tests.golden.wire import samples
+from tests.support import wire
 
 EXAMPLES = 2000
 UNPACKER = MessageUnpacker(wire.LIMITS)

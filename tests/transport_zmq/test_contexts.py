@@ -4,13 +4,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.tracing.context import TraceContext
-from raft.config import Config
-from transport_zmq.refusal import Refusal
-from transport_zmq.wire import contexts
-from transport_zmq.wire.codec import MessageUnpacker
-from transport_zmq.wire.frame import PEER, split
-from transport_zmq.wire.limits import Limits
+from quorate.actors.tracing.context import TraceContext
+from quorate.raft.config import Config
+from quorate.transport_zmq.refusal import Refusal
+from quorate.transport_zmq.wire import contexts
+from quorate.transport_zmq.wire.codec import MessageUnpacker
+from quorate.transport_zmq.wire.frame import PEER, split
+from quorate.transport_zmq.wire.limits import Limits
 
 CONTEXT = TraceContext(0x0AF7651916CD43DD8448EB211C80319C, 0xB7AD6B7169203331)
 AS_W3C = "0af7651916cd43dd8448eb211c80319cb7ad6b716920333101"

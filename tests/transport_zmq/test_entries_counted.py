@@ -4,15 +4,15 @@ Entries are batched: each step handles all of them in one call. The only functio
 once on each member.
 """
 
-from raft.config import Config
-from raft.messages import Append
-from raft.storage.log import Log
+from quorate.raft.config import Config
+from quorate.raft.messages import Append
+from quorate.raft.storage.log import Log
+from quorate.transport_zmq.wire.codec import MessageUnpacker
+from quorate.transport_zmq.wire.frame import split
+from quorate.transport_zmq.wire.framing import Framer
+from quorate.transport_zmq.wire.limits import Limits
 from tests.raft.member import Member, leading
 from tests.support.work import Work
-from transport_zmq.wire.codec import MessageUnpacker
-from transport_zmq.wire.frame import split
-from transport_zmq.wire.framing import Framer
-from transport_zmq.wire.limits import Limits
 
 FEW, MANY = 20, 1020  # the frame with many is longer than 64 KiB
 

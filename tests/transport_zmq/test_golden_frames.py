@@ -1,17 +1,17 @@
 import pytest
 
-from raft.config import Config
-from raft.members.checksum_comparison import ChecksumReport
-from raft.members.machine_versions import MachineNote
-from raft.members.schema_changes import SchemaNote
-from raft.members.state_comparison import DigestReport
-from raft.messages import MESSAGES
+from quorate.raft.config import Config
+from quorate.raft.members.checksum_comparison import ChecksumReport
+from quorate.raft.members.machine_versions import MachineNote
+from quorate.raft.members.schema_changes import SchemaNote
+from quorate.raft.members.state_comparison import DigestReport
+from quorate.raft.messages import MESSAGES
+from quorate.transport_zmq.wire.codec import KINDS, MessageUnpacker
+from quorate.transport_zmq.wire.frame import split
+from quorate.transport_zmq.wire.limits import Limits
+from quorate.transport_zmq.wire.versions import SENT_FROM
 from tests.golden.wire import samples
 from tests.golden.wire.write import FOLDER, SAMPLES, file_of, golden_frame, messages_of
-from transport_zmq.wire.codec import KINDS, MessageUnpacker
-from transport_zmq.wire.frame import split
-from transport_zmq.wire.limits import Limits
-from transport_zmq.wire.versions import SENT_FROM
 
 
 def test_every_message_class_has_a_number_and_a_golden_frame_in_each_version():

@@ -6,11 +6,11 @@ import sys
 import pytest
 import zmq
 
+from quorate.transport_zmq.sockets.address import Address
+from quorate.transport_zmq.sockets.client_connection import ClientConnection
+from quorate.transport_zmq.sockets.connection import Route
+from quorate.transport_zmq.sockets.watcher import UNBOUNDED
 from tests.support.daemons import CHECKOUT
-from transport_zmq.sockets.address import Address
-from transport_zmq.sockets.client_connection import ClientConnection
-from transport_zmq.sockets.connection import Route
-from transport_zmq.sockets.watcher import UNBOUNDED
 
 
 @pytest.mark.parametrize("who", ["node", "client"])

@@ -6,17 +6,9 @@ import gevent
 import pytest
 import zmq
 
-from raft.membership import Configuration
-from raft.messages import Heartbeat, HigherTerm, VoteRequest
-from tests.golden.wire import samples
-from tests.support import wire
-from tests.support.keyring import Keyring
-from tests.support.nodes import CONFIG, Node, configuration_of, have, leader_of, put
-from tests.support.ports import UnknownPeer
-from tests.support.raw_connections import MEBIBYTE, half_open, resident_bytes
-from tests.support.timeouts import Stopwatch
-from tests.support.waiting import until
-from transport_zmq.refusal import (
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Heartbeat, HigherTerm, VoteRequest
+from quorate.transport_zmq.refusal import (
     CLUSTER,
     HANDSHAKE,
     NOT_OURS,
@@ -27,10 +19,18 @@ from transport_zmq.refusal import (
     UNKNOWN_KEY,
     VERSION,
 )
-from transport_zmq.sockets import listener
-from transport_zmq.wire.frame import PEER, Header
-from transport_zmq.wire.limits import Limits
-from transport_zmq.wire.versions import SENT_FROM
+from quorate.transport_zmq.sockets import listener
+from quorate.transport_zmq.wire.frame import PEER, Header
+from quorate.transport_zmq.wire.limits import Limits
+from quorate.transport_zmq.wire.versions import SENT_FROM
+from tests.golden.wire import samples
+from tests.support import wire
+from tests.support.keyring import Keyring
+from tests.support.nodes import CONFIG, Node, configuration_of, have, leader_of, put
+from tests.support.ports import UnknownPeer
+from tests.support.raw_connections import MEBIBYTE, half_open, resident_bytes
+from tests.support.timeouts import Stopwatch
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.contract("C4")
 

@@ -7,18 +7,18 @@ import gevent
 import pytest
 import zmq
 
-from raft.messages import Heartbeat
+from quorate.raft.messages import Heartbeat
+from quorate.transport_zmq.refusal import FLOOD, HANDSHAKE, NOT_OURS, PARTS, REVOKED, TOO_MANY_CONNECTIONS, UNFINISHED
+from quorate.transport_zmq.sockets import inbound, listener
+from quorate.transport_zmq.sockets.inbound import Inbound
+from quorate.transport_zmq.statistics import Statistics
+from quorate.transport_zmq.wire.frame import PEER, Header
+from quorate.transport_zmq.wire.limits import Limits
 from tests.support import wire
 from tests.support.keyring import Keyring
 from tests.support.ports import LIMITS, Port, UnknownPeer, refused
 from tests.support.raw_connections import MEBIBYTE, greeted, half_open
 from tests.support.waiting import until
-from transport_zmq.refusal import FLOOD, HANDSHAKE, NOT_OURS, PARTS, REVOKED, TOO_MANY_CONNECTIONS, UNFINISHED
-from transport_zmq.sockets import inbound, listener
-from transport_zmq.sockets.inbound import Inbound
-from transport_zmq.statistics import Statistics
-from transport_zmq.wire.frame import PEER, Header
-from transport_zmq.wire.limits import Limits
 
 pytestmark = pytest.mark.contract("C4")
 

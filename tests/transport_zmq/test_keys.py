@@ -8,9 +8,9 @@ import stat
 import pytest
 import zmq
 
-from transport_zmq.errors import InvalidAllowList, KeyFileError, KeyFileExposed
-from transport_zmq.security.allow_list import ADMIN, CLIENT, PEER, AllowList
-from transport_zmq.security.keys import KeyPair, _is_exposed
+from quorate.transport_zmq.errors import InvalidAllowList, KeyFileError, KeyFileExposed
+from quorate.transport_zmq.security.allow_list import ADMIN, CLIENT, PEER, AllowList
+from quorate.transport_zmq.security.keys import KeyPair, _is_exposed
 
 OTHER = "Yne@$w-vo<fVvi]a<NY6T1ed:M$fCG*[IaLV{hID"
 

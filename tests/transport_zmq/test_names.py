@@ -7,17 +7,17 @@ from threading import Event
 import gevent
 import pytest
 
-from actors.errors import Unavailable
+from quorate import AsyncClient, Client
+from quorate.actors.errors import Unavailable
 from quorate.daemon.http import HttpServer
 from quorate.daemon.server_sent_events import Streams
-from raft.messages import Heartbeat
+from quorate.raft.messages import Heartbeat
+from quorate.transport_zmq.errors import CannotListen
+from quorate.transport_zmq.sockets.address import Address, resolve
+from quorate.transport_zmq.sockets.datagrams import DatagramPort
+from quorate.transport_zmq.sockets.network import Network
 from tests.support.ports import Port, configuration
 from tests.support.waiting import until
-from transport_zmq import AsyncClient, Client
-from transport_zmq.errors import CannotListen
-from transport_zmq.sockets.address import Address, resolve
-from transport_zmq.sockets.datagrams import DatagramPort
-from transport_zmq.sockets.network import Network
 
 BEAT = Heartbeat("n1", 1, 1)
 MANY = [f"db{number}.slow.example:7201" for number in range(40)]

@@ -5,21 +5,21 @@ import gevent.socket
 import pytest
 import zmq
 
-from raft.entries import COMMAND, Entry
-from raft.members.leader_loss import MemberDown
-from raft.messages import Append, Heartbeat, HeartbeatEcho, SnapshotChunk
-from raft.snapshot import Snapshot
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.members.leader_loss import MemberDown
+from quorate.raft.messages import Append, Heartbeat, HeartbeatEcho, SnapshotChunk
+from quorate.raft.snapshot import Snapshot
+from quorate.transport_zmq.errors import CannotListen, InsecureBind, InvalidAddress
+from quorate.transport_zmq.sockets.connection import ZEROMQ_FRAMES
+from quorate.transport_zmq.sockets.listener import TURN_FRAMES
+from quorate.transport_zmq.statistics import NO_PEER, NODE_DOWN, QUEUE_FULL, TOO_LARGE_TO_SEND, UNCONNECTED
+from quorate.transport_zmq.wire.frame import PEER, Header
+from quorate.transport_zmq.wire.limits import FULL_BYTES, FULL_ITEMS
 from tests.support import wire
 from tests.support.ports import LIMITS, Port, UnknownPeer, configuration
 from tests.support.slow_link import SlowLink
 from tests.support.timeouts import Stopwatch
 from tests.support.waiting import until
-from transport_zmq.errors import CannotListen, InsecureBind, InvalidAddress
-from transport_zmq.sockets.connection import ZEROMQ_FRAMES
-from transport_zmq.sockets.listener import TURN_FRAMES
-from transport_zmq.statistics import NO_PEER, NODE_DOWN, QUEUE_FULL, TOO_LARGE_TO_SEND, UNCONNECTED
-from transport_zmq.wire.frame import PEER, Header
-from transport_zmq.wire.limits import FULL_BYTES, FULL_ITEMS
 
 BEAT = Heartbeat("n1", 1, 1)
 

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.address_book import MAX_PEERS
-from transport_zmq.refusal import Refusal
-from transport_zmq.wire import contexts, probes
-from transport_zmq.wire.frame import PEER, Header, split
+from quorate.actors.address_book import MAX_PEERS
+from quorate.transport_zmq.refusal import Refusal
+from quorate.transport_zmq.wire import contexts, probes
+from quorate.transport_zmq.wire.frame import PEER, Header, split
 
 pytestmark = pytest.mark.contract("M11")
 

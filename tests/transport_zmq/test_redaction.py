@@ -11,8 +11,8 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from actors.log import logger
 from quorate import Client, Member, QuorateError
+from quorate.actors.log import logger
 from quorate.cli.main import cli, main
 from quorate.client.environment import VARIABLES
 from quorate.daemon.errors import variable
@@ -114,7 +114,7 @@ def test_every_argument_of_a_member_and_a_client(text):
 
 
 def test_log(text, caplog, monkeypatch):
-    monkeypatch.setattr("actors.log._loguru_users", 0)
+    monkeypatch.setattr("quorate.actors.log._loguru_users", 0)
     logger.warning("cannot reach {}", text)
 
     assert "cannot reach quorate_" in caplog.text and not repeats(caplog.text, text)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from transport_zmq import statistics
-from transport_zmq.refusal import HANDSHAKE, REASONS, REMEDIES, UNKNOWN_KEY
-from transport_zmq.statistics import AGAIN_S, EVERY_S, MAX_SENDERS, RefusalLog
+from quorate.transport_zmq import statistics
+from quorate.transport_zmq.refusal import HANDSHAKE, REASONS, REMEDIES, UNKNOWN_KEY
+from quorate.transport_zmq.statistics import AGAIN_S, EVERY_S, MAX_SENDERS, RefusalLog
 
 
 @pytest.fixture

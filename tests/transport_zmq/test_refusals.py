@@ -7,11 +7,8 @@ import gevent.socket
 import pytest
 import zmq
 
-from raft.messages import Heartbeat, HeartbeatEcho
-from tests.support import wire
-from tests.support.ports import LIMITS, Port, UnknownPeer, refused
-from tests.support.waiting import until
-from transport_zmq.refusal import (
+from quorate.raft.messages import Heartbeat, HeartbeatEcho
+from quorate.transport_zmq.refusal import (
     CLUSTER,
     FRAME_KIND,
     MALFORMED,
@@ -23,7 +20,10 @@ from transport_zmq.refusal import (
     TRUNCATED,
     VERSION,
 )
-from transport_zmq.wire.frame import PEER, Header
+from quorate.transport_zmq.wire.frame import PEER, Header
+from tests.support import wire
+from tests.support.ports import LIMITS, Port, UnknownPeer, refused
+from tests.support.waiting import until
 
 
 @pytest.mark.contract("C4")

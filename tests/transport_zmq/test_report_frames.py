@@ -2,9 +2,9 @@
 
 import pytest
 
-from raft.membership import Configuration
-from transport_zmq.refusal import MALFORMED, Refusal
-from transport_zmq.wire.reports import REPORT, UNKNOWN_AGE_MS, Report, report_in
+from quorate.raft.membership import Configuration
+from quorate.transport_zmq.refusal import MALFORMED, Refusal
+from quorate.transport_zmq.wire.reports import REPORT, UNKNOWN_AGE_MS, Report, report_in
 
 pytestmark = pytest.mark.contract("M18", "M19")
 

@@ -6,22 +6,22 @@ import gevent
 import gevent.socket
 import pytest
 
-from raft.entries import COMMAND, Entry
-from raft.events.observer import DEBUG, ESSENTIAL, ConfigurationChanged
-from raft.messages import Append, Heartbeat, HeartbeatEcho
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.events.observer import DEBUG, ESSENTIAL, ConfigurationChanged
+from quorate.raft.messages import Append, Heartbeat, HeartbeatEcho
+from quorate.transport_zmq.peers.transport import RoutingObserver
+from quorate.transport_zmq.refusal import HANDSHAKE, RECEIVER
+from quorate.transport_zmq.sockets import channel, connection
+from quorate.transport_zmq.sockets.address import Address
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.statistics import NO_PEER, NODE_DOWN
+from quorate.transport_zmq.wire import probes
+from quorate.transport_zmq.wire.frame import PEER, Header
 from tests.support import wire
 from tests.support.keyring import Keyring
 from tests.support.leaks import no_descriptor_leaked
 from tests.support.ports import Port, UnknownPeer, configuration, refused, reopened
 from tests.support.waiting import until
-from transport_zmq.peers.transport import RoutingObserver
-from transport_zmq.refusal import HANDSHAKE, RECEIVER
-from transport_zmq.sockets import channel, connection
-from transport_zmq.sockets.address import Address
-from transport_zmq.sockets.network import Network
-from transport_zmq.statistics import NO_PEER, NODE_DOWN
-from transport_zmq.wire import probes
-from transport_zmq.wire.frame import PEER, Header
 
 BEAT = Heartbeat("n1", 1, 1)
 

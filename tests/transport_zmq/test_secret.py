@@ -18,10 +18,10 @@ from quorate.client.settings import settings_from
 from quorate.daemon.errors import SettingsError
 from quorate.daemon.keys import WatchedFile
 from quorate.daemon.settings import gather, settle
-from transport_zmq.security import tokens
-from transport_zmq.security.keys import TOKEN_PREFIX, KeyPair
-from transport_zmq.security.secret import Secrets, armor, generate, hkdf
-from transport_zmq.security.tokens import Token, TokenVerifier
+from quorate.transport_zmq.security import tokens
+from quorate.transport_zmq.security.keys import TOKEN_PREFIX, KeyPair
+from quorate.transport_zmq.security.secret import Secrets, armor, generate, hkdf
+from quorate.transport_zmq.security.tokens import Token, TokenVerifier
 
 pytestmark = pytest.mark.contract("A7")
 

@@ -6,14 +6,14 @@ import gevent
 import pytest
 import zmq
 
-from raft.membership import Configuration
-from raft.messages import Heartbeat
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Heartbeat
+from quorate.transport_zmq.refusal import HANDSHAKE, NOT_OURS, REVOKED, ROLE, SENDER, TRUNCATED, UNKNOWN_KEY
+from quorate.transport_zmq.wire.frame import PEER, Header
 from tests.support import wire
 from tests.support.keyring import Keyring
 from tests.support.ports import Port, UnknownPeer, refused, reopened
 from tests.support.waiting import until
-from transport_zmq.refusal import HANDSHAKE, NOT_OURS, REVOKED, ROLE, SENDER, TRUNCATED, UNKNOWN_KEY
-from transport_zmq.wire.frame import PEER, Header
 
 pytestmark = pytest.mark.contract("C4")
 

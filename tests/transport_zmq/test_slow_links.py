@@ -3,16 +3,16 @@
 import gevent
 import pytest
 
+from quorate import Client
 from quorate.client.connections import node as node_connection
-from raft.entries import COMMAND, Entry
-from raft.messages import Append, SnapshotChunk
-from raft.snapshot import Snapshot
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.messages import Append, SnapshotChunk
+from quorate.raft.snapshot import Snapshot
+from quorate.transport_zmq.sockets import client_connection, connection, listener
 from tests.support.ports import Port, configuration
 from tests.support.served import cluster, endpoints_of
 from tests.support.slow_link import SlowLink
 from tests.support.waiting import until
-from transport_zmq import Client
-from transport_zmq.sockets import client_connection, connection, listener
 
 RATE = 900_000
 LARGE = b"x" * 600_000

@@ -6,15 +6,15 @@ from typing import ClassVar
 import gevent
 import pytest
 
-from actors.runtime.gevent_actor import MAX_TURN_S
-from raft.driver.requests import Propose
-from raft.machines.session_commands import FIRST_CHOSEN, close, in_session
-from raft.machines.session_table import EXPIRED
+from quorate import Client
+from quorate.actors.runtime.gevent_actor import MAX_TURN_S
+from quorate.raft.driver.requests import Propose
+from quorate.raft.machines.session_commands import FIRST_CHOSEN, close, in_session
+from quorate.raft.machines.session_table import EXPIRED
 from tests.support.front_ends import FRONT_ENDS
 from tests.support.machines import Sums
 from tests.support.served import cluster, endpoints_of, leading
 from tests.support.waiting import until
-from transport_zmq import Client
 
 
 def asked(client, command):

@@ -11,26 +11,26 @@ import pytest
 import zmq
 from click.testing import CliRunner
 
-from actors.runtime import background
 from quorate import AsyncClient, Client, Lock, NotAdmitted, OutcomeUnknown, Unauthorized, Unavailable
+from quorate.actors.runtime import background
 from quorate.cli.main import cli
 from quorate.cli.plain_client import PlainClient
+from quorate.transport_zmq.refusal import HANDSHAKE, REVOKED, ROLE, UNKNOWN_KEY
+from quorate.transport_zmq.security.allow_list import AllowList
+from quorate.transport_zmq.security.keys import KeyPair
+from quorate.transport_zmq.security.secret import Secrets, generate
+from quorate.transport_zmq.security.tokens import Token, TokenGrant
+from quorate.transport_zmq.sockets import channel, listener, tcp
+from quorate.transport_zmq.sockets.address import Address
+from quorate.transport_zmq.sockets.client_connection import MAX_ABORTED_HANDSHAKES
+from quorate.transport_zmq.sockets.inbound import FIRST_MESSAGE_BYTES
+from quorate.transport_zmq.sockets.security import Security
+from quorate.transport_zmq.wire.client_codec import HELLO, REQUESTS, RowPacker, frame_of
 from tests.support.keyring import Keyring
 from tests.support.ports import UnknownPeer, refused
 from tests.support.served import cluster, endpoints_of, leading
 from tests.support.tokens import NEW, OLD, assert_is_locked_out, token
 from tests.support.waiting import T, until
-from transport_zmq.refusal import HANDSHAKE, REVOKED, ROLE, UNKNOWN_KEY
-from transport_zmq.security.allow_list import AllowList
-from transport_zmq.security.keys import KeyPair
-from transport_zmq.security.secret import Secrets, generate
-from transport_zmq.security.tokens import Token, TokenGrant
-from transport_zmq.sockets import channel, listener, tcp
-from transport_zmq.sockets.address import Address
-from transport_zmq.sockets.client_connection import MAX_ABORTED_HANDSHAKES
-from transport_zmq.sockets.inbound import FIRST_MESSAGE_BYTES
-from transport_zmq.sockets.security import Security
-from transport_zmq.wire.client_codec import HELLO, REQUESTS, RowPacker, frame_of
 
 pytestmark = pytest.mark.contract("A7")
 

@@ -4,8 +4,8 @@ import gevent
 import pytest
 import zmq
 
-from actors.runtime.default_loop import GEVENT
-from transport_zmq.sockets.watcher import FEW, NOBLOCK, Watcher
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.transport_zmq.sockets.watcher import FEW, NOBLOCK, Watcher
 
 WAIT_S = 0.05
 

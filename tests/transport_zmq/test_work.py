@@ -9,7 +9,7 @@ import greenlet
 import pytest
 
 from quorate.client.client import Client
-from raft.config import Config
+from quorate.raft.config import Config
 from tests.support.served import cluster, endpoints_of, leading
 
 T = 30.0
@@ -68,8 +68,8 @@ def switches():
 def quick_disks(monkeypatch):
     """The machine that runs this may be slow, but nobody hands a write to a thread for that."""
     for name in ("QUICK_S", "ALONE_S", "STALL_S"):
-        monkeypatch.setattr(f"actors.storage.directory.{name}", 10.0)
-    monkeypatch.setattr("actors.storage.directory.QUICK_WRITES", 0)
+        monkeypatch.setattr(f"quorate.actors.storage.directory.{name}", 10.0)
+    monkeypatch.setattr("quorate.actors.storage.directory.QUICK_WRITES", 0)
 
 
 def test_batched_requests_cost_the_same_io_as_a_single_request(closing, tmp_path, monkeypatch, quick_disks, switches):

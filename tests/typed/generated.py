@@ -11,7 +11,7 @@ from typing import Any, List, NamedTuple, Optional, TypedDict, Union  # noqa: UP
 from zoneinfo import ZoneInfo
 
 from quorate import Machine, command
-from raft.prng import Prng
+from quorate.raft.prng import Prng
 
 ZONES = (None, timezone(timedelta(hours=1), "CET"), ZoneInfo("Europe/Berlin"), ZoneInfo("America/Sao_Paulo"))
 

@@ -2,9 +2,9 @@
 
 import pytest
 
+from quorate.raft.errors import StateDiffers
+from quorate.raft.members.checksum_comparison import STATE
 from quorate.typed.checksums import Checksums, state_table
-from raft.errors import StateDiffers
-from raft.members.checksum_comparison import STATE
 
 
 @pytest.mark.contract("M16")

@@ -10,8 +10,8 @@ import pytest
 from examples.compared.counter_quorate import Counter
 from examples.compared.locks_quorate import Locks
 from quorate import Simulation
+from quorate.transport_sim.faults.kinds import KINDS
 from tests.support import timeouts
-from transport_sim.faults.kinds import KINDS
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 COMPARED = CHECKOUT / "examples" / "compared"

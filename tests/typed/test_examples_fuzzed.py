@@ -17,7 +17,7 @@ from examples.rate_limiter import RateLimiter
 from examples.scheduler import Scheduler
 from examples.users import Users
 from quorate import CommandFailed, Config, LocalCluster, Refused
-from raft.features import FEATURE_LEVEL
+from quorate.raft.features import FEATURE_LEVEL
 from tests.support.local_clusters import level
 from tests.support.waiting import T, until
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from actors.machine import with_sessions
 from quorate import Machine, command, query
-from raft.entries import COMMAND, Entry
-from raft.machines.session_commands import set_clock
-from raft.machines.session_table import SessionLimits
+from quorate.actors.machine import with_sessions
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.machines.session_commands import set_clock
+from quorate.raft.machines.session_table import SessionLimits
 
 pytestmark = pytest.mark.contract("T6")
 

@@ -14,8 +14,8 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from actors.errors import ResultNotKept
 from quorate import CommandFailed, Machine, Refused, Since, UnknownCommand, WrongArgument, command, query
+from quorate.actors.errors import ResultNotKept
 from quorate.typed.json_calls import error_name
 from tests.typed import generated
 from tests.typed.json_calls import Cat, Divider, Patch, call, described, echo_machine, validator

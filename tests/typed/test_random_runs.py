@@ -10,8 +10,8 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from quorate import CommandFailed, Machine, Refused, Simulation, command, query
+from quorate.transport_sim.checks.leader_rules import LeaderRules
 from quorate.typed import references, replica
-from transport_sim.checks.leader_rules import LeaderRules
 
 SEEDS = int(os.environ.get("QUORATE_SEEDS", "12"))
 START = datetime(2026, 3, 27, 9, tzinfo=ZoneInfo("Europe/Berlin"))

@@ -2,14 +2,14 @@
 
 import pytest
 
-from actors.machine import with_sessions
-from actors.replay_check import ReplayCheck
 from quorate import ReadFailed, SchemaDiffers
+from quorate.actors.machine import with_sessions
+from quorate.actors.replay_check import ReplayCheck
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.node import Node
 from quorate.typed.description import DESCRIBE_STATE
 from quorate.typed.json_snapshots import snapshot_as_json
 from quorate.typed.packing import pack, unpack
-from raft.machines.session_table import SessionLimits
-from raft.node import Node
 from tests.typed.releases import release, request
 
 pytestmark = pytest.mark.contract("T4")

@@ -7,13 +7,13 @@ from typing import Any, Literal
 
 import pytest
 
-from actors.errors import ResultNotKept
 from quorate import Machine, command
+from quorate.actors.errors import ResultNotKept
+from quorate.raft.features import SCHEMA_LEVEL
 from quorate.typed.annotations import Kinds
 from quorate.typed.encoding import VALUE_1, VALUE_2, Misfit
 from quorate.typed.hooks import Hooks
 from quorate.typed.packing import pack_state, unpack
-from raft.features import SCHEMA_LEVEL
 
 Stage = StrEnum("Stage", {"DONE": "done", "ARCHIVED": "archived"})
 Level = IntEnum("Level", {"LOW": -1, "HIGH": 300})

@@ -5,10 +5,10 @@ from contextlib import suppress
 import pytest
 
 from quorate import Client, Member, OutcomeUnknown, TransferFailed, TransferRefused, Unavailable
+from quorate.transport_zmq.refusal import FRAME_KIND, MALFORMED, VERSION
 from tests.member.members import runtime_of
 from tests.support.daemons import Daemon, free_ports
 from tests.support.waiting import T, until
-from transport_zmq.refusal import FRAME_KIND, MALFORMED, VERSION
 
 
 @pytest.mark.contract("H3", "M10")
@@ -17,7 +17,7 @@ def test_write_names_the_remedy_while_the_leader_runs_the_previous_release(previ
     peers = f"n1=127.0.0.1:{own},old=127.0.0.1:{ports[0]}"
     old = closing(Daemon("old", tmp_path, ports, peers)).start(**previous.launch)
     # The member never campaigns by itself, and elects the other again if that steps down after a stall.
-    monkeypatch.setattr("raft.follower.Follower.hears_leader", lambda self, now: False)
+    monkeypatch.setattr("quorate.raft.follower.Follower.hears_leader", lambda self, now: False)
     member = Member(name="n1", peers=peers, data_dir=tmp_path / "n1", election_timeout_ms=600_000, wait_ready=False)
 
     def refusal():

@@ -6,13 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from actors import Compacted
-from raft.members.recovery import SKIPPED
+from quorate import Client, Compacted, KeyPair
+from quorate.raft.members.recovery import SKIPPED
 from tests.support.daemons import Daemon, free_ports
 from tests.support.waiting import until
 from tests.upgrade.conftest import ROLES
 from tests.upgrade.programs import TODAYS
-from transport_zmq import Client, KeyPair
 
 WAIT_S = 30.0
 WRITES = Path(__file__).with_name("writes.py")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raft.features import FEATURE_LEVEL
+from quorate.raft.features import FEATURE_LEVEL
 from tests.support.daemons import Daemon, free_ports
 from tests.support.waiting import until
 from tests.upgrade import programs

@@ -3,7 +3,7 @@
 import pytest
 
 from quorate import Client
-from raft.features import FEATURE_LEVEL
+from quorate.raft.features import FEATURE_LEVEL
 from tests.support.daemon_cluster import Daemons
 from tests.support.waiting import T, until
 from tests.upgrade import programs

@@ -3,12 +3,11 @@
 from contextlib import ExitStack
 from pathlib import Path
 
-from quorate import Lock
+from quorate import Client, Lock
 from tests.support.daemons import Daemon, free_ports
 from tests.support.waiting import until
 from tests.upgrade.lock_users import GREENLETS, TURNS, T
 from tests.upgrade.programs import PIPES, TODAYS
-from transport_zmq import Client
 
 USERS = Path(__file__).with_name("lock_users.py")
 

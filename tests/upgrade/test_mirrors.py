@@ -1,7 +1,7 @@
 """A mirror works against release 0.1, whose store counts no revisions at first."""
 
 from quorate import Client
-from raft.machines import kv_ranges
+from quorate.raft.machines import kv_ranges
 from tests.support.daemons import Daemon, free_ports
 from tests.support.waiting import until
 

@@ -3,11 +3,11 @@
 import pytest
 
 from quorate import Client
+from quorate.transport_zmq.refusal import FRAME_KIND, MALFORMED, VERSION
 from tests.support.daemon_cluster import IDS, Daemons, trio
 from tests.support.daemons import Daemon, free_ports, ready
 from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS
-from transport_zmq.refusal import FRAME_KIND, MALFORMED, VERSION
 
 QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "100")
 

@@ -5,15 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from raft.features import FEATURE_LEVEL
+from quorate.raft.features import FEATURE_LEVEL
+from quorate.transport_sim.histories import KV, check, read_history
+from quorate.transport_zmq.refusal import VERSION
 from tests.daemon.load import refused
 from tests.support.daemon_cluster import IDS, Daemons
 from tests.support.daemons import leader_of
 from tests.support.waiting import until
 from tests.upgrade import programs
 from tests.upgrade.programs import LEVELS, TODAYS
-from transport_sim.histories import KV, check, read_history
-from transport_zmq.refusal import VERSION
 
 OPTIONS = ("--log-format", "json", "--snapshot-entries", "100", "--snapshot-tail-entries", "10")
 STEADY = ("--election-timeout-ms", "4000")  # the test chooses the leaders, and a stall must not depose them

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from quorate import Client, CommandRefused, StoreUsage
-from raft.features import FEATURE_LEVEL
-from raft.machines import kv_commands, kv_history, kv_quota, kv_ranges, kv_transactions
-from raft.machines.kv import COMPACTED, INVALID
+from quorate.raft.features import FEATURE_LEVEL
+from quorate.raft.machines import kv_commands, kv_history, kv_quota, kv_ranges, kv_transactions
+from quorate.raft.machines.kv import COMPACTED, INVALID
 from tests.support.daemons import Daemon, free_ports
 from tests.support.waiting import until
 from tests.upgrade.programs import LEVEL, PREVIOUS_LEVEL

@@ -3,14 +3,14 @@
 import pytest
 from opentelemetry.sdk.trace import TracerProvider
 
-from actors.tracing.client import ClientTracing
+from quorate.actors.tracing.client import ClientTracing
 from quorate.client.client import Client
+from quorate.transport_zmq.refusal import HANDSHAKE
 from tests.daemon.load import refused_messages
 from tests.support.collector import SOON, Collector
 from tests.support.daemon_cluster import hand_over, trio
 from tests.support.waiting import T, until
 from tests.upgrade.programs import TODAYS
-from transport_zmq.refusal import HANDSHAKE
 
 pytestmark = pytest.mark.contract("M10")
 

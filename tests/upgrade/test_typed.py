@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from quorate import LocalCluster, restore
-from raft.features import FEATURE_LEVEL
+from quorate.raft.features import FEATURE_LEVEL
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import leader_of
 from tests.support.shell import Shell

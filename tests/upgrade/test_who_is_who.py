@@ -5,7 +5,7 @@ That release cannot diagnose these cases and may need upgrading before the clust
 
 import pytest
 
-from raft.features import FEATURE_LEVEL
+from quorate.raft.features import FEATURE_LEVEL
 from tests.support.daemon_cluster import IDS
 from tests.support.operated import DISK_LOST, LONG_AFTER_S, Cluster, has_run, quorate
 from tests.support.waiting import until

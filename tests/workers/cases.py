@@ -5,13 +5,13 @@ python -m tests.workers.cases 1042 1       run one seed, and print its story if 
 """
 
 from quorate.daemon.options import AUTO
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.network import NetworkConditions
+from quorate.transport_sim.world.rng import RandomSource
 from tests.lives.cases import main
 from tests.workers import workloads
 from tests.workers.ports import BAD_REPLAY, BAD_SCHEMA, BREAKING
 from tests.workers.service import TIMEOUT_S, Service, Worker
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.network import NetworkConditions
-from transport_sim.world.rng import RandomSource
 
 TAKEOVER_STEPS = "lock", "listen", "connect", "welcome", "hello", "claim", "shut down", "release", "unlock"
 WORK_STEPS = "view", "calls", "results", "follow", "chunk", "snapshot", "restore", "entries", "jobs", "job"

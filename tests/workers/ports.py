@@ -11,14 +11,14 @@ from types import SimpleNamespace
 import msgpack
 from pykka import ActorDeadError
 
-from actors.errors import SchemaDiffers
-from actors.machine import with_sessions
+from quorate.actors.errors import SchemaDiffers
+from quorate.actors.machine import with_sessions
 from quorate.member.sharing.protocol import Receiver
-from raft.driver.actor import Tick
-from raft.members.tenure import Tenures
-from transport_sim.workloads.member_ports import SimMember, SimNode
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.loop import SimLoop
+from quorate.raft.driver.actor import Tick
+from quorate.raft.members.tenure import Tenures
+from quorate.transport_sim.workloads.member_ports import SimMember, SimNode
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.loop import SimLoop
 
 BAD_SCHEMA, BAD_REPLAY = b"bad schema", b"bad replay"  # code that T4 and T5 refuse
 BREAKING = b"breaking"  # once this code has run, T4 refuses any other

@@ -14,11 +14,11 @@ from unittest.mock import patch
 
 from quorate import AsyncQueue, JobLost, NoEffect, QuorateError
 from quorate.queues import stored
+from quorate.transport_sim.workloads.member_ports import JobFailed
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.lives.cases import main
 from tests.workers import cases
 from tests.workers.workloads import Workload
-from transport_sim.workloads.member_ports import JobFailed
-from transport_sim.world.checker_state import InvariantError
 
 
 @types.coroutine

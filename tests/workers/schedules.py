@@ -8,11 +8,11 @@ from functools import partial
 
 from quorate.member.schedule import GRACE_S, POLICIES, Schedule
 from quorate.member.timetables import Every
+from quorate.transport_sim.workloads.member_ports import JobFailed
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.lives.cases import main
 from tests.workers import cases
 from tests.workers.workloads import Workload
-from transport_sim.workloads.member_ports import JobFailed
-from transport_sim.world.checker_state import InvariantError
 
 START_MS = 1_800_000_000_000
 

@@ -6,27 +6,27 @@ from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
 
-from actors.errors import SchemaDiffers
-from actors.log import MUTED
-from actors.runtime.loop import VIRTUAL_CLOCK
+from quorate.actors.errors import SchemaDiffers
+from quorate.actors.log import MUTED
+from quorate.actors.runtime.loop import VIRTUAL_CLOCK
 from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.member.sharing import copies
 from quorate.member.sharing.process import Process
 from quorate.member.sharing.protocol import Edition
-from raft.config import Config
-from raft.machines.session_table import SessionLimits
-from raft.machines.side_store import new_store
-from raft.membership import Configuration
+from quorate.raft.config import Config
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.side_store import new_store
+from quorate.raft.membership import Configuration
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.workloads.member_ports import SimJobs
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.host import Setting
+from quorate.transport_sim.world.network import NetworkConditions
+from quorate.transport_sim.world.rng import RandomSource
 from tests.lives.life import Unchecked
 from tests.workers.ports import BAD_REPLAY, BAD_SCHEMA, BREAKING, SimLauncher, SimRendezvous, WorkerLoop
-from transport_sim.cluster import Cluster
-from transport_sim.workloads.member_ports import SimJobs
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.host import Setting
-from transport_sim.world.network import NetworkConditions
-from transport_sim.world.rng import RandomSource
 
 TIMEOUT_S = 0.4  # the election timeout
 

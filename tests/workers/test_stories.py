@@ -2,7 +2,7 @@
 
 import pytest
 
-from actors.client.deadline import Deadline
+from quorate.actors.client.deadline import Deadline
 from quorate.daemon.options import AUTO
 from tests.workers.ports import BREAKING
 from tests.workers.service import Service

@@ -4,15 +4,15 @@ from collections import Counter
 from contextlib import suppress
 from functools import partial
 
-from actors.client.deadline import Deadline
-from actors.errors import TookEffect
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import TookEffect
 from quorate.client.core import Call
 from quorate.member.sharing.copies import Copy
-from raft.errors import OutcomeUnknown, QuorateError
-from raft.machines import kv_commands
+from quorate.raft.errors import OutcomeUnknown, QuorateError
+from quorate.raft.machines import kv_commands
+from quorate.transport_sim.workloads.member_ports import JobFailed
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.workers.service import TIMEOUT_S
-from transport_sim.workloads.member_ports import JobFailed
-from transport_sim.world.checker_state import InvariantError
 
 PATIENT_S = 10.0
 TTL_S = 4.0

@@ -10,9 +10,9 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Sequence
 
-from raft.messages import Heartbeat
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
+from quorate.raft.messages import Heartbeat
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
 
 
 class Known:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from raft.changes import Change
-from raft.driver.requests import STALE
-from raft.driver.snapshot_schedule import SnapshotScheduler
-from raft.events.observer import CampaignWon, Event, FollowerHealth, TransferBegun, TransferEnded
-from raft.messages import AppendAccepted, Heartbeat, Message, SnapshotReceived
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
+from quorate.raft.changes import Change
+from quorate.raft.driver.requests import STALE
+from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
+from quorate.raft.events.observer import CampaignWon, Event, FollowerHealth, TransferBegun, TransferEnded
+from quorate.raft.messages import AppendAccepted, Heartbeat, Message, SnapshotReceived
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
 
 from .ages import Ages
 from .evidence import Evidence

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from raft.entries import COMMAND, CONFIGURATION, Entry
-from raft.membership import Configuration
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.membership import Membership, MembershipHistory
+from quorate.raft.entries import COMMAND, CONFIGURATION, Entry
+from quorate.raft.membership import Configuration
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.membership import Membership, MembershipHistory
 
 from .session_model import SessionModel
 

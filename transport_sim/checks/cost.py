@@ -6,10 +6,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from transport_sim.world.stopwatch import Stopwatch
+from quorate.transport_sim.world.stopwatch import Stopwatch
 
 if TYPE_CHECKING:
-    from transport_sim.cluster import Cluster
+    from quorate.transport_sim.cluster import Cluster
 
 WHOLE = "the whole run"
 REST = "core, actors, network, disks and workload"

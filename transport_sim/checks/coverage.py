@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from raft.driver.requests import LEASE, STALE
-from raft.entries import CONFIGURATION
-from raft.errors import (
+from quorate.raft.driver.requests import LEASE, STALE
+from quorate.raft.entries import CONFIGURATION
+from quorate.raft.errors import (
     ChangeInProgress,
     NoSpace,
     NotCaughtUp,
@@ -16,7 +16,7 @@ from raft.errors import (
     TermNotCommitted,
     TransferInProgress,
 )
-from raft.events.observer import (
+from quorate.raft.events.observer import (
     CampaignBegun,
     CampaignWon,
     CaughtUp,
@@ -34,12 +34,12 @@ from raft.events.observer import (
     Truncated,
     VoteAnswered,
 )
-from raft.machines.session_table import AHEAD, EXPIRED, FULL, NOT_KEPT, Reply
-from raft.membership import Configuration
-from raft.messages import Append, HigherTerm, Message, NoRoom, PreVoteReply, SnapshotChunk
-from raft.reads import UNCONFIRMED
-from transport_sim.world.host import Host
-from transport_sim.world.stored_disk import StoredDisk
+from quorate.raft.machines.session_table import AHEAD, EXPIRED, FULL, NOT_KEPT, Reply
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Append, HigherTerm, Message, NoRoom, PreVoteReply, SnapshotChunk
+from quorate.raft.reads import UNCONFIRMED
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.stored_disk import StoredDisk
 
 from .quorums import is_quorum, voter_sets_of
 from .situations import Situations

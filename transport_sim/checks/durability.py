@@ -12,12 +12,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from actors.storage.policy import ALWAYS
-from raft.entries import CONFIGURATION, Entry
-from raft.ready import Write
-from transport_sim.world.checker_state import CheckerState, CommittedLost, InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.membership import Membership, MembershipHistory
+from quorate.actors.storage.policy import ALWAYS
+from quorate.raft.entries import CONFIGURATION, Entry
+from quorate.raft.ready import Write
+from quorate.transport_sim.world.checker_state import CheckerState, CommittedLost, InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.membership import Membership, MembershipHistory
 
 from .committed import Chains
 from .quorums import VoterSets, is_quorum

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable
 
-from raft import messages as wire
-from raft.candidate import Candidate, PreCandidate
-from raft.events.observer import VoteAnswered
-from raft.follower import Follower
-from raft.members.leader_loss import MemberDown
+from quorate.raft import messages as wire
+from quorate.raft.candidate import Candidate, PreCandidate
+from quorate.raft.events.observer import VoteAnswered
+from quorate.raft.follower import Follower
+from quorate.raft.members.leader_loss import MemberDown
 
 from .quorums import is_quorum, voter_sets_of
 from .step import Step

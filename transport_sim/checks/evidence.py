@@ -10,10 +10,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from raft.driver.requests import LEASE
-from raft.messages import Heartbeat, HeartbeatEcho, Message, ReadReply, TimeoutNow
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host, Reply
+from quorate.raft.driver.requests import LEASE
+from quorate.raft.messages import Heartbeat, HeartbeatEcho, Message, ReadReply, TimeoutNow
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host, Reply
 
 from .invariants import Checker
 from .quorums import FOREVER, NEVER, reached

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from raft import messages as wire
-from raft.entries import NOOP
+from quorate.raft import messages as wire
+from quorate.raft.entries import NOOP
 
 from .step import Step
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from raft.events.observer import FollowerHealth
-from raft.membership import Configuration
-from raft.messages import AppendAccepted, SnapshotReceived
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
+from quorate.raft.events.observer import FollowerHealth
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import AppendAccepted, SnapshotReceived
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
 
 
 class Follower:

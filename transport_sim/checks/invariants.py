@@ -9,15 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from raft.entries import CONFIGURATION, Entry
-from raft.follower import Follower
-from raft.leader import Leader
-from raft.membership import Configuration
-from raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, Message, VoteReply, VoteRequest
-from raft.ready import Write
-from transport_sim.world.checker_state import CheckerState, InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.membership import Membership, MembershipHistory
+from quorate.raft.entries import CONFIGURATION, Entry
+from quorate.raft.follower import Follower
+from quorate.raft.leader import Leader
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, Message, VoteReply, VoteRequest
+from quorate.raft.ready import Write
+from quorate.transport_sim.world.checker_state import CheckerState, InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.membership import Membership, MembershipHistory
 
 from .committed import CommittedLog, InheritedState
 from .durability import Durability, Election

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from raft import messages as wire
-from raft.entries import COMMAND
-from raft.leader import Leader
-from raft.membership import Configuration
+from quorate.raft import messages as wire
+from quorate.raft.entries import COMMAND
+from quorate.raft.leader import Leader
+from quorate.raft.membership import Configuration
 
 from .quorums import FOREVER, is_quorum, reached, voter_sets_of
 from .step import Step

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from raft.entries import CONFIGURATION
-from raft.features import BASE_LEVEL
-from raft.membership import Configuration
-from raft.node import Node
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.membership import Membership
+from quorate.raft.entries import CONFIGURATION
+from quorate.raft.features import BASE_LEVEL
+from quorate.raft.membership import Configuration
+from quorate.raft.node import Node
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.membership import Membership
 
 
 class Levels:

@@ -8,15 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from raft.config import Config
-from raft.log import Log
-from raft.membership import Configuration
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.delays import BAD_TIMEOUTS
-from transport_sim.world.disk import SimDisk
-from transport_sim.world.host import Host
-from transport_sim.world.network import Network
-from transport_sim.world.scheduler import Scheduler
+from quorate.raft.config import Config
+from quorate.raft.log import Log
+from quorate.raft.membership import Configuration
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.delays import BAD_TIMEOUTS
+from quorate.transport_sim.world.disk import SimDisk
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.network import Network
+from quorate.transport_sim.world.scheduler import Scheduler
 
 from .invariants import Checker
 from .quorums import is_quorum, voter_sets_of

@@ -3,11 +3,11 @@
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from transport_sim.world.application import Application
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.machine import SnapshotMachine
-from transport_sim.world.stopwatch import CONDITIONS
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.machine import SnapshotMachine
+from quorate.transport_sim.world.stopwatch import CONDITIONS
 
 
 def check_machine(application: Application, host: Host) -> None:

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.errors import MemberTooOld, NotCaughtUp, OutcomeUnknown, ProposalRefused, SilentVoters
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.membership import Membership, MembershipHistory
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.errors import MemberTooOld, NotCaughtUp, OutcomeUnknown, ProposalRefused, SilentVoters
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.membership import Membership, MembershipHistory
 
 
 class MembershipRequest:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from transport_sim.world.checker_state import CheckerState, InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.membership import Membership, MembershipHistory
+from quorate.transport_sim.world.checker_state import CheckerState, InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.membership import Membership, MembershipHistory
 
 from .quorums import VoterSets, is_quorum
 

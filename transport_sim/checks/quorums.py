@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import TypeAlias
 
-from raft.membership import Configuration
-from transport_sim.world.host import Host
-from transport_sim.world.membership import Membership
+from quorate.raft.membership import Configuration
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.membership import Membership
 
 VoterSets: TypeAlias = tuple[tuple[str, ...], ...]
 

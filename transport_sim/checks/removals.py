@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
 
 from .invariants import Checker
 

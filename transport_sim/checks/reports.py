@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from raft import errors
-from raft.entries import OVERHEAD_BYTES
-from raft.events import observer as events
-from raft.node import Node
-from transport_sim.world.host import Host
+from quorate.raft import errors
+from quorate.raft.entries import OVERHEAD_BYTES
+from quorate.raft.events import observer as events
+from quorate.raft.node import Node
+from quorate.transport_sim.world.host import Host
 
 from .step import Step
 

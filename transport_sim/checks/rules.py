@@ -13,10 +13,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from raft import messages as wire
-from raft.driver.requests import ProposeAll
-from raft.members.leader_loss import MemberDown
-from raft.node import Node
+from quorate.raft import messages as wire
+from quorate.raft.driver.requests import ProposeAll
+from quorate.raft.members.leader_loss import MemberDown
+from quorate.raft.node import Node
 
 from .election_rules import ElectionRules
 from .follower_rules import FollowerRules

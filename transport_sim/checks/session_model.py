@@ -11,11 +11,11 @@ from bisect import bisect_right
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from raft.entries import Entry
-from raft.features import SCHEMA_LEVEL
-from raft.machines import result_codec
-from raft.machines.revocations import REINSTATE, REVOCATION_LEVEL, REVOKE
-from raft.machines.session_commands import (
+from quorate.raft.entries import Entry
+from quorate.raft.features import SCHEMA_LEVEL
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.revocations import REINSTATE, REVOCATION_LEVEL, REVOKE
+from quorate.raft.machines.session_commands import (
     CLOCK,
     CLOSE,
     CLOSING_LEVEL,
@@ -33,8 +33,8 @@ from raft.machines.session_commands import (
     Command,
     decode,
 )
-from raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionLimits
-from transport_sim.world.machine import Machine
+from quorate.raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionLimits
+from quorate.transport_sim.world.machine import Machine
 
 _TOKEN_NAME = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from operator import itemgetter
 
-from raft.machines.revocations import Revocations, names_in
-from raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionTable
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
+from quorate.raft.machines.revocations import Revocations, names_in
+from quorate.raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionTable
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
 
 from .session_model import SessionModel
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from raft.messages import Message
-from raft.node import Node
-from transport_sim.world.checker_state import InvariantError
+from quorate.raft.messages import Message
+from quorate.raft.node import Node
+from quorate.transport_sim.world.checker_state import InvariantError
 
 
 class Step:

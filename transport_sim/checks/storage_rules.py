@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from raft.driver.actor import SnapshotSaved
-from raft.driver.restoring import MachineRestored
-from raft.driver.snapshot_schedule import SnapshotAborted, SnapshotScheduler
-from transport_sim.world.host import Host
+from quorate.raft.driver.actor import SnapshotSaved
+from quorate.raft.driver.restoring import MachineRestored
+from quorate.raft.driver.snapshot_schedule import SnapshotAborted, SnapshotScheduler
+from quorate.transport_sim.world.host import Host
 
 from .step import Step
 

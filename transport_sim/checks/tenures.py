@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from raft.driver.actor import Tick
-from raft.members.tenure import Tenure, Tenures
-from raft.node import Node
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
+from quorate.raft.driver.actor import Tick
+from quorate.raft.members.tenure import Tenure, Tenures
+from quorate.raft.node import Node
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
 
 from .invariants import Checker
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from raft.errors import TransferFailed
-from raft.events.observer import CampaignWon, TransferBegun, TransferEnded
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
+from quorate.raft.errors import TransferFailed
+from quorate.raft.events.observer import CampaignWon, TransferBegun, TransferEnded
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
 
 
 @dataclass(frozen=True)

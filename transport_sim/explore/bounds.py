@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, fields
 
-from raft.config import Config
-from raft.errors import PortableError
-from raft.features import BASE_LEVEL
+from quorate.raft.config import Config
+from quorate.raft.errors import PortableError
+from quorate.raft.features import BASE_LEVEL
 
 # The timeouts are small because only their relative order matters.
 ELECTION_TIMEOUT_MS = 12

@@ -18,16 +18,16 @@ from collections.abc import Callable, Mapping
 from hashlib import blake2b
 from typing import Any, TypeAlias
 
-from raft import log
-from raft.candidate import Candidate, PreCandidate
-from raft.entries import Entry
-from raft.follower import Follower
-from raft.leader import Leader
-from raft.messages import AppendAccepted, AppendRejected, Message
-from raft.node import Node
-from raft.outbox import Outbox
-from raft.progress import Progress
-from raft.writes import Writes
+from quorate.raft import log
+from quorate.raft.candidate import Candidate, PreCandidate
+from quorate.raft.entries import Entry
+from quorate.raft.follower import Follower
+from quorate.raft.leader import Leader
+from quorate.raft.messages import AppendAccepted, AppendRejected, Message
+from quorate.raft.node import Node
+from quorate.raft.outbox import Outbox
+from quorate.raft.progress import Progress
+from quorate.raft.writes import Writes
 
 from .clone import field_names
 

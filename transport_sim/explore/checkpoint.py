@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from hashlib import blake2b
 from pathlib import Path
 
-from raft.errors import PortableError
-from transport_sim.whole_file import replacing
+from quorate.raft.errors import PortableError
+from quorate.transport_sim.whole_file import replacing
 
 from .bounds import Bounds, InvalidBounds
 

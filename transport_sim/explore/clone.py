@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from raft.config import Config
-from raft.entries import Entry
-from raft.membership import Configuration
-from raft.messages import MESSAGES
-from raft.snapshot import Snapshot
+from quorate.raft.config import Config
+from quorate.raft.entries import Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import MESSAGES
+from quorate.raft.snapshot import Snapshot
 
 T = TypeVar("T")
 

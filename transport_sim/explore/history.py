@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Any
 
-from transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.checker_state import InvariantError
 
 from .bounds import COUNTED
 from .canonical import Log, Names

@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from raft.config import Config
-from raft.entries import Entry
-from raft.follower import Follower
-from raft.leader import Leader
-from raft.membership import Configuration
-from raft.node import Node
-from raft.prng import Prng
-from raft.ready import Restored, Write
+from quorate.raft.config import Config
+from quorate.raft.entries import Entry
+from quorate.raft.follower import Follower
+from quorate.raft.leader import Leader
+from quorate.raft.membership import Configuration
+from quorate.raft.node import Node
+from quorate.raft.prng import Prng
+from quorate.raft.ready import Restored, Write
 
 from .canonical import Log, Names, item_of, node_value
 

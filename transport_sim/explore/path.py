@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from raft.errors import PortableError
-from transport_sim.world.checker_state import InvariantError
+from quorate.raft.errors import PortableError
+from quorate.transport_sim.world.checker_state import InvariantError
 
 from .space import Space
 from .turn import COMMAND, CRASH, DURABLE, MOMENT, START

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from raft.messages import AppendAccepted, HeartbeatEcho, Message, VoteReply, VoteRequest
-from raft.node import Node
-from transport_sim.world.checker_state import InvariantError
+from quorate.raft.messages import AppendAccepted, HeartbeatEcho, Message, VoteReply, VoteRequest
+from quorate.raft.node import Node
+from quorate.transport_sim.world.checker_state import InvariantError
 
 from .canonical import Log
 from .member import Disk, Member

@@ -14,10 +14,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import combinations, permutations, product
 
-from raft.entries import NOOP, Entry
-from raft.errors import CommittedEntryConflict
-from raft.messages import Message
-from transport_sim.world.checker_state import InvariantError
+from quorate.raft.entries import NOOP, Entry
+from quorate.raft.errors import CommittedEntryConflict
+from quorate.raft.messages import Message
+from quorate.transport_sim.world.checker_state import InvariantError
 
 from . import promises
 from .bounds import COUNTED, Bounds

@@ -9,8 +9,8 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Any
 
-from raft.entries import Entry
-from raft.messages import Message
+from quorate.raft.entries import Entry
+from quorate.raft.messages import Message
 
 from .bounds import ELECTION_TIMEOUT_MS, Bounds
 from .member import Member

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from raft.config import Config
-from raft.entries import Entry
-from raft.errors import ProposalRefused
-from raft.messages import Message
-from raft.node import Node
+from quorate.raft.config import Config
+from quorate.raft.entries import Entry
+from quorate.raft.errors import ProposalRefused
+from quorate.raft.messages import Message
+from quorate.raft.node import Node
 
 from .canonical import Log
 from .clone import clone

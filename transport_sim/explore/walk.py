@@ -12,7 +12,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Self
 
-from transport_sim.workers import NoAnswer, Worker
+from quorate.transport_sim.workers import NoAnswer, Worker
 
 from . import checkpoint
 from .bounds import Bounds

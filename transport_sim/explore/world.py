@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.checker_state import InvariantError
 
 from .bounds import COUNTED
 from .canonical import Log

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.network import NetworkConditions
-from transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.network import NetworkConditions
+from quorate.transport_sim.world.rng import RandomSource
 
 STRUCK = (
     "partition",

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from transport_sim.cluster import Cluster
-from transport_sim.world.rng import RandomSource
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.rng import RandomSource
 
 from .source import FaultSource
 

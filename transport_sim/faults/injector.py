@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from raft.quorum import majority
-from raft.storage.disk import RENAME, SYNC, SYNC_DIRECTORY
-from transport_sim.checks.quorums import suffices
-from transport_sim.cluster import Cluster
-from transport_sim.world.host import Host
-from transport_sim.world.membership import Membership
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.stored_disk import StoredDisk
+from quorate.raft.quorum import majority
+from quorate.raft.storage.disk import RENAME, SYNC, SYNC_DIRECTORY
+from quorate.transport_sim.checks.quorums import suffices
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.membership import Membership
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.stored_disk import StoredDisk
 
 from . import partitions
 from .fault_profile import FaultProfile

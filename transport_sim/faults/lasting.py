@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from transport_sim.checks.liveness import MAX_LATE, MAX_LOST, STEPS
-from transport_sim.cluster import Cluster
-from transport_sim.world.byte_disk import ByteDisk
-from transport_sim.world.delays import DiskSpeed
-from transport_sim.world.host import Host
-from transport_sim.world.rng import RandomSource
+from quorate.transport_sim.checks.liveness import MAX_LATE, MAX_LOST, STEPS
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.byte_disk import ByteDisk
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.rng import RandomSource
 
 from . import partitions
 from .source import FaultSource

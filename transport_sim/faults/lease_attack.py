@@ -14,9 +14,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from raft.quorum import majority
-from transport_sim.cluster import Cluster
-from transport_sim.world.host import Host
+from quorate.raft.quorum import majority
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.host import Host
 
 from .source import FaultSource
 

@@ -4,12 +4,12 @@ from collections.abc import Callable, Iterator
 from copy import copy
 from typing import Any
 
-from raft.entries import CONFIGURATION, Entry
-from raft.features import FEATURE_LEVEL
-from raft.messages import Append, Message
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.membership import Membership
+from quorate.raft.entries import CONFIGURATION, Entry
+from quorate.raft.features import FEATURE_LEVEL
+from quorate.raft.messages import Append, Message
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.membership import Membership
 
 
 def deliver_malformed(host_of: Callable[[str], Host], seen: set[object], receiver: str, message: Message) -> None:

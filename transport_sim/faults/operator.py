@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from transport_sim.cluster import Cluster
-from transport_sim.world.host import Host, Reply
-from transport_sim.world.repeated import Repeated
-from transport_sim.world.rng import RandomSource
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.host import Host, Reply
+from quorate.transport_sim.world.repeated import Repeated
+from quorate.transport_sim.world.rng import RandomSource
 
 JOIN_CRASH_PROBABILITY = 0.1  # probability that a joining machine crashes at once, so that it never catches up
 

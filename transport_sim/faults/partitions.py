@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from raft.quorum import majority
-from transport_sim.world.rng import RandomSource
+from quorate.raft.quorum import majority
+from quorate.transport_sim.world.rng import RandomSource
 
 Links = set[tuple[str, str]]
 """Cut links, each in one direction."""

@@ -7,13 +7,13 @@ their old id, and the other members must not trust them. Assumption numbers refe
 
 from __future__ import annotations
 
-from raft.changes import REMOVED, VOTER, Change
-from transport_sim.checks.quorums import suffices
-from transport_sim.cluster import Cluster
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import WITNESS_DISKS, Host
-from transport_sim.world.places import initial_address
-from transport_sim.world.rng import RandomSource
+from quorate.raft.changes import REMOVED, VOTER, Change
+from quorate.transport_sim.checks.quorums import suffices
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import WITNESS_DISKS, Host
+from quorate.transport_sim.world.places import initial_address
+from quorate.transport_sim.world.rng import RandomSource
 
 from .operator import Operator
 from .source import FaultSource

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from transport_sim.cluster import Cluster
-from transport_sim.world.host import Host
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.host import Host
 
 POLL_US = 5_000
 

@@ -1,7 +1,7 @@
 """The base class of everything that injects faults into a cluster."""
 
-from transport_sim.cluster import Cluster
-from transport_sim.world.rng import RandomSource
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.rng import RandomSource
 
 
 class FaultSource:

@@ -14,9 +14,9 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import permutations
 
-from raft.candidate import Candidate
-from raft.driver.requests import LEASE, LINEARIZABLE
-from raft.messages import (
+from quorate.raft.candidate import Candidate
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE
+from quorate.raft.messages import (
     Append,
     AppendAccepted,
     AppendRejected,
@@ -33,9 +33,9 @@ from raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from transport_sim.cluster import Cluster
-from transport_sim.world.host import Host
-from transport_sim.world.network import Hold
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.network import Hold
 
 from . import partitions
 from .fault_profile import FaultProfile

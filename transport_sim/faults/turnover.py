@@ -6,9 +6,9 @@ only in an election. So each scenario keeps one member out of contact and then f
 
 from __future__ import annotations
 
-from transport_sim.cluster import Cluster
-from transport_sim.world.host import Host
-from transport_sim.world.rng import RandomSource
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.rng import RandomSource
 
 from . import partitions
 from .injector import Injector

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from itertools import zip_longest
 from typing import Any
 
-from transport_sim.workers import NoAnswer, Worker
+from quorate.transport_sim.workers import NoAnswer, Worker
 
 from .replay import Journal, Replayer, Request, Step, origins
 

@@ -11,9 +11,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from operator import attrgetter
 from typing import Any
 
-from raft.machines import result_codec
-from raft.machines.capabilities import Capabilities
-from raft.machines.chunks import chunks_of
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.chunks import chunks_of
 
 APPLY = "apply"
 Step = tuple[str, Any]  # a method of the machine, and its argument

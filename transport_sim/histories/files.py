@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from actors.text_files import NotText, without_mark
-from raft.driver.requests import LINEARIZABLE
+from quorate.actors.text_files import NotText, without_mark
+from quorate.raft.driver.requests import LINEARIZABLE
 
 from .operation import CAS, GET, Operation
 from .validation import MAX_OPERATIONS, InvalidHistory, check_model, validate

@@ -7,7 +7,7 @@ from collections.abc import Hashable
 from dataclasses import dataclass
 from typing import Any
 
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
 
 GET = "get"
 PUT = "put"

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from raft.driver.requests import LINEARIZABLE
-from raft.errors import PortableError
+from quorate.raft.driver.requests import LINEARIZABLE
+from quorate.raft.errors import PortableError
 
 from .operation import Operation
 from .validation import check_model, validate_operation

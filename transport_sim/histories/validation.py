@@ -22,8 +22,8 @@ import math
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from raft.driver.requests import LINEARIZABLE, STALE
-from raft.errors import PortableError
+from quorate.raft.driver.requests import LINEARIZABLE, STALE
+from quorate.raft.errors import PortableError
 
 from .operation import ADD, APPEND, CAS, CONSISTENCIES, DELETE, GET, PUT, NotJson, Operation, frozen
 

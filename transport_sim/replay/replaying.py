@@ -9,16 +9,16 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from actors.storage.policy import InvalidPolicy, SyncPolicy
-from transport_sim.explore import trace as exploration
-from transport_sim.explore.bounds import InvalidBounds
-from transport_sim.explore.path import InvalidPath
-from transport_sim.faults.fault_profile import CLIMATES
-from transport_sim.faults.kinds import KINDS
-from transport_sim.simulation import Result, Simulation
-from transport_sim.traces.reading import Header, MalformedTrace, Trace, TraceError, opened
-from transport_sim.traces.recording import SIMULATOR_VERSION, Line
-from transport_sim.world.host import MODEL, STORAGES
+from quorate.actors.storage.policy import InvalidPolicy, SyncPolicy
+from quorate.transport_sim.explore import trace as exploration
+from quorate.transport_sim.explore.bounds import InvalidBounds
+from quorate.transport_sim.explore.path import InvalidPath
+from quorate.transport_sim.faults.fault_profile import CLIMATES
+from quorate.transport_sim.faults.kinds import KINDS
+from quorate.transport_sim.simulation import Result, Simulation
+from quorate.transport_sim.traces.reading import Header, MalformedTrace, Trace, TraceError, opened
+from quorate.transport_sim.traces.recording import SIMULATOR_VERSION, Line
+from quorate.transport_sim.world.host import MODEL, STORAGES
 
 MAX_NAME_LENGTH = 60
 """Maximum length of a machine's name in messages."""

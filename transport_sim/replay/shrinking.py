@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from time import monotonic
 from typing import Any
 
-from transport_sim.workers import NoAnswer, TimeIsUpError, Workers
+from quorate.transport_sim.workers import NoAnswer, TimeIsUpError, Workers
 
 from .replaying import Recipe
 

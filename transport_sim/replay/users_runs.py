@@ -7,14 +7,14 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
-from transport_sim.cluster import place_of
-from transport_sim.hash_seed_check import PLACE
-from transport_sim.result import Result
-from transport_sim.simulation import Simulation
-from transport_sim.traces.recording import Line
-from transport_sim.traces.story import story
-from transport_sim.user_test import UserTest
-from transport_sim.workers import NoAnswer, Workers
+from quorate.transport_sim.cluster import place_of
+from quorate.transport_sim.hash_seed_check import PLACE
+from quorate.transport_sim.result import Result
+from quorate.transport_sim.simulation import Simulation
+from quorate.transport_sim.traces.recording import Line
+from quorate.transport_sim.traces.story import story
+from quorate.transport_sim.user_test import UserTest
+from quorate.transport_sim.workers import NoAnswer, Workers
 
 from .replaying import Recipe
 from .shrinking import FIRST_RUN_TIMEOUT_S, NothingToShrink, Shrunk, Trial, search

@@ -18,8 +18,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
-from transport_sim.simulation import COUNTED, Result, Violation
-from transport_sim.whole_file import replacing
+from quorate.transport_sim.simulation import COUNTED, Result, Violation
+from quorate.transport_sim.whole_file import replacing
 
 from .runner import Plan, Summary
 

@@ -11,14 +11,14 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from raft.errors import PortableError
-from transport_sim.checks.cost import Meter
-from transport_sim.histories.files import write_history
-from transport_sim.histories.operation import Operation
-from transport_sim.result import COUNTED, Counters, Result, Violation
-from transport_sim.simulation import Simulation
-from transport_sim.traces.recording import Line, UnwritableTrace, check_writable, trace_file
-from transport_sim.workers import NoAnswer, Workers
+from quorate.raft.errors import PortableError
+from quorate.transport_sim.checks.cost import Meter
+from quorate.transport_sim.histories.files import write_history
+from quorate.transport_sim.histories.operation import Operation
+from quorate.transport_sim.result import COUNTED, Counters, Result, Violation
+from quorate.transport_sim.simulation import Simulation
+from quorate.transport_sim.traces.recording import Line, UnwritableTrace, check_writable, trace_file
+from quorate.transport_sim.workers import NoAnswer, Workers
 
 
 class UnwritableHistory(PortableError):

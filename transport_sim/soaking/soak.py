@@ -9,10 +9,10 @@ from itertools import count
 from pathlib import Path
 from time import monotonic
 
-from transport_sim.simulation import Result
-from transport_sim.traces.reading import MAX_EVENTS
-from transport_sim.traces.recording import Line, UnwritableTrace, trace_file
-from transport_sim.workers import NoAnswer, TimeIsUpError, Workers
+from quorate.transport_sim.simulation import Result
+from quorate.transport_sim.traces.reading import MAX_EVENTS
+from quorate.transport_sim.traces.recording import Line, UnwritableTrace, trace_file
+from quorate.transport_sim.workers import NoAnswer, TimeIsUpError, Workers
 
 from .journal import Failure, Journal, Progress, run_command
 from .runner import Plan, result_of, run_seed

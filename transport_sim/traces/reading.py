@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, BinaryIO, NoReturn, cast
 
-from actors.text_files import NotText, without_mark
-from raft.errors import PortableError
+from quorate.actors.text_files import NotText, without_mark
+from quorate.raft.errors import PortableError
 
 VERSION = 1
 """The version of the format that this module reads."""

@@ -10,14 +10,14 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Protocol
 
-from raft.entries import Entry
-from raft.errors import PortableError
-from raft.membership import Configuration
-from raft.messages import Message
-from raft.node import Node
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from transport_sim.whole_file import check_replaceable, replacing
+from quorate.raft.entries import Entry
+from quorate.raft.errors import PortableError
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Message
+from quorate.raft.node import Node
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.transport_sim.whole_file import check_replaceable, replacing
 
 Line = dict[str, Any]
 """One line of a trace, as a JSON object."""

@@ -6,11 +6,11 @@ from datetime import datetime
 from typing import Annotated, Any
 from uuid import UUID
 
-from actors.errors import ResultNotKept
+from quorate.actors.errors import ResultNotKept
+from quorate.raft.errors import NoEffect, OutcomeUnknown
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.typed import MAX_SKEW_MS, START_MS
 from quorate.typed import Machine, NeedsVersion, Since, UnknownCommand, Was, command
-from raft.errors import NoEffect, OutcomeUnknown
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.typed import MAX_SKEW_MS, START_MS
 
 from .requests import SimClient
 

@@ -6,19 +6,19 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from actors.errors import TookEffect
+from quorate.actors.errors import TookEffect
 from quorate.client.core import Call
 from quorate.client.links import ANSWER_S
 from quorate.member.leadership import Lead
 from quorate.member.local import LocalState, local_reads
 from quorate.member.sharing.process import Process
 from quorate.member.sharing.protocol import Edition
-from raft.errors import MemberRemoved, OutcomeUnknown, RaftError, ReadFailed
-from transport_sim.cluster import Cluster
-from transport_sim.faults.operator import Operator
-from transport_sim.faults.replacement import Replacement
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
+from quorate.raft.errors import MemberRemoved, OutcomeUnknown, RaftError, ReadFailed
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.faults.operator import Operator
+from quorate.transport_sim.faults.replacement import Replacement
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
 
 from .ledger import Ledger
 from .member_ports import JobFailed, SimJobs, SimMember, SimPeers

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from raft.driver.requests import LEASE, LINEARIZABLE
-from raft.errors import EntryTooLarge, NotLeader, OutcomeUnknown, ProposalRefused, ReadFailed
-from raft.machines import result_codec, session_table
-from raft.machines.revocations import LIST, REINSTATE, REVOKE, token_command
-from raft.machines.session_commands import (
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE
+from quorate.raft.errors import EntryTooLarge, NotLeader, OutcomeUnknown, ProposalRefused, ReadFailed
+from quorate.raft.machines import result_codec, session_table
+from quorate.raft.machines.revocations import LIST, REINSTATE, REVOKE, token_command
+from quorate.raft.machines.session_commands import (
     CLOSING_LEVEL,
     FIRST_CHOSEN,
     MAX_NUMBER,
@@ -20,13 +20,23 @@ from raft.machines.session_commands import (
     plain,
     register,
 )
-from raft.machines.session_table import AHEAD, APPLIED, CROWDED, EXPIRED, FULL, NOT_KEPT, REGISTERED, UNSUPPORTED, Reply
-from transport_sim.world.agreement import Answer
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.repeated import Repeated
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
+from quorate.raft.machines.session_table import (
+    AHEAD,
+    APPLIED,
+    CROWDED,
+    EXPIRED,
+    FULL,
+    NOT_KEPT,
+    REGISTERED,
+    UNSUPPORTED,
+    Reply,
+)
+from quorate.transport_sim.world.agreement import Answer
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.repeated import Repeated
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.scheduler import Scheduler
 
 from . import malformed
 from .ledger import Ledger

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from transport_sim.world.machine import addressed
+from quorate.transport_sim.world.machine import addressed
 
 
 class Ledger:

@@ -6,21 +6,21 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from actors.client.deadline import Deadline
-from actors.client.requester import Requester
-from actors.client.stale_read import StaleRead
-from actors.errors import NodeStopped
-from actors.runtime.loop import PendingResult
-from raft.driver.requests import STALE, Propose, Read
-from raft.errors import OutcomeUnknown, ReadFailed
-from raft.machines.kv import KeyValue
-from raft.machines.session_commands import HEADER_BYTES, STORE_SESSION, StoreBytes, numbers_in
-from raft.machines.session_table import ANSWERED, APPLIED, Reply
-from transport_sim.cluster import Cluster
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.machine import Query
-from transport_sim.world.rng import RandomSource
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.requester import Requester
+from quorate.actors.client.stale_read import StaleRead
+from quorate.actors.errors import NodeStopped
+from quorate.actors.runtime.loop import PendingResult
+from quorate.raft.driver.requests import STALE, Propose, Read
+from quorate.raft.errors import OutcomeUnknown, ReadFailed
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.session_commands import HEADER_BYTES, STORE_SESSION, StoreBytes, numbers_in
+from quorate.raft.machines.session_table import ANSWERED, APPLIED, Reply
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.machine import Query
+from quorate.transport_sim.world.rng import RandomSource
 
 LATE = 0.03  # share of commands that arrive late, possibly after a retry was answered
 MAX_DELAY_US = 3_000_000

@@ -9,16 +9,16 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
-from actors.errors import ResultNotKept, StoreFull, TooManyLeases, Unavailable
+from quorate.actors.errors import ResultNotKept, StoreFull, TooManyLeases, Unavailable
 from quorate.client.store.lease_keepalive import WATCH_DELAY_S
+from quorate.raft.errors import OutcomeUnknown
+from quorate.raft.machines.session_commands import StoreBytes, plain
 from quorate.recipes import AsyncSemaphore
-from raft.errors import OutcomeUnknown
-from raft.machines.session_commands import StoreBytes, plain
-from transport_sim.cluster import Cluster
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.machine import addressed
-from transport_sim.world.rng import RandomSource
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.machine import addressed
+from quorate.transport_sim.world.rng import RandomSource
 
 from .real_client import RealClient
 from .store import Oracle

@@ -7,30 +7,30 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
-from actors.runtime.loop import Stop
-from actors.supervision.node_view import NodeView
-from actors.supervision.state_lock import StateLock
-from actors.supervision.supervisor import Supervisor
+from quorate.actors.runtime.loop import Stop
+from quorate.actors.supervision.node_view import NodeView
+from quorate.actors.supervision.state_lock import StateLock
+from quorate.actors.supervision.supervisor import Supervisor
 from quorate.daemon.forwarding import Forwarding
 from quorate.daemon.membership import Membership
 from quorate.daemon.membership.origin import Parts
 from quorate.daemon.state import State
 from quorate.member.leadership import AnyLead, BaseJobs, Job, Routine, TenureWatch
-from raft.driver.actor import Tick
-from raft.driver.requests import ChangeMembership, Propose, ProposeAll, Read, ReadAll
-from raft.events.observer import SnapshotFailed
-from raft.machines.session_commands import FIRST_CHOSEN, OPEN, open_as
-from raft.members.tenure import Tenure
-from transport_sim.cluster import Cluster
-from transport_sim.faults.operator import Operator
-from transport_sim.world.host import Host
-from transport_sim.world.loop import SimLoop
-from transport_sim.world.rng import RandomSource
-from transport_zmq.server.client_port import ClientPort
-from transport_zmq.statistics import Statistics
-from transport_zmq.wire import calls, reports
-from transport_zmq.wire.frame import Header, split
-from transport_zmq.wire.limits import ClientLimits
+from quorate.raft.driver.actor import Tick
+from quorate.raft.driver.requests import ChangeMembership, Propose, ProposeAll, Read, ReadAll
+from quorate.raft.events.observer import SnapshotFailed
+from quorate.raft.machines.session_commands import FIRST_CHOSEN, OPEN, open_as
+from quorate.raft.members.tenure import Tenure
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.faults.operator import Operator
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.loop import SimLoop
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_zmq.server.client_port import ClientPort
+from quorate.transport_zmq.statistics import Statistics
+from quorate.transport_zmq.wire import calls, reports
+from quorate.transport_zmq.wire.frame import Header, split
+from quorate.transport_zmq.wire.limits import ClientLimits
 
 PAUSED_S = 0.02  # how often a paused process checks whether it may continue
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from contextlib import closing, suppress
 from typing import Any
 
-from actors.client.deadline import Deadline
-from actors.errors import Compacted, ResultNotKept, StoreFull, Unavailable
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Compacted, ResultNotKept, StoreFull, Unavailable
 from quorate.client.store.mirrors import AsyncMirror
 from quorate.client.store.watches import Event
-from raft.errors import OutcomeUnknown, Overloaded, RaftError, TooManyReads
-from transport_sim.cluster import Cluster
-from transport_sim.world.checker_state import InvariantError
+from quorate.raft.errors import OutcomeUnknown, Overloaded, RaftError, TooManyReads
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.checker_state import InvariantError
 
 from .real_client import RealClient
 from .store import Oracle

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from functools import partial
 
-from actors.errors import Unavailable
-from raft.machines.session_commands import StoreBytes
-from transport_sim.histories.operation import GET
-from transport_sim.world.rng import RandomSource
+from quorate.actors.errors import Unavailable
+from quorate.raft.machines.session_commands import StoreBytes
+from quorate.transport_sim.histories.operation import GET
+from quorate.transport_sim.world.rng import RandomSource
 
 from .real_client import RealClient
 from .workload import CONSISTENCIES, MAX_OPERATIONS, READERS, Workload

@@ -7,15 +7,15 @@ from collections.abc import Callable, Coroutine, Generator, Sequence
 from functools import partial
 from typing import Any
 
-from actors.errors import ResultNotKept, Unavailable
+from quorate.actors.errors import ResultNotKept, Unavailable
 from quorate.client.store.calls import AsyncKeyValueCalls
-from raft.errors import InvalidConfig, OutcomeUnknown
-from raft.machines.session_table import NOT_KEPT
-from transport_sim.cluster import Cluster
-from transport_sim.traces.story import LEFT_OUT
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.command_text import shortened
-from transport_sim.world.stopwatch import CLIENTS
+from quorate.raft.errors import InvalidConfig, OutcomeUnknown
+from quorate.raft.machines.session_table import NOT_KEPT
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.traces.story import LEFT_OUT
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.command_text import shortened
+from quorate.transport_sim.world.stopwatch import CLIENTS
 
 from .links import PAUSED_US
 from .real_client import RealClient

@@ -13,26 +13,26 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, cast
 
-from actors.client.blocking_query import Waiter
-from actors.client.deadline import Deadline
-from actors.client.requester import Requester
-from actors.client.session_client import SessionClient, Started
-from actors.client.store_level import wait_for_store
-from actors.errors import ClusterClosed, ResultNotKept, Unavailable
-from actors.runtime.loop import Loop, Stop
+from quorate.actors.client.blocking_query import Waiter
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.requester import Requester
+from quorate.actors.client.session_client import SessionClient, Started
+from quorate.actors.client.store_level import wait_for_store
+from quorate.actors.errors import ClusterClosed, ResultNotKept, Unavailable
+from quorate.actors.runtime.loop import Loop, Stop
 from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
-from raft.driver.requests import Propose
-from raft.errors import OutcomeUnknown, RaftError, UsageError
-from raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions, result_codec
-from raft.machines.capabilities import Capabilities
-from raft.machines.session_commands import CLOSING_LEVEL, StoreBytes, close, plain
-from raft.machines.session_table import APPLIED
-from transport_sim.cluster import Cluster
-from transport_sim.world.agreement import Answer
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.loop import SimLoop
-from transport_sim.world.scheduler import Scheduler
+from quorate.raft.driver.requests import Propose
+from quorate.raft.errors import OutcomeUnknown, RaftError, UsageError
+from quorate.raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions, result_codec
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.session_commands import CLOSING_LEVEL, StoreBytes, close, plain
+from quorate.raft.machines.session_table import APPLIED
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.agreement import Answer
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.loop import SimLoop
+from quorate.transport_sim.world.scheduler import Scheduler
 
 from .ledger import Ledger
 from .links import Done, Links, decode_store, read

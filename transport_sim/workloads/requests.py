@@ -6,13 +6,13 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from actors.arguments import checked_timeout
-from actors.errors import NotReadable, NotWatchable
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE
-from raft.errors import InvalidCommand, InvalidConfig, UsageError
-from transport_sim.world.application import Application
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.scheduler import Scheduler
+from quorate.actors.arguments import checked_timeout
+from quorate.actors.errors import NotReadable, NotWatchable
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
+from quorate.raft.errors import InvalidCommand, InvalidConfig, UsageError
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.scheduler import Scheduler
 
 if TYPE_CHECKING:
     from quorate.client.store.calls import AsyncKeyValueCalls

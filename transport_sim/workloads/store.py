@@ -10,16 +10,16 @@ from itertools import islice
 from types import ModuleType
 from typing import Any, NamedTuple
 
-from raft.machines import kv, kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_transactions
-from raft.machines.kv import COMPACTED, DONE, INVALID, KeyValue, Result
-from raft.machines.kv_history import DETAILED, PREVIOUS
-from raft.machines.session_commands import STORE_LEVEL
-from raft.machines.side_store import FIRST_QUOTA_BYTES
-from raft.machines.snapshot_reader import Reader
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.programs import MACHINES
-from transport_sim.world.rng import RandomSource
-from transport_sim.world.small_limits import with_limits
+from quorate.raft.machines import kv, kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_transactions
+from quorate.raft.machines.kv import COMPACTED, DONE, INVALID, KeyValue, Result
+from quorate.raft.machines.kv_history import DETAILED, PREVIOUS
+from quorate.raft.machines.session_commands import STORE_LEVEL
+from quorate.raft.machines.side_store import FIRST_QUOTA_BYTES
+from quorate.raft.machines.snapshot_reader import Reader
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.programs import MACHINES
+from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.small_limits import with_limits
 
 from .store_model import Answer, Command, State
 

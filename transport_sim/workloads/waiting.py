@@ -6,15 +6,15 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from actors.client.blocking_query import Waiter
-from actors.errors import NodeStopped
-from actors.runtime.loop import PendingResult
-from raft.driver.blocking_queries import StopWaiting, WaitFor
-from raft.errors import ReadFailed
-from transport_sim.cluster import Cluster
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.host import Host
-from transport_sim.world.rng import RandomSource
+from quorate.actors.client.blocking_query import Waiter
+from quorate.actors.errors import NodeStopped
+from quorate.actors.runtime.loop import PendingResult
+from quorate.raft.driver.blocking_queries import StopWaiting, WaitFor
+from quorate.raft.errors import ReadFailed
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.rng import RandomSource
 
 from .links import PAUSED_US, Done, decode_store
 from .requests import Wait

@@ -6,22 +6,22 @@ from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from typing import Any
 
-from actors.client.stale_read import StaleRead
-from actors.errors import ResultNotKept, Unavailable
-from raft.config import Config
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE
-from raft.errors import EntryTooLarge, OutcomeUnknown
-from raft.machines.kv import COMPACTED, DONE, INVALID, Result
-from raft.machines.kv_history import DETAILED, PREVIOUS
-from transport_sim.faults.injector import MAX_PAUSE_US
-from transport_sim.histories.budget import Budget, OutOfBudget
-from transport_sim.histories.models import problem_of
-from transport_sim.histories.operation import CAS, DELETE, GET, PUT, Operation
-from transport_sim.histories.recorder import Pending, Recorder
-from transport_sim.histories.search import Search
-from transport_sim.histories.validation import REGISTER
-from transport_sim.world.checker_state import InvariantError
-from transport_sim.world.rng import RandomSource
+from quorate.actors.client.stale_read import StaleRead
+from quorate.actors.errors import ResultNotKept, Unavailable
+from quorate.raft.config import Config
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
+from quorate.raft.errors import EntryTooLarge, OutcomeUnknown
+from quorate.raft.machines.kv import COMPACTED, DONE, INVALID, Result
+from quorate.raft.machines.kv_history import DETAILED, PREVIOUS
+from quorate.transport_sim.faults.injector import MAX_PAUSE_US
+from quorate.transport_sim.histories.budget import Budget, OutOfBudget
+from quorate.transport_sim.histories.models import problem_of
+from quorate.transport_sim.histories.operation import CAS, DELETE, GET, PUT, Operation
+from quorate.transport_sim.histories.recorder import Pending, Recorder
+from quorate.transport_sim.histories.search import Search
+from quorate.transport_sim.histories.validation import REGISTER
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.rng import RandomSource
 
 from . import malformed
 from .requests import Request, SimClient

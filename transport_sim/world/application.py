@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from actors.machine import is_store, make_machine
-from raft.machines.capabilities import Capabilities
-from raft.machines.machine_version import MachineVersion
-from raft.machines.session_commands import STORE_KINDS, decode
-from raft.machines.side_store import new_store
-from transport_sim.hash_seeds.replay import Journal
+from quorate.actors.machine import is_store, make_machine
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.machine_version import MachineVersion
+from quorate.raft.machines.session_commands import STORE_KINDS, decode
+from quorate.raft.machines.side_store import new_store
+from quorate.transport_sim.hash_seeds.replay import Journal
 
 from .agreement import Agreement, MachineVersions
 from .command_text import shortened, text_of

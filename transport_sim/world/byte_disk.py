@@ -18,18 +18,18 @@ from dataclasses import replace
 from itertools import groupby
 from typing import Any, cast
 
-from actors.storage.policy import ALWAYS, SyncPolicy
-from raft.driver.actor import StorageBroke
-from raft.ready import Write
-from raft.storage.disk import SYNC, SYNC_DIRECTORY, WRITE, perform
-from raft.storage.errors import StorageError
-from raft.storage.files import BALLAST
-from raft.storage.log import SPARE
-from raft.storage.recovery import Recovered
-from raft.storage.segment import file_name, number_of
-from raft.storage.snapshots import PART
-from raft.storage.snapshots import file_name as snapshot_name
-from raft.storage.store import Store
+from quorate.actors.storage.policy import ALWAYS, SyncPolicy
+from quorate.raft.driver.actor import StorageBroke
+from quorate.raft.ready import Write
+from quorate.raft.storage.disk import SYNC, SYNC_DIRECTORY, WRITE, perform
+from quorate.raft.storage.errors import StorageError
+from quorate.raft.storage.files import BALLAST
+from quorate.raft.storage.log import SPARE
+from quorate.raft.storage.recovery import Recovered
+from quorate.raft.storage.segment import file_name, number_of
+from quorate.raft.storage.snapshots import PART
+from quorate.raft.storage.snapshots import file_name as snapshot_name
+from quorate.raft.storage.store import Store
 
 from .checker_state import InvariantError
 from .disk import DiskSpeed, SimDisk

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from raft.entries import Entry
-from raft.errors import PortableError
-from raft.membership import Configuration
+from quorate.raft.entries import Entry
+from quorate.raft.errors import PortableError
+from quorate.raft.membership import Configuration
 
 from .membership import Membership, MembershipHistory
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from raft.machines.capabilities import Capabilities
+from quorate.raft.machines.capabilities import Capabilities
 
 MAX_COMMAND_LENGTH = 200
 """Maximum length of a formatted command, in characters."""

@@ -10,16 +10,16 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable
 
-from actors.storage.policy import ALWAYS, NEVER, SyncPolicy
-from raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved, SpaceLeft, StorageBroke
-from raft.driver.ports import Storage
-from raft.driver.snapshot_schedule import SnapshotAborted
-from raft.entries import COMMAND, Entry
-from raft.messages import SnapshotChunk
-from raft.ready import Restored, Write
-from raft.snapshot import ChunkRequest, Download, Snapshot
-from raft.storage.fingerprint import EMPTY, extended
-from raft.storage.store import changes_members
+from quorate.actors.storage.policy import ALWAYS, NEVER, SyncPolicy
+from quorate.raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved, SpaceLeft, StorageBroke
+from quorate.raft.driver.ports import Storage
+from quorate.raft.driver.snapshot_schedule import SnapshotAborted
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Restored, Write
+from quorate.raft.snapshot import ChunkRequest, Download, Snapshot
+from quorate.raft.storage.fingerprint import EMPTY, extended
+from quorate.raft.storage.store import changes_members
 
 from .checker_state import InvariantError
 from .delays import Delays, DiskSpeed

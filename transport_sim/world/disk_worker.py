@@ -8,14 +8,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from raft.storage.disk import SYNC
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.disk import SYNC
 
 from .scheduler import Scheduler
 
 if TYPE_CHECKING:
-    from raft.storage.disk import Operations
+    from quorate.raft.storage.disk import Operations
 
 
 RETRY_US = 1_000_000

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from functools import cache
 from types import ModuleType
 
-from raft.storage import store
+from quorate.raft.storage import store
 
 from .rng import RandomSource
 from .small_limits import with_limits

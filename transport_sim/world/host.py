@@ -8,30 +8,30 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
-from actors.errors import ReplayDiffers, SchemaDiffers
-from actors.machine import with_sessions
-from actors.machine_stack import build_stack
-from actors.replay_check import SKIPPED, ReplayCheck
-from actors.storage.policy import ALWAYS, SyncPolicy
-from actors.supervision.leadership import Leadership
-from raft.changes import Change
-from raft.config import Config
-from raft.driver.actor import RaftActor
-from raft.driver.deferred_responses import can_defer, is_idle_echo
-from raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
-from raft.driver.server import SharingActor, TypedActor, server_actor
-from raft.driver.snapshot_schedule import SnapshotScheduler
-from raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, ReadFailed, StorageFailed
-from raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
-from raft.log import Log
-from raft.machines.session_table import SessionLimits
-from raft.machines.sessions import SessionMachine
-from raft.members.leader_loss import MemberDown
-from raft.members.state_comparison import PROMPT_LEVEL
-from raft.membership import Configuration
-from raft.messages import Message
-from raft.node import Node
-from raft.ready import Restored, Write
+from quorate.actors.errors import ReplayDiffers, SchemaDiffers
+from quorate.actors.machine import with_sessions
+from quorate.actors.machine_stack import build_stack
+from quorate.actors.replay_check import SKIPPED, ReplayCheck
+from quorate.actors.storage.policy import ALWAYS, SyncPolicy
+from quorate.actors.supervision.leadership import Leadership
+from quorate.raft.changes import Change
+from quorate.raft.config import Config
+from quorate.raft.driver.actor import RaftActor
+from quorate.raft.driver.deferred_responses import can_defer, is_idle_echo
+from quorate.raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
+from quorate.raft.driver.server import SharingActor, TypedActor, server_actor
+from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
+from quorate.raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, ReadFailed, StorageFailed
+from quorate.raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
+from quorate.raft.log import Log
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SessionMachine
+from quorate.raft.members.leader_loss import MemberDown
+from quorate.raft.members.state_comparison import PROMPT_LEVEL
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Message
+from quorate.raft.node import Node
+from quorate.raft.ready import Restored, Write
 
 from .application import Application
 from .checker_state import InvariantError
@@ -50,7 +50,7 @@ from .stored_disk import StoredDisk
 from .typed import SimNotes, SimWall
 
 if TYPE_CHECKING:
-    from transport_sim.traces.recording import Recorder
+    from quorate.transport_sim.traces.recording import Recorder
 
 Reply = Callable[[Exception | None, object], None]
 """A callback that receives a request's error (or None) and its result."""

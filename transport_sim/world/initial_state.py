@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from raft.entries import COMMAND, NOOP, Entry
-from raft.machines.session_commands import plain
-from raft.quorum import majority
+from quorate.raft.entries import COMMAND, NOOP, Entry
+from quorate.raft.machines.session_commands import plain
+from quorate.raft.quorum import majority
 
 from .disk import SimDisk
 from .rng import RandomSource

@@ -6,9 +6,9 @@ from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
 
-from actors.log import MUTED
-from actors.runtime.loop import VIRTUAL_CLOCK
-from actors.runtime.tasks import CoroutineTasks
+from quorate.actors.log import MUTED
+from quorate.actors.runtime.loop import VIRTUAL_CLOCK
+from quorate.actors.runtime.tasks import CoroutineTasks
 
 from .scheduler import Scheduler
 

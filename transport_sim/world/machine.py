@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any
 
-from actors.errors import SchemaDiffers
-from raft.machines import result_codec
-from raft.machines.capabilities import Capabilities
-from raft.machines.snapshot_reader import Reader
-from transport_sim.hash_seeds.replay import Journal, digest
+from quorate.actors.errors import SchemaDiffers
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.snapshot_reader import Reader
+from quorate.transport_sim.hash_seeds.replay import Journal, digest
 
 from .agreement import OF_VERSION, Agreement, Answer, MachineVersions
 from .checker_state import InvariantError

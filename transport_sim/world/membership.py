@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from raft.entries import Entry
-from raft.membership import Configuration
+from quorate.raft.entries import Entry
+from quorate.raft.membership import Configuration
 
 _LEVEL = "level "
 

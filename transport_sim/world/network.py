@@ -8,13 +8,13 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from raft.messages import Message, SnapshotChunk
+from quorate.raft.messages import Message, SnapshotChunk
 
 from .rng import RandomSource
 from .scheduler import Scheduler
 
 if TYPE_CHECKING:
-    from transport_sim.traces.recording import Recorder
+    from quorate.transport_sim.traces.recording import Recorder
 
     from .places import HostAddresses
 

@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
-from actors.address_book import AddressBook, Entry
-from raft.changes import Change
-from raft.membership import Configuration
-from raft.messages import Message
-from raft.node import Node
+from quorate.actors.address_book import AddressBook, Entry
+from quorate.raft.changes import Change
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Message
+from quorate.raft.node import Node
 
 from .disk import SimDisk
 from .runtime import SimActor

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from raft.config import Config
-from raft.features import BASE_LEVEL, FEATURE_LEVEL
+from quorate.raft.config import Config
+from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL
 
 LATEST = FEATURE_LEVEL
 """The highest feature level in a simulation."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
-from actors.storage.transfers import StoredContent
-from raft.driver.restoring import MachineRestored
+from quorate.actors.storage.transfers import StoredContent
+from quorate.raft.driver.restoring import MachineRestored
 
 from .machine import Machine
 from .scheduler import Scheduler

@@ -9,8 +9,8 @@ from typing import Any
 from pykka import Actor, ActorRegistry, Future
 from pykka._envelope import Envelope
 
-from actors.runtime.references import BareRef
-from raft.driver.actor import RaftActor, Tick
+from quorate.actors.runtime.references import BareRef
+from quorate.raft.driver.actor import RaftActor, Tick
 
 from .scheduler import Scheduler
 

@@ -10,22 +10,22 @@ import errno
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-from actors.storage import transfers
-from actors.storage.batches import Batches
-from actors.storage.space import Reserve, carry_out
-from raft.driver.actor import SpaceLeft
-from raft.messages import SnapshotChunk
-from raft.ready import Restored, Write
-from raft.snapshot import ChunkRequest, Snapshot
-from raft.storage import ballot, closing, store
-from raft.storage.disk import DELETE, RENAME, WRITE, perform
-from raft.storage.errors import StorageError
-from raft.storage.files import BALLAST
-from raft.storage.fingerprint import EMPTY, extended
-from raft.storage.identity import Identity
-from raft.storage.log import SPARE
-from raft.storage.segment import number_of
-from raft.storage.snapshots import PART, SAVED_PART, is_snapshot, received_part
+from quorate.actors.storage import transfers
+from quorate.actors.storage.batches import Batches
+from quorate.actors.storage.space import Reserve, carry_out
+from quorate.raft.driver.actor import SpaceLeft
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Restored, Write
+from quorate.raft.snapshot import ChunkRequest, Snapshot
+from quorate.raft.storage import ballot, closing, store
+from quorate.raft.storage.disk import DELETE, RENAME, WRITE, perform
+from quorate.raft.storage.errors import StorageError
+from quorate.raft.storage.files import BALLAST
+from quorate.raft.storage.fingerprint import EMPTY, extended
+from quorate.raft.storage.identity import Identity
+from quorate.raft.storage.log import SPARE
+from quorate.raft.storage.segment import number_of
+from quorate.raft.storage.snapshots import PART, SAVED_PART, is_snapshot, received_part
 
 from .byte_disk import ByteDisk
 from .checker_state import InvariantError
@@ -35,7 +35,7 @@ from .restorer import in_parts
 from .scheduler import Scheduler
 
 if TYPE_CHECKING:
-    from raft.storage.disk import Operations
+    from quorate.raft.storage.disk import Operations
 
     from .disk import SimDisk
     from .faulty_disk import FaultyDisk

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 
-from raft.messages import Message
+from quorate.raft.messages import Message
 
 from .network import Network
 

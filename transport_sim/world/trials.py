@@ -9,18 +9,18 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from raft.entries import NOOP, Entry
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from raft.storage import ballot, identity, segment
-from raft.storage.disk import perform
-from raft.storage.errors import DamagedStorage, NewerFormat, StorageError
-from raft.storage.files import is_ours
-from raft.storage.recovery import Recovered
-from raft.storage.scan import SegmentScan
-from raft.storage.snapshots import file_name
-from raft.storage.store import Store
-from raft.storage.walk import walk
+from quorate.raft.entries import NOOP, Entry
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage import ballot, identity, segment
+from quorate.raft.storage.disk import perform
+from quorate.raft.storage.errors import DamagedStorage, NewerFormat, StorageError
+from quorate.raft.storage.files import is_ours
+from quorate.raft.storage.recovery import Recovered
+from quorate.raft.storage.scan import SegmentScan
+from quorate.raft.storage.snapshots import file_name
+from quorate.raft.storage.store import Store
+from quorate.raft.storage.walk import walk
 
 from .checker_state import InvariantError
 from .disk import SimDisk

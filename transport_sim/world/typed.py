@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from raft.features import FEATURE_LEVEL
+from quorate.raft.features import FEATURE_LEVEL
 
 from .rng import RandomSource
 from .scheduler import Scheduler

@@ -11,21 +11,21 @@ import os
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from actors.log import logger
-from actors.runtime.loop import Stop
-from actors.runtime.timers import MonotonicClock
-from micro import link as links
-from micro.link import Link, sender_of
-from micro.requests import Request, Response
-from raft.messages import Message
-from transport_zmq.errors import InvalidAddress, NoBoardKey
-from transport_zmq.refusal import FORGED, MALFORMED, NOT_OURS, RECEIVER, REPLAYED, UNKNOWN_KEY
-from transport_zmq.security.board_keys import BoardKeys
-from transport_zmq.sockets.address import BOARD, Address
-from transport_zmq.sockets.datagrams import DatagramPort
-from transport_zmq.sockets.network import Network
-from transport_zmq.statistics import NO_PEER, QUEUE_FULL, TOO_LARGE_TO_SEND, UNCONNECTED
-from transport_zmq.wire.framing import Framer
+from quorate.actors.log import logger
+from quorate.actors.runtime.loop import Stop
+from quorate.actors.runtime.timers import MonotonicClock
+from quorate.micro import link as links
+from quorate.micro.link import Link, sender_of
+from quorate.micro.requests import Request, Response
+from quorate.raft.messages import Message
+from quorate.transport_zmq.errors import InvalidAddress, NoBoardKey
+from quorate.transport_zmq.refusal import FORGED, MALFORMED, NOT_OURS, RECEIVER, REPLAYED, UNKNOWN_KEY
+from quorate.transport_zmq.security.board_keys import BoardKeys
+from quorate.transport_zmq.sockets.address import BOARD, Address
+from quorate.transport_zmq.sockets.datagrams import DatagramPort
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.statistics import NO_PEER, QUEUE_FULL, TOO_LARGE_TO_SEND, UNCONNECTED
+from quorate.transport_zmq.wire.framing import Framer
 
 RESOLVE_INTERVAL_MS = 5000  # interval between DNS lookups for a silent board
 

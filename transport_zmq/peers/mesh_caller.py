@@ -15,13 +15,13 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Protocol, cast
 
-from actors.errors import Unavailable
-from micro import clients
-from micro.clients import ClientLink
-from micro.values import decode, encode
-from raft.errors import InvalidConfig, OutcomeUnknown, ProposalRefused
-from transport_zmq.security.client_file import ClientFile
-from transport_zmq.sockets.address import Address
+from quorate.actors.errors import Unavailable
+from quorate.micro import clients
+from quorate.micro.clients import ClientLink
+from quorate.micro.values import decode, encode
+from quorate.raft.errors import InvalidConfig, OutcomeUnknown, ProposalRefused
+from quorate.transport_zmq.security.client_file import ClientFile
+from quorate.transport_zmq.sockets.address import Address
 
 REPEAT_MS = 250  # between copies of a request, which also keep its session alive
 HEDGE_MS = 400  # until a read also goes to the next board

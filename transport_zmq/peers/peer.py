@@ -7,16 +7,16 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from operator import methodcaller
 
-from actors.log import logger
-from raft.messages import Message, SnapshotChunk
-from transport_zmq.errors import InvalidAddress
-from transport_zmq.sockets.address import Address, is_board
-from transport_zmq.sockets.channel import Channel
-from transport_zmq.sockets.connection import Connection, Route
-from transport_zmq.sockets.network import Network
-from transport_zmq.statistics import NO_PEER, TOO_LARGE_TO_SEND
-from transport_zmq.wire.framing import Framer
-from transport_zmq.wire.limits import Limits
+from quorate.actors.log import logger
+from quorate.raft.messages import Message, SnapshotChunk
+from quorate.transport_zmq.errors import InvalidAddress
+from quorate.transport_zmq.sockets.address import Address, is_board
+from quorate.transport_zmq.sockets.channel import Channel
+from quorate.transport_zmq.sockets.connection import Connection, Route
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.statistics import NO_PEER, TOO_LARGE_TO_SEND
+from quorate.transport_zmq.wire.framing import Framer
+from quorate.transport_zmq.wire.limits import Limits
 
 
 @dataclass

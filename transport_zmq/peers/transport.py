@@ -16,34 +16,34 @@ from typing import TYPE_CHECKING, Any, Protocol
 import zmq
 from pykka import ActorDeadError, ActorRef
 
-from actors.address_book import FOR_NAMESAKES, MAX_PEERS, AddressBook
-from actors.ports import Observer
-from raft.events.observer import ESSENTIAL, ConfigurationChanged, RoleChanged
-from raft.features import BASE_LEVEL
-from raft.members.leader_loss import MemberDown
-from raft.membership import Configuration
-from raft.messages import Message
-from transport_zmq.refusal import CLUSTER, FRAME_KIND, SENDER, TOO_LARGE, Refusal
-from transport_zmq.security.allow_list import PEER as PEER_ROLE
-from transport_zmq.sockets.address import Address
-from transport_zmq.sockets.listener import Listener
-from transport_zmq.sockets.network import Network
-from transport_zmq.sockets.security import ANY_MEMBER, source_of
-from transport_zmq.statistics import NO_PEER, NODE_DOWN
-from transport_zmq.wire import calls, contexts, probes, reports
-from transport_zmq.wire.codec import MessageUnpacker
-from transport_zmq.wire.contexts import CONTEXTS
-from transport_zmq.wire.frame import PEER, Header, split
-from transport_zmq.wire.framing import Framer
-from transport_zmq.wire.limits import Limits
-from transport_zmq.wire.rows import OVERHEAD_BYTES
-from transport_zmq.wire.versions import version_at
+from quorate.actors.address_book import FOR_NAMESAKES, MAX_PEERS, AddressBook
+from quorate.actors.ports import Observer
+from quorate.raft.events.observer import ESSENTIAL, ConfigurationChanged, RoleChanged
+from quorate.raft.features import BASE_LEVEL
+from quorate.raft.members.leader_loss import MemberDown
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Message
+from quorate.transport_zmq.refusal import CLUSTER, FRAME_KIND, SENDER, TOO_LARGE, Refusal
+from quorate.transport_zmq.security.allow_list import PEER as PEER_ROLE
+from quorate.transport_zmq.sockets.address import Address
+from quorate.transport_zmq.sockets.listener import Listener
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.sockets.security import ANY_MEMBER, source_of
+from quorate.transport_zmq.statistics import NO_PEER, NODE_DOWN
+from quorate.transport_zmq.wire import calls, contexts, probes, reports
+from quorate.transport_zmq.wire.codec import MessageUnpacker
+from quorate.transport_zmq.wire.contexts import CONTEXTS
+from quorate.transport_zmq.wire.frame import PEER, Header, split
+from quorate.transport_zmq.wire.framing import Framer
+from quorate.transport_zmq.wire.limits import Limits
+from quorate.transport_zmq.wire.rows import OVERHEAD_BYTES
+from quorate.transport_zmq.wire.versions import version_at
 
 from .peer import Peer
 
 if TYPE_CHECKING:
-    from actors.supervision.node_view import NodeView
-    from actors.tracing.member import MemberTracing
+    from quorate.actors.supervision.node_view import NodeView
+    from quorate.actors.tracing.member import MemberTracing
 
     from .boards import Board, Boards
 

@@ -20,8 +20,8 @@ import stat
 from pathlib import Path
 from typing import NamedTuple
 
-from actors.text_files import NotText, decoded
-from transport_zmq.errors import AllowListExposed, InvalidAllowList, KeyFileError
+from quorate.actors.text_files import NotText, decoded
+from quorate.transport_zmq.errors import AllowListExposed, InvalidAllowList, KeyFileError
 
 from .keys import KEY_LENGTH, is_key
 

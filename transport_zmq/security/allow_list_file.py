@@ -6,8 +6,8 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
-from actors.text_files import decoded
-from transport_zmq.errors import InvalidAllowList, KeyFileError
+from quorate.actors.text_files import decoded
+from quorate.transport_zmq.errors import InvalidAllowList, KeyFileError
 
 from .allow_list import AllowList, entry_in
 from .private_file import replace

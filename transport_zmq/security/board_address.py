@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from ipaddress import IPv4Address
 
-from micro.espnow import SCHEME as RADIO
+from quorate.micro.espnow import SCHEME as RADIO
 
 _UDP = re.compile(r"udp://(.*):([0-9]+)")
 _MAC = re.compile(r"[0-9a-f]{1,2}(:[0-9a-f]{1,2}){5}", re.IGNORECASE)

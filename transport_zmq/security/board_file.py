@@ -7,9 +7,9 @@ import re
 from pathlib import Path
 from typing import Any
 
-from actors.text_files import decoded
-from micro import settings
-from transport_zmq.errors import KeyFileError
+from quorate.actors.text_files import decoded
+from quorate.micro import settings
+from quorate.transport_zmq.errors import KeyFileError
 
 _COMMENT_OR_COMMA = re.compile(rb"(?://|#)[^\n]*|/\*.*?\*/|,", re.DOTALL)
 

@@ -15,8 +15,8 @@ import secrets
 from collections.abc import Iterator
 from pathlib import Path
 
-from actors.text_files import NotText, decoded
-from transport_zmq.errors import InvalidBoardKeys, KeyFileError, NoBoardKey
+from quorate.actors.text_files import NotText, decoded
+from quorate.transport_zmq.errors import InvalidBoardKeys, KeyFileError, NoBoardKey
 
 from .keys import read_secret
 

@@ -10,10 +10,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from actors.text_files import decoded
-from micro.settings import parse
-from raft.membership import is_id
-from transport_zmq.errors import KeyFileError
+from quorate.actors.text_files import decoded
+from quorate.micro.settings import parse
+from quorate.raft.membership import is_id
+from quorate.transport_zmq.errors import KeyFileError
 
 from .board_address import address_problem
 from .board_keys import KEY, MAX_FILE_BYTES

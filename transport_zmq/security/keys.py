@@ -9,8 +9,8 @@ from pathlib import Path
 
 import zmq
 
-from actors.text_files import NotText, decoded
-from transport_zmq.errors import KeyFileError, KeyFileExposed
+from quorate.actors.text_files import NotText, decoded
+from quorate.transport_zmq.errors import KeyFileError, KeyFileExposed
 
 SECRET_PREFIX = "quorate_secret_"
 TOKEN_PREFIX = "quorate_token_"

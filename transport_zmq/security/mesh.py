@@ -18,14 +18,14 @@ from itertools import combinations
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from actors.text_files import decoded
-from micro import settings
-from micro.espnow import PEERS
-from micro.espnow import SCHEME as RADIO
-from micro.flash import fitting
-from raft.errors import InvalidConfig, PortableError
-from raft.membership import Configuration
-from transport_zmq.errors import KeyFileError
+from quorate.actors.text_files import decoded
+from quorate.micro import settings
+from quorate.micro.espnow import PEERS
+from quorate.micro.espnow import SCHEME as RADIO
+from quorate.micro.flash import fitting
+from quorate.raft.errors import InvalidConfig, PortableError
+from quorate.raft.membership import Configuration
+from quorate.transport_zmq.errors import KeyFileError
 
 from .board_address import address_problem
 from .board_file import BoardFile

@@ -8,11 +8,11 @@ from itertools import permutations
 from pathlib import Path
 from typing import Any
 
-from micro import settings
-from micro.espnow import SCHEME as RADIO
-from micro.flash import fitting
-from raft.config import Config
-from transport_zmq.errors import KeyFileError
+from quorate.micro import settings
+from quorate.micro.espnow import SCHEME as RADIO
+from quorate.micro.flash import fitting
+from quorate.raft.config import Config
+from quorate.transport_zmq.errors import KeyFileError
 
 from .board_address import address_problem
 from .board_keys import BoardKeys

@@ -7,7 +7,7 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from transport_zmq.errors import KeyFileError
+from quorate.transport_zmq.errors import KeyFileError
 
 
 def replace(path: Path, text: str, prepare: Callable[[Path], object] = lambda new: None) -> None:

@@ -18,9 +18,9 @@ from typing import NoReturn
 
 from zmq.utils import z85
 
-from actors.text_files import NotText, decoded
-from raft.errors import InvalidConfig
-from transport_zmq.errors import InvalidSecret, KeyFileError
+from quorate.actors.text_files import NotText, decoded
+from quorate.raft.errors import InvalidConfig
+from quorate.transport_zmq.errors import InvalidSecret, KeyFileError
 
 from .keys import SECRET_PREFIX, TOKEN_PREFIX, KeyPair, has_secret_or_token, read_secret
 

@@ -32,10 +32,10 @@ from typing import Any, NamedTuple, TypeVar
 
 from zmq.utils import z85
 
-from actors.paths import with_home
-from raft.errors import InvalidConfig
-from raft.machines.revocations import MAX_NAME_LENGTH, check_name, is_token_name
-from transport_zmq.errors import InvalidToken
+from quorate.actors.paths import with_home
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.revocations import MAX_NAME_LENGTH, check_name, is_token_name
+from quorate.transport_zmq.errors import InvalidToken
 
 from .allow_list import ADMIN, CLIENT, READER, Grant
 from .keys import SECRET_PREFIX, TOKEN_PREFIX, KeyPair

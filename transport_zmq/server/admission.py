@@ -6,14 +6,14 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NoReturn
 
-from actors.supervision.node import NodeActor
-from raft.machines.session_commands import OPEN
-from raft.machines.session_table import CROWDED, Reply
-from transport_zmq.errors import PortOverloaded
-from transport_zmq.pool import Pool
-from transport_zmq.refusal import TOO_MANY_REQUESTS
-from transport_zmq.statistics import Statistics
-from transport_zmq.wire.limits import ClientLimits
+from quorate.actors.supervision.node import NodeActor
+from quorate.raft.machines.session_commands import OPEN
+from quorate.raft.machines.session_table import CROWDED, Reply
+from quorate.transport_zmq.errors import PortOverloaded
+from quorate.transport_zmq.pool import Pool
+from quorate.transport_zmq.refusal import TOO_MANY_REQUESTS
+from quorate.transport_zmq.statistics import Statistics
+from quorate.transport_zmq.wire.limits import ClientLimits
 
 from .client_session import Caller, Pending
 

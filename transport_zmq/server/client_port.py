@@ -24,20 +24,20 @@ from typing import TYPE_CHECKING, Any
 import zmq
 from pykka import ActorDeadError
 
-from actors.errors import NodeStopped, TakesNoSnapshots
-from actors.runtime.loop import run
-from actors.supervision.node import NodeActor
-from actors.text import text_of
-from actors.tracing.context import TraceContext
-from raft.driver.requests import Backup, ChangeMembership, Propose, ProposeAll, ReadAll, TransferLeadership
-from raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed, TermNotCommitted
-from raft.machines import result_codec
-from raft.machines.capabilities import Capabilities
-from raft.machines.protocols import StateMachine
-from raft.machines.session_table import SessionLimits
-from raft.machines.side_store import is_store_query
-from transport_zmq.errors import AnotherCluster, NotAnswerable, NotUnderstood, Unauthorized
-from transport_zmq.refusal import (
+from quorate.actors.errors import NodeStopped, TakesNoSnapshots
+from quorate.actors.runtime.loop import run
+from quorate.actors.supervision.node import NodeActor
+from quorate.actors.text import text_of
+from quorate.actors.tracing.context import TraceContext
+from quorate.raft.driver.requests import Backup, ChangeMembership, Propose, ProposeAll, ReadAll, TransferLeadership
+from quorate.raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed, TermNotCommitted
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.side_store import is_store_query
+from quorate.transport_zmq.errors import AnotherCluster, NotAnswerable, NotUnderstood, Unauthorized
+from quorate.transport_zmq.refusal import (
     CLUSTER,
     DEAF,
     MALFORMED,
@@ -49,17 +49,17 @@ from transport_zmq.refusal import (
     TOO_MANY_CLIENTS,
     Refusal,
 )
-from transport_zmq.security.allow_list import ADMIN, CLIENT, READER, Grant
-from transport_zmq.security.tokens import TokenGrant
-from transport_zmq.sockets.address import Address
-from transport_zmq.sockets.alarm import Alarm
-from transport_zmq.sockets.client_listener import ClientListener
-from transport_zmq.sockets.inbound import descriptor_of
-from transport_zmq.sockets.network import Network
-from transport_zmq.sockets.security import source_of
-from transport_zmq.statistics import SLOW_CLIENT, TOO_LATE
-from transport_zmq.wire.client_answers import DONE, of_error, of_reply
-from transport_zmq.wire.client_codec import (
+from quorate.transport_zmq.security.allow_list import ADMIN, CLIENT, READER, Grant
+from quorate.transport_zmq.security.tokens import TokenGrant
+from quorate.transport_zmq.sockets.address import Address
+from quorate.transport_zmq.sockets.alarm import Alarm
+from quorate.transport_zmq.sockets.client_listener import ClientListener
+from quorate.transport_zmq.sockets.inbound import descriptor_of
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.sockets.security import source_of
+from quorate.transport_zmq.statistics import SLOW_CLIENT, TOO_LATE
+from quorate.transport_zmq.wire.client_answers import DONE, of_error, of_reply
+from quorate.transport_zmq.wire.client_codec import (
     BACKUP,
     CHANGE,
     CONTEXT,
@@ -82,7 +82,7 @@ from transport_zmq.wire.client_codec import (
     RowReader,
     split,
 )
-from transport_zmq.wire.limits import REQUEST_VALUES, ClientLimits
+from quorate.transport_zmq.wire.limits import REQUEST_VALUES, ClientLimits
 
 from .admission import AdmissionControl, SessionShares
 from .backups import Backups
@@ -104,7 +104,7 @@ from .unread import RETRY_S, Unread
 from .watches import Watches
 
 if TYPE_CHECKING:
-    from actors.tracing.member import MemberTracing
+    from quorate.actors.tracing.member import MemberTracing
 
 MAX_WATCH_MS = 90_000  # expires disconnected clients' watches; live clients renew after a minute
 SWEEP_S = 1.0  # interval between checks for requests whose clients have timed out

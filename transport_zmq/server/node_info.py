@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from actors.machine import declared_name, is_store
-from raft.machines.capabilities import Capabilities
-from raft.machines.protocols import StateMachine
-from raft.machines.session_table import SessionLimits
-from raft.status import Status
-from transport_zmq.sockets.security import Security
+from quorate.actors.machine import declared_name, is_store
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.status import Status
+from quorate.transport_zmq.sockets.security import Security
 
 
 def report(status: Status) -> dict[str, Any]:

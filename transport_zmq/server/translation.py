@@ -7,13 +7,13 @@ from collections.abc import Callable, Sequence
 from secrets import randbelow
 from typing import Any
 
-from actors.supervision.node import NodeActor
-from raft.changes import LEARNER, Change
-from raft.driver.blocking_queries import WaitFor
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
-from raft.errors import InvalidChange, ProposalRefused, RaftError, ReadFailed
-from raft.machines import kv_quota, result_codec, revocations
-from raft.machines.session_commands import (
+from quorate.actors.supervision.node import NodeActor
+from quorate.raft.changes import LEARNER, Change
+from quorate.raft.driver.blocking_queries import WaitFor
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
+from quorate.raft.errors import InvalidChange, ProposalRefused, RaftError, ReadFailed
+from quorate.raft.machines import kv_quota, result_codec, revocations
+from quorate.raft.machines.session_commands import (
     CLOSING_LEVEL,
     FIRST_CHOSEN,
     HEADER_BYTES,
@@ -31,13 +31,13 @@ from raft.machines.session_commands import (
     set_limits,
     set_machine,
 )
-from raft.machines.session_table import APPLIED, UNSUPPORTED, Reply
-from raft.machines.side_store import decode_query
-from transport_zmq.errors import NotAnswerable
-from transport_zmq.refusal import MALFORMED, Refusal
-from transport_zmq.sockets.address import is_board
-from transport_zmq.wire.client_answers import DONE, decode_changes, of_reply
-from transport_zmq.wire.client_codec import (
+from quorate.raft.machines.session_table import APPLIED, UNSUPPORTED, Reply
+from quorate.raft.machines.side_store import decode_query
+from quorate.transport_zmq.errors import NotAnswerable
+from quorate.transport_zmq.refusal import MALFORMED, Refusal
+from quorate.transport_zmq.sockets.address import is_board
+from quorate.transport_zmq.wire.client_answers import DONE, decode_changes, of_reply
+from quorate.transport_zmq.wire.client_codec import (
     CHANGE,
     PROPOSE,
     READ,

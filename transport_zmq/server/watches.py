@@ -7,16 +7,16 @@ from contextlib import suppress
 
 from pykka import ActorDeadError
 
-from actors.errors import NotWatchable
-from actors.supervision.node import NodeActor
-from raft.driver.blocking_queries import StopWaiting, WaitFor
-from raft.machines.capabilities import Capabilities
-from raft.machines.protocols import StateMachine
-from transport_zmq.errors import PortOverloaded
-from transport_zmq.pool import Pool
-from transport_zmq.refusal import TOO_MANY_REQUESTS
-from transport_zmq.statistics import Statistics
-from transport_zmq.wire.limits import ClientLimits
+from quorate.actors.errors import NotWatchable
+from quorate.actors.supervision.node import NodeActor
+from quorate.raft.driver.blocking_queries import StopWaiting, WaitFor
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.protocols import StateMachine
+from quorate.transport_zmq.errors import PortOverloaded
+from quorate.transport_zmq.pool import Pool
+from quorate.transport_zmq.refusal import TOO_MANY_REQUESTS
+from quorate.transport_zmq.statistics import Statistics
+from quorate.transport_zmq.wire.limits import ClientLimits
 
 from .client_session import Caller, Pending
 

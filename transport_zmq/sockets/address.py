@@ -9,11 +9,11 @@ import ipaddress
 from collections.abc import Callable
 from typing import NamedTuple
 
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import run
-from actors.runtime.native_threads import original
-from raft.membership import MAX_ADDRESS_LENGTH
-from transport_zmq.errors import InvalidAddress
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import run
+from quorate.actors.runtime.native_threads import original
+from quorate.raft.membership import MAX_ADDRESS_LENGTH
+from quorate.transport_zmq.errors import InvalidAddress
 
 Resolve = Callable[[str], list[str]]
 

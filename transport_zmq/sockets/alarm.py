@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import Loop, Stop
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import Loop, Stop
 
 
 class Alarm:

@@ -8,7 +8,7 @@ import time
 from functools import cache
 from typing import Any
 
-from transport_zmq.statistics import Statistics
+from quorate.transport_zmq.statistics import Statistics
 
 MOMENT_S = 1.0  # minimum interval between measurements, which take 0.3 ms each
 COPIES = 8  # upper bound on copies of a frame's data: in the log, the state machine, frames to peers, …

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TypeVar
 
-from transport_zmq.errors import CannotListen
+from quorate.transport_zmq.errors import CannotListen
 
 from .address import Address, Resolve
 

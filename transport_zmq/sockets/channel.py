@@ -7,8 +7,8 @@ from collections.abc import Callable
 from functools import partial
 from random import uniform
 
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import Loop
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import Loop
 
 from .address import Address, Resolve
 from .connection import Connection, Route

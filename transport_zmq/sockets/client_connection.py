@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import zmq
 
-from transport_zmq.errors import NotAdmitted
+from quorate.transport_zmq.errors import NotAdmitted
 
 from .connection import Connection, Route
 from .monitor import CONNECTED, DISCONNECTED, HANDSHAKE_ABORTED, NOT_ADMITTED, OPENED, PROTOCOL_ERROR

@@ -6,9 +6,9 @@ from collections.abc import Callable
 
 import zmq
 
-from transport_zmq.refusal import UNKNOWN_KEY
-from transport_zmq.security.allow_list import READER
-from transport_zmq.security.tokens import CREDENTIAL_BYTES, MAGIC
+from quorate.transport_zmq.refusal import UNKNOWN_KEY
+from quorate.transport_zmq.security.allow_list import READER
+from quorate.transport_zmq.security.tokens import CREDENTIAL_BYTES, MAGIC
 
 from .address import Address
 from .inbound import descriptor_of

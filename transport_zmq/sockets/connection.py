@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 import zmq
 
-from transport_zmq.statistics import QUEUE_FULL, UNCONNECTED
+from quorate.transport_zmq.statistics import QUEUE_FULL, UNCONNECTED
 
 from .address import Address
 from .inheritance import withhold_connection

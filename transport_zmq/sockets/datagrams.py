@@ -5,8 +5,8 @@ from __future__ import annotations
 import socket
 from collections.abc import Callable
 
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import Loop, Stop
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import Loop, Stop
 
 from .address import Address, Resolve
 from .binding import open_one

@@ -22,8 +22,8 @@ from typing import Any
 import zmq
 from gevent import get_hub
 
-from transport_zmq.refusal import FLOOD, PARTS, REVOKED, TOO_MANY_CONNECTIONS, UNFINISHED, UNKNOWN_KEY
-from transport_zmq.statistics import Statistics
+from quorate.transport_zmq.refusal import FLOOD, PARTS, REVOKED, TOO_MANY_CONNECTIONS, UNFINISHED, UNKNOWN_KEY
+from quorate.transport_zmq.statistics import Statistics
 
 from . import tcp
 from .address import Address

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
-from actors.runtime import forks
+from quorate.actors.runtime import forks
 
 _DESCRIPTORS = Path("/proc/self/fd")
 _WILDCARDS: dict[int, str] = {socket.AF_INET: "0.0.0.0", socket.AF_INET6: "::"}

@@ -9,10 +9,10 @@ from collections.abc import Callable
 
 import zmq
 
-from actors.log import logger
-from transport_zmq.errors import CannotListen
-from transport_zmq.refusal import HANDSHAKE
-from transport_zmq.security.allow_list import READER
+from quorate.actors.log import logger
+from quorate.transport_zmq.errors import CannotListen
+from quorate.transport_zmq.refusal import HANDSHAKE
+from quorate.transport_zmq.security.allow_list import READER
 
 from .address import Address
 from .alarm import Alarm

@@ -8,8 +8,8 @@ from itertools import count
 
 import zmq
 
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import Loop
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import Loop
 
 from .watcher import NOBLOCK, Watcher
 

@@ -6,11 +6,11 @@ from typing import Any
 
 import zmq
 
-from actors.log import logger
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import Loop
-from transport_zmq.errors import InsecureBind
-from transport_zmq.statistics import Statistics
+from quorate.actors.log import logger
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import Loop
+from quorate.transport_zmq.errors import InsecureBind
+from quorate.transport_zmq.statistics import Statistics
 
 from .address import Address, Resolve, resolve
 from .security import Authenticator, Security

@@ -14,14 +14,14 @@ from __future__ import annotations
 import zmq
 from zmq.utils import z85
 
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import Loop
-from transport_zmq.refusal import MECHANISM, REVOKED, ROLE, UNKNOWN_KEY, Refusal
-from transport_zmq.security.allow_list import PEER, READER, AllowList, Grant
-from transport_zmq.security.keys import KeyPair
-from transport_zmq.security.secret import Secrets
-from transport_zmq.security.tokens import Token, TokenVerifier
-from transport_zmq.statistics import Statistics
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import Loop
+from quorate.transport_zmq.refusal import MECHANISM, REVOKED, ROLE, UNKNOWN_KEY, Refusal
+from quorate.transport_zmq.security.allow_list import PEER, READER, AllowList, Grant
+from quorate.transport_zmq.security.keys import KeyPair
+from quorate.transport_zmq.security.secret import Secrets
+from quorate.transport_zmq.security.tokens import Token, TokenVerifier
+from quorate.transport_zmq.statistics import Statistics
 
 from .watcher import NOBLOCK, Watcher
 

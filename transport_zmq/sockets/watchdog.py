@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from actors.runtime.loop import Loop
+from quorate.actors.runtime.loop import Loop
 
 from . import tcp
 from .alarm import Alarm

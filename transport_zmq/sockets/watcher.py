@@ -14,8 +14,8 @@ from collections.abc import Callable
 
 import zmq
 
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import Loop, Stop
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import Loop, Stop
 
 # Plain integers: pyzmq's enums are slower than the socket calls themselves.
 NOBLOCK = int(zmq.NOBLOCK)

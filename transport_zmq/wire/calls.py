@@ -21,7 +21,7 @@ from binascii import crc32
 from itertools import pairwise
 from typing import NamedTuple
 
-from transport_zmq.refusal import MALFORMED, TOO_LARGE, TRUNCATED, Refusal
+from quorate.transport_zmq.refusal import MALFORMED, TOO_LARGE, TRUNCATED, Refusal
 
 from .frame import Header
 

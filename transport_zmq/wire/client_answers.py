@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from actors.errors import NodeStopped, NotWatchable, TakesNoSnapshots
-from actors.text import text_of
-from raft.changes import Change
-from raft.errors import (
+from quorate.actors.errors import NodeStopped, NotWatchable, TakesNoSnapshots
+from quorate.actors.text import text_of
+from quorate.raft.changes import Change
+from quorate.raft.errors import (
     ChangeInProgress,
     EntryTooLarge,
     InvalidChange,
@@ -29,8 +29,8 @@ from raft.errors import (
     TransferRefused,
     WitnessMajority,
 )
-from raft.machines import result_codec
-from raft.machines.session_table import (
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.session_table import (
     AHEAD,
     ANSWERED,
     APPLIED,
@@ -42,8 +42,8 @@ from raft.machines.session_table import (
     UNSUPPORTED,
     Reply,
 )
-from raft.membership import MAX_MEMBERS
-from transport_zmq.errors import AnotherCluster, NotAnswerable, NotUnderstood, PortOverloaded, Unauthorized
+from quorate.raft.membership import MAX_MEMBERS
+from quorate.transport_zmq.errors import AnotherCluster, NotAnswerable, NotUnderstood, PortOverloaded, Unauthorized
 
 from .client_codec import Answer, new_row
 

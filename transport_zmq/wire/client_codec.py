@@ -24,7 +24,7 @@ from typing import Any, NamedTuple
 
 import msgpack
 
-from transport_zmq.refusal import (
+from quorate.transport_zmq.refusal import (
     FRAME_KIND,
     MALFORMED,
     MESSAGE_KIND,

@@ -23,14 +23,14 @@ from typing import Any
 
 import msgpack
 
-from raft.entries import Entry
-from raft.errors import MalformedConfiguration
-from raft.members.checksum_comparison import ChecksumReport
-from raft.members.machine_versions import MachineNote
-from raft.members.schema_changes import SchemaNote
-from raft.members.state_comparison import DigestReport
-from raft.membership import Configuration
-from raft.messages import (
+from quorate.raft.entries import Entry
+from quorate.raft.errors import MalformedConfiguration
+from quorate.raft.members.checksum_comparison import ChecksumReport
+from quorate.raft.members.machine_versions import MachineNote
+from quorate.raft.members.schema_changes import SchemaNote
+from quorate.raft.members.state_comparison import DigestReport
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import (
     Append,
     AppendAccepted,
     AppendRejected,
@@ -51,8 +51,8 @@ from raft.messages import (
     VoteRequest,
     WrongIncarnation,
 )
-from raft.snapshot import Snapshot
-from transport_zmq.refusal import MALFORMED, MESSAGE_KIND, TOO_LARGE, TOO_MANY, TRUNCATED, Refusal
+from quorate.raft.snapshot import Snapshot
+from quorate.transport_zmq.refusal import MALFORMED, MESSAGE_KIND, TOO_LARGE, TOO_MANY, TRUNCATED, Refusal
 
 from .frame import Header
 from .limits import Limits

@@ -16,8 +16,8 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterable
 
-from actors.tracing.context import CONTEXT_BYTES, TraceContext
-from transport_zmq.refusal import MALFORMED, TOO_MANY, Refusal
+from quorate.actors.tracing.context import CONTEXT_BYTES, TraceContext
+from quorate.transport_zmq.refusal import MALFORMED, TOO_MANY, Refusal
 
 from .frame import PEER, Header
 from .rows import END

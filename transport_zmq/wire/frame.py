@@ -21,8 +21,8 @@ import struct
 from functools import lru_cache
 from typing import NamedTuple
 
-from raft.membership import MAX_ADDRESS_LENGTH, MAX_ID_LENGTH
-from transport_zmq.refusal import CLUSTER, FRAME_KIND, NOT_OURS, RECEIVER, TRUNCATED, VERSION, Refusal
+from quorate.raft.membership import MAX_ADDRESS_LENGTH, MAX_ID_LENGTH
+from quorate.transport_zmq.refusal import CLUSTER, FRAME_KIND, NOT_OURS, RECEIVER, TRUNCATED, VERSION, Refusal
 
 from .versions import CLIENT_ADDRESSES, OLDEST, SENT_FROM
 

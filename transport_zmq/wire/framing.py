@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from raft.messages import Message
+from quorate.raft.messages import Message
 
 from .codec import END, MessagePacker
 from .frame import PEER, Header

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from raft.config import Config
+from quorate.raft.config import Config
 
 from .rows import BATCH_ITEMS as BATCH_ITEMS
 from .rows import FULL_BYTES, OVERHEAD_BYTES

@@ -11,8 +11,8 @@ any, then know that it has restarted (E13). To earlier releases this is a probe 
 
 from __future__ import annotations
 
-from actors.address_book import MAX_PEERS, Proven
-from transport_zmq.refusal import TOO_MANY, Refusal
+from quorate.actors.address_book import MAX_PEERS, Proven
+from quorate.transport_zmq.refusal import TOO_MANY, Refusal
 
 from .frame import MAX_HEADER_BYTES, PEER, Header, split
 from .rows import END

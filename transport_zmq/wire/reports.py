@@ -16,10 +16,10 @@ from __future__ import annotations
 import struct
 from typing import NamedTuple
 
-from raft.changes import is_plain
-from raft.errors import MalformedConfiguration, ProgramTooOld
-from raft.membership import Configuration
-from transport_zmq.refusal import MALFORMED, Refusal
+from quorate.raft.changes import is_plain
+from quorate.raft.errors import MalformedConfiguration, ProgramTooOld
+from quorate.raft.membership import Configuration
+from quorate.transport_zmq.refusal import MALFORMED, Refusal
 
 REPORT = 9  # frame kind
 UNKNOWN_AGE_MS = (1 << 64) - 1  # the cluster was restored, or the sender got it from an earlier release

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from functools import cache
 
-from raft.features import BASE_LEVEL, SCHEMA_LEVEL
-from raft.members.machine_versions import MACHINE_LEVEL
-from raft.members.removal import NOT_MEMBER_LEVEL
+from quorate.raft.features import BASE_LEVEL, SCHEMA_LEVEL
+from quorate.raft.members.machine_versions import MACHINE_LEVEL
+from quorate.raft.members.removal import NOT_MEMBER_LEVEL
 
 OLDEST = 1
 CLIENT_ADDRESSES = 3

@@ -19,10 +19,10 @@ from typing import Any
 import gevent
 from gevent.event import Event
 
-from actors.runtime.gevent_actor import GeventFuture
+from quorate.actors.runtime.gevent_actor import GeventFuture
 from quorate.client.client import Client
 from quorate.client.environment import TOKEN
-from raft.errors import RaftError
+from quorate.raft.errors import RaftError
 
 from .histogram import Histogram
 

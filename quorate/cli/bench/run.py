@@ -21,8 +21,8 @@ from gevent.socket import wait_read
 from quorate.client.client import Client
 from quorate.client.environment import TOKEN
 from quorate.daemon.local_daemons import three
-from raft.errors import RaftError
-from transport_zmq.security.tokens import Token
+from quorate.raft.errors import RaftError
+from quorate.transport_zmq.security.tokens import Token
 
 from .histogram import Histogram
 from .load import TIMEOUT_S, WARM_UP_PART, Settings

@@ -17,21 +17,21 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import click
 from click.core import ParameterSource
 
-from actors.errors import StoreFull, Unavailable
-from actors.paths import with_home
-from actors.text import one_line
+from quorate.actors.errors import StoreFull, Unavailable
+from quorate.actors.paths import with_home
+from quorate.actors.text import one_line
 from quorate.cli.options import PathType
 from quorate.cli.output import print_json_error
 from quorate.client import environment
 from quorate.client.store.as_json import as_key as as_key
 from quorate.client.store.as_json import as_value as as_value
-from raft.errors import InvalidConfig, OutcomeUnknown, RaftError, UsageError
-from raft.machines.kv_commands import OutOfBounds
-from raft.storage.errors import StorageError
-from transport_zmq.errors import BackupCutOff, TransportError
-from transport_zmq.security.keys import KeyPair
-from transport_zmq.security.secret import Secrets
-from transport_zmq.security.tokens import Token
+from quorate.raft.errors import InvalidConfig, OutcomeUnknown, RaftError, UsageError
+from quorate.raft.machines.kv_commands import OutOfBounds
+from quorate.raft.storage.errors import StorageError
+from quorate.transport_zmq.errors import BackupCutOff, TransportError
+from quorate.transport_zmq.security.keys import KeyPair
+from quorate.transport_zmq.security.secret import Secrets
+from quorate.transport_zmq.security.tokens import Token
 
 if TYPE_CHECKING:
     from quorate.client.client import Client

@@ -8,7 +8,7 @@ from typing import Any, BinaryIO
 
 import click
 
-from actors.storage.backup_file import BackupFile, FileIsThere, path_of
+from quorate.actors.storage.backup_file import BackupFile, FileIsThere, path_of
 from quorate.cli.commands.offline import FORCE, exit_on_error, machine_option, progress
 
 from .asking import connected, fail, given_flags, with_client_options
@@ -90,7 +90,7 @@ def refuse_client_options(argument: str) -> None:
 def _from_directory(
     directory: Path, file: Path | BinaryIO, machine: Callable[[], Any] | None, force: bool
 ) -> BackupFile:
-    from actors.storage.member_backup import backup_directory  # slow to import, and only needed here
+    from quorate.actors.storage.member_backup import backup_directory  # slow to import, and only needed here
 
     with exit_on_error(directory, path_of(file)), progress("reading") as told:
         return backup_directory(directory, file, machine, force=force, told=told)

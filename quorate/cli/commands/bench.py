@@ -12,14 +12,14 @@ from rich.box import SIMPLE
 from rich.progress import BarColumn, Progress, TaskID, TextColumn, TimeRemainingColumn
 from rich.table import Table
 
-from actors.lists import parts
+from quorate.actors.lists import parts
 from quorate.cli.bench.run import BenchmarkFailed, Measured, cluster, measure
 from quorate.cli.console import plain_console
 from quorate.cli.options import JSON, NumberRange, PathType
 from quorate.daemon.local_daemons import signals_as_exceptions
-from transport_zmq.errors import InvalidAddress, TransportError
-from transport_zmq.security.tokens import Token
-from transport_zmq.sockets.address import Address
+from quorate.transport_zmq.errors import InvalidAddress, TransportError
+from quorate.transport_zmq.security.tokens import Token
+from quorate.transport_zmq.sockets.address import Address
 
 from .asking import NO, fail, given_token, with_token_options
 

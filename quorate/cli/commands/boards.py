@@ -9,19 +9,19 @@ from pathlib import Path
 
 import click
 
-from actors.storage.ownership import names_a_folder
-from actors.text import one_line
-from micro.espnow import SCHEME as RADIO
-from micro.espnow import address_of
+from quorate.actors.storage.ownership import names_a_folder
+from quorate.actors.text import one_line
 from quorate.cli.options import PathType
 from quorate.daemon.errors import WRONG_SETTINGS
 from quorate.daemon.options import Unreadable, member_id
-from transport_zmq.errors import TransportError
-from transport_zmq.security.board_address import address_problem
-from transport_zmq.security.client_file import CLIENT_FILE
-from transport_zmq.security.mesh import BOARD_FILE, KEYS_FILE, Mesh, MeshError, NewMember
-from transport_zmq.security.mesh_check import check_path
-from transport_zmq.sockets.address import BOARD
+from quorate.micro.espnow import SCHEME as RADIO
+from quorate.micro.espnow import address_of
+from quorate.transport_zmq.errors import TransportError
+from quorate.transport_zmq.security.board_address import address_problem
+from quorate.transport_zmq.security.client_file import CLIENT_FILE
+from quorate.transport_zmq.security.mesh import BOARD_FILE, KEYS_FILE, Mesh, MeshError, NewMember
+from quorate.transport_zmq.security.mesh_check import check_path
+from quorate.transport_zmq.sockets.address import BOARD
 
 from .settings_options import refuse
 

@@ -8,16 +8,16 @@ from typing import Any
 
 import click
 
-from actors.client.deadline import Deadline
-from actors.errors import TookEffect
-from actors.runtime.loop import run
-from actors.text import one_line
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import TookEffect
+from quorate.actors.runtime.loop import run
+from quorate.actors.text import one_line
 from quorate.client.connections.remote import AnyMachine
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from quorate.typed.encoding import Misfit
 from quorate.typed.errors import Refused, UnknownCommand, WrongArgument
 from quorate.typed.json_calls import DescribedMachine, describe, error_name
 from quorate.typed.json_values import JsonTypes, shapes
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE
 
 from .asking import REFUSED, UNKNOWN, USAGE, as_typed, connected, fail, read_value, tell, with_client_options
 

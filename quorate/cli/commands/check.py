@@ -11,18 +11,18 @@ from typing import Any
 
 import click
 
-from actors.log import loguru_logger
-from actors.storage.backup_file import opened_backup
-from actors.storage.member_backup import backup_directory
-from actors.storage.new_cluster import MachineFailed
-from actors.storage.real_disk import DirectoryInUse, held
-from actors.text import one_line
+from quorate.actors.log import loguru_logger
+from quorate.actors.storage.backup_file import opened_backup
+from quorate.actors.storage.member_backup import backup_directory
+from quorate.actors.storage.new_cluster import MachineFailed
+from quorate.actors.storage.real_disk import DirectoryInUse, held
+from quorate.actors.text import one_line
 from quorate.cli.options import PathType
+from quorate.raft.errors import MachineDiffers
 from quorate.typed import schema_file
 from quorate.typed.compatibility import Compatibility
 from quorate.typed.machine import Machine
 from quorate.typed.schema import label
-from raft.errors import MachineDiffers
 
 from .offline import FILE, UNUSABLE, end, exit_on_error, imported_machine
 from .saved_state import reloaded

@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from actors.text import one_line
+from quorate.actors.text import one_line
 from quorate.cli.console import print_table
 from quorate.daemon.errors import SettingsError
 from quorate.daemon.options import BY_NAME, Unreadable

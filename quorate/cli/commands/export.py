@@ -13,11 +13,11 @@ from typing import IO
 
 import click
 
-from actors.storage.backup_file import check_is_free
+from quorate.actors.storage.backup_file import check_is_free
 from quorate.client.client import Client
 from quorate.client.store.as_json import as_item
-from raft.machines.kv_ranges import after_prefix
-from raft.storage.snapshots import PART
+from quorate.raft.machines.kv_ranges import after_prefix
+from quorate.raft.storage.snapshots import PART
 
 from .asking import as_typed, connected, tell, with_client_options
 from .offline import FILE_OR_DASH, FORCE, UNUSABLE, clean_up_on_signals, end, exit_on_error, is_stdout

@@ -10,15 +10,15 @@ from typing import Any
 
 import click
 
-from actors.client.deadline import Deadline
+from quorate.actors.client.deadline import Deadline
 from quorate.cli.options import PathType
 from quorate.client.settings import settings_from
 from quorate.daemon.errors import CANNOT_LISTEN, MissingLibrary
 from quorate.daemon.options import Unreadable, hosts
-from raft.errors import RaftError
-from transport_zmq.errors import CannotListen, InvalidAddress
-from transport_zmq.security.tokens import Token
-from transport_zmq.sockets.address import Address
+from quorate.raft.errors import RaftError
+from quorate.transport_zmq.errors import CannotListen, InvalidAddress
+from quorate.transport_zmq.security.tokens import Token
+from quorate.transport_zmq.sockets.address import Address
 
 from .asking import credentials, given_flags, option_value, with_connection_options
 from .settings_options import refuse

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from actors.text import lines
+from quorate.actors.text import lines
 from quorate.cli.options import PathType
 from quorate.cli.output import exit_with_error
 from quorate.client.store.as_json import as_item
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
 
 from .asking import NO, USAGE, as_key, as_line, as_value, asks_servers_or_mesh, complain, tell, with_key
 

@@ -9,13 +9,13 @@ from typing import Any, NamedTuple
 
 import click
 
-from actors.errors import Unavailable
-from actors.text_files import numbered_lines
+from quorate.actors.errors import Unavailable
+from quorate.actors.text_files import numbered_lines
 from quorate.client.client import Client
 from quorate.client.store.as_json import key_in, value_in
-from raft.errors import NoEffect, OutcomeUnknown, RaftError
-from raft.machines import kv_commands
-from raft.machines.kv_transactions import MAX_PARTS
+from quorate.raft.errors import NoEffect, OutcomeUnknown, RaftError
+from quorate.raft.machines import kv_commands
+from quorate.raft.machines.kv_transactions import MAX_PARTS
 
 from .asking import USAGE, asks, complain, fail, tell
 from .offline import FILE_OR_DASH

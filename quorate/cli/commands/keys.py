@@ -10,14 +10,14 @@ from pathlib import Path
 
 import click
 
-from actors.text import one_line
+from quorate.actors.text import one_line
 from quorate.cli.console import print_table
 from quorate.cli.options import JSON, PathType
-from transport_zmq.errors import InvalidAllowList, TransportError
-from transport_zmq.security.allow_list import CLIENT, PEER, ROLES, AllowList
-from transport_zmq.security.allow_list_file import allow as put_on_list
-from transport_zmq.security.allow_list_file import revoke as take_off_list
-from transport_zmq.security.keys import KeyPair, is_key, is_key_file
+from quorate.transport_zmq.errors import InvalidAllowList, TransportError
+from quorate.transport_zmq.security.allow_list import CLIENT, PEER, ROLES, AllowList
+from quorate.transport_zmq.security.allow_list_file import allow as put_on_list
+from quorate.transport_zmq.security.allow_list_file import revoke as take_off_list
+from quorate.transport_zmq.security.keys import KeyPair, is_key, is_key_file
 
 from .settings_options import refuse
 

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
 
-from actors.errors import LeaseExpired, ResultNotKept, Unavailable
-from actors.runtime.loop import run
+from quorate.actors.errors import LeaseExpired, ResultNotKept, Unavailable
+from quorate.actors.runtime.loop import run
 from quorate.client.store.types import LeaseInfo
-from raft.errors import OutcomeUnknown
-from raft.machines.kv_transactions import MAX_NUMBER
+from quorate.raft.errors import OutcomeUnknown
+from quorate.raft.machines.kv_transactions import MAX_NUMBER
 
 from .asking import NO, as_key, as_line, asks, complain, pause, tell
 

@@ -11,15 +11,15 @@ import click
 import gevent
 import gevent.select
 
-from actors.errors import Unavailable
+from quorate.actors.errors import Unavailable
 from quorate.cli.options import NumberRange
 from quorate.cli.supervisor import POLL_S, Outcome, now_s
 from quorate.client.client import Client
+from quorate.raft.errors import OutcomeUnknown, RaftError
 from quorate.recipes.callers import this_thread
 from quorate.recipes.errors import NotHeld
 from quorate.recipes.lock import Lock
 from quorate.recipes.wait_queue import TTL_S
-from raft.errors import OutcomeUnknown, RaftError
 
 from .asking import UNAVAILABLE, as_line, as_typed, asks, fail
 from .jobs import Job, Signals, WithTrailingCommand, exit_with, require_executable

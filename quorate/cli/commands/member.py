@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from actors.errors import Unavailable
-from actors.text import one_line
+from quorate.actors.errors import Unavailable
+from quorate.actors.text import one_line
 from quorate.cli.console import print_table
-from raft.errors import InvalidChange
+from quorate.raft.errors import InvalidChange
 
 from .asking import asks, option_value, tell
 

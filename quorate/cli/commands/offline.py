@@ -14,20 +14,20 @@ from typing import Any, BinaryIO, NoReturn, TypeVar
 
 import click
 
-from actors.lists import parts
-from actors.machine import import_machine
-from actors.storage.backup_file import BackupFile, DamagedBackup, FileIsThere
-from actors.storage.real_disk import DirectoryInUse, ReadableDirectory
-from actors.text import one_line
+from quorate.actors.lists import parts
+from quorate.actors.machine import import_machine
+from quorate.actors.storage.backup_file import BackupFile, DamagedBackup, FileIsThere
+from quorate.actors.storage.real_disk import DirectoryInUse, ReadableDirectory
+from quorate.actors.text import one_line
 from quorate.cli.options import PathType
 from quorate.cli.output import PIPE_CLOSED as PIPE_CLOSED
 from quorate.cli.output import exit_with_error
-from raft.errors import FatalError, InvalidConfig, ProgramTooOld
-from raft.members.recovery import SKIPPED
-from raft.snapshot import Snapshot
-from raft.storage.errors import DamagedStorage, NewerFormat, NoDataDirectory, StorageError, WrongOwner
-from raft.storage.identity import FILE as IDENTITY
-from raft.storage.snapshots import PART
+from quorate.raft.errors import FatalError, InvalidConfig, ProgramTooOld
+from quorate.raft.members.recovery import SKIPPED
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.errors import DamagedStorage, NewerFormat, NoDataDirectory, StorageError, WrongOwner
+from quorate.raft.storage.identity import FILE as IDENTITY
+from quorate.raft.storage.snapshots import PART
 
 DAMAGED = 1
 UNUSABLE = 2

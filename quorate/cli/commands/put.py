@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from actors.errors import LeaseExpired
+from quorate.actors.errors import LeaseExpired
 from quorate.client.store.as_json import Json
 
 from .asking import NO, as_key, asks_servers_or_mesh, read_value, tell, with_key

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from actors.runtime.loop import run
+from quorate.actors.runtime.loop import run
 
 from .asking import NO, as_line, asks, tell
 

@@ -10,12 +10,12 @@ from typing import Any
 
 import click
 
-from actors.storage.member_backup import stored_by
-from actors.storage.real_disk import held
-from actors.storage.survivor import check_place, recover
-from actors.text import one_line
+from quorate.actors.storage.member_backup import stored_by
+from quorate.actors.storage.real_disk import held
+from quorate.actors.storage.survivor import check_place, recover
+from quorate.actors.text import one_line
 from quorate.cli.options import JSON
-from raft.snapshot import Snapshot
+from quorate.raft.snapshot import Snapshot
 
 from .offline import (
     DIRECTORY,

@@ -8,8 +8,8 @@ from typing import Any
 
 import click
 
-from actors.storage.backup_file import path_of
-from actors.storage.bootstrap import restore
+from quorate.actors.storage.backup_file import path_of
+from quorate.actors.storage.bootstrap import restore
 from quorate.cli.options import JSON
 
 from .offline import (

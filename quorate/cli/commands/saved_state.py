@@ -5,21 +5,21 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
-from actors.machine import make_machine, takes_snapshots, with_sessions
-from actors.storage.new_cluster import MachineFailed, Saved
+from quorate.actors.machine import make_machine, takes_snapshots, with_sessions
+from quorate.actors.storage.new_cluster import MachineFailed, Saved
 from quorate.client.store.as_json import as_item
 from quorate.client.store.types import Item
-from raft.errors import InvalidConfig
-from raft.machines import kv_leases, kv_ranges, sections, side_store
-from raft.machines.chunks import chunks_of
-from raft.machines.kv import KeyValue
-from raft.machines.kv_history import FIRST_REVISION
-from raft.machines.kv_transactions import MAX_NUMBER
-from raft.machines.machine_version import take_header
-from raft.machines.session_table import SessionLimits, SessionTable
-from raft.machines.sessions import SnapshotSessionMachine
-from raft.machines.snapshot_reader import Reader
-from raft.storage.errors import DamagedStorage
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines import kv_leases, kv_ranges, sections, side_store
+from quorate.raft.machines.chunks import chunks_of
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_history import FIRST_REVISION
+from quorate.raft.machines.kv_transactions import MAX_NUMBER
+from quorate.raft.machines.machine_version import take_header
+from quorate.raft.machines.session_table import SessionLimits, SessionTable
+from quorate.raft.machines.sessions import SnapshotSessionMachine
+from quorate.raft.machines.snapshot_reader import Reader
+from quorate.raft.storage.errors import DamagedStorage
 
 
 class SavedState(NamedTuple):

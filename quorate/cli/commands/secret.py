@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from transport_zmq.security import secret
+from quorate.transport_zmq.security import secret
 
 
 @click.group("secret")

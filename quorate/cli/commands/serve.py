@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from actors.log import logger
+from quorate.actors.log import logger
 from quorate.daemon import logs
 from quorate.daemon.errors import SettingsError
 from quorate.daemon.maelstrom.service import MaelstromService

@@ -8,16 +8,16 @@ from typing import BinaryIO
 
 import click
 
-from actors.storage.backup_file import BackupFile, path_of, write_backup
-from actors.storage.bootstrap import import_snapshot
-from actors.storage.ownership import check_is_vacant
-from actors.storage.real_disk import ReadableDirectory, read_with_retries
-from actors.text import one_line
+from quorate.actors.storage.backup_file import BackupFile, path_of, write_backup
+from quorate.actors.storage.bootstrap import import_snapshot
+from quorate.actors.storage.ownership import check_is_vacant
+from quorate.actors.storage.real_disk import ReadableDirectory, read_with_retries
+from quorate.actors.text import one_line
 from quorate.cli.options import JSON
-from raft.storage import snapshots
-from raft.storage.errors import DamagedStorage
-from raft.storage.identity import read_identity
-from raft.storage.snapshots import SnapshotFile
+from quorate.raft.storage import snapshots
+from quorate.raft.storage.errors import DamagedStorage
+from quorate.raft.storage.identity import read_identity
+from quorate.raft.storage.snapshots import SnapshotFile
 
 from .offline import (
     DAMAGED,

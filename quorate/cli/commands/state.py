@@ -12,17 +12,17 @@ from typing import Any, BinaryIO
 
 import click
 
-from actors.storage.backup_file import DamagedBackup, opened_backup, path_of
-from actors.storage.member_backup import backup_directory
+from quorate.actors.storage.backup_file import DamagedBackup, opened_backup, path_of
+from quorate.actors.storage.member_backup import backup_directory
 from quorate.cli.options import PathType
 from quorate.client.client import Client
 from quorate.client.connections.remote import AnyMachine
 from quorate.client.store.as_json import as_value
+from quorate.transport_zmq.errors import NotAnswerable
 from quorate.typed.description import DESCRIBE_STATE, FORMAT
 from quorate.typed.json_snapshots import is_typed, snapshot_as_json
 from quorate.typed.machine import Machine
 from quorate.typed.packing import unpacker
-from transport_zmq.errors import NotAnswerable
 
 from .asking import USAGE, connected, fail, with_client_options
 from .backup import refuse_client_options

@@ -14,10 +14,10 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from actors.text import one_line
+from quorate.actors.text import one_line
 from quorate.cli.console import table_console
-from transport_zmq.errors import NotConnected
-from transport_zmq.sockets.address import is_board
+from quorate.transport_zmq.errors import NotConnected
+from quorate.transport_zmq.sockets.address import is_board
 
 from .asking import NO, asks_servers_or_mesh, pause, uses_default_endpoints
 from .sizes import format_size

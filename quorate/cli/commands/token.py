@@ -9,11 +9,11 @@ import click
 
 from quorate.cli.options import PathType
 from quorate.client import environment
-from raft.errors import InvalidConfig
-from transport_zmq.errors import TransportError
-from transport_zmq.security.allow_list import CLIENT
-from transport_zmq.security.secret import Secrets
-from transport_zmq.security.tokens import TOKEN_ROLES, Token
+from quorate.raft.errors import InvalidConfig
+from quorate.transport_zmq.errors import TransportError
+from quorate.transport_zmq.security.allow_list import CLIENT
+from quorate.transport_zmq.security.secret import Secrets
+from quorate.transport_zmq.security.tokens import TOKEN_ROLES, Token
 
 from .asking import asks, fail, tell
 

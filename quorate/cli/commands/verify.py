@@ -7,8 +7,8 @@ from typing import Any
 
 import click
 
-from actors.storage.backup_file import path_of
-from actors.storage.bootstrap import verify_backup
+from quorate.actors.storage.backup_file import path_of
+from quorate.actors.storage.bootstrap import verify_backup
 from quorate.cli.options import JSON
 
 from .offline import FILE_OR_DASH, backup_input, exit_on_error, machine_option, print_backup

@@ -12,18 +12,18 @@ from typing import Any
 import click
 from rich.table import Table
 
-from actors.storage import skipped
-from actors.storage.real_disk import ReadableDirectory, read_with_retries
-from actors.text import one_line
+from quorate.actors.storage import skipped
+from quorate.actors.storage.real_disk import ReadableDirectory, read_with_retries
+from quorate.actors.text import one_line
 from quorate.cli.console import plain_console
 from quorate.cli.options import JSON
-from raft.entries import COMMAND, CONFIGURATION, NOOP
-from raft.storage.errors import REPLACE_MEMBER, DamagedStorage
-from raft.storage.identity import read_identity
-from raft.storage.recovery import Recovered, recover
-from raft.storage.segment import BASE, RESET, Record
-from raft.storage.snapshots import SnapshotFile
-from raft.storage.walk import walk
+from quorate.raft.entries import COMMAND, CONFIGURATION, NOOP
+from quorate.raft.storage.errors import REPLACE_MEMBER, DamagedStorage
+from quorate.raft.storage.identity import read_identity
+from quorate.raft.storage.recovery import Recovered, recover
+from quorate.raft.storage.segment import BASE, RESET, Record
+from quorate.raft.storage.snapshots import SnapshotFile
+from quorate.raft.storage.walk import walk
 
 from .offline import DAMAGED, DIRECTORY, exit_on_error, exit_on_read_error, opened
 

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any
 
 from quorate import layout
-from raft.errors import PortableError
-from transport_zmq.security.mesh import BOARD_FILE, Mesh, NewMember
-from transport_zmq.sockets.address import BOARD
+from quorate.raft.errors import PortableError
+from quorate.transport_zmq.security.mesh import BOARD_FILE, Mesh, NewMember
+from quorate.transport_zmq.sockets.address import BOARD
 
 LOCALHOST = "127.0.0.1"
 ANSWERS_WITHIN_S = 30.0

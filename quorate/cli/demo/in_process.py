@@ -14,8 +14,8 @@ from rich.table import Table
 from rich.text import Text
 
 from quorate.cluster.local_cluster import LocalCluster
-from raft.errors import RaftError
-from raft.machines.kv import KeyValue
+from quorate.raft.errors import RaftError
+from quorate.raft.machines.kv import KeyValue
 
 NODES = 3
 WRITES = 100  # before the crash, and again after it

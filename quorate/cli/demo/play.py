@@ -15,7 +15,7 @@ from rich.console import Console
 
 from quorate.client.client import Client
 from quorate.daemon.local_daemons import DaemonProcess, signals_as_exceptions, three
-from raft.errors import RaftError
+from quorate.raft.errors import RaftError
 
 from .report import Report
 

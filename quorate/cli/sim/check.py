@@ -17,7 +17,7 @@ from quorate.cli.options import NumberRange, PathType
 from .options import JSON, Positive
 
 if TYPE_CHECKING:
-    from transport_sim.histories import Explanation, Operation, Verdict
+    from quorate.transport_sim.histories import Explanation, Operation, Verdict
 
 MODELS = ("register", "kv", "list", "counter")
 VIOLATED = 1
@@ -75,7 +75,7 @@ def command(history: Path, model: str, seconds: float, allowance: float, as_json
 
     Exit codes: 0 linearizable, 1 not linearizable, 3 undecided within the time limit, 2 the history cannot be read.
     """
-    from transport_sim.histories import InvalidHistory, check, read_history
+    from quorate.transport_sim.histories import InvalidHistory, check, read_history
 
     console = plain_console(stderr=True)
     try:

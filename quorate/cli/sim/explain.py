@@ -36,8 +36,8 @@ def command(trace: Path, output: Path | None, as_json: bool) -> None:
 
     Exit codes: 0 the page was written, 2 the trace cannot be read or the page cannot be written.
     """
-    from transport_sim.traces.explain import UnwritablePage, explain
-    from transport_sim.traces.reading import TraceError
+    from quorate.transport_sim.traces.explain import UnwritablePage, explain
+    from quorate.transport_sim.traces.reading import TraceError
 
     page = output or trace.with_suffix(".html")
     if os.path.realpath(page) == os.path.realpath(trace):

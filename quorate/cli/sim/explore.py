@@ -18,8 +18,8 @@ from quorate.cli.options import PathType
 from .options import JSON, Positive, refuse
 
 if TYPE_CHECKING:
-    from transport_sim.explore.bounds import Bounds
-    from transport_sim.explore.walk import Limits, Progress, Walk
+    from quorate.transport_sim.explore.bounds import Bounds
+    from quorate.transport_sim.explore.walk import Limits, Progress, Walk
 
 VIOLATED = 1
 INTERRUPTED = 130  # the shell's exit code for Ctrl-C
@@ -102,10 +102,10 @@ def command(
 
     Exit codes: 0 no violation, 1 a promise was broken, 2 usage error or an unusable checkpoint, 130 interrupted.
     """
-    from transport_sim.explore import checkpoint as checkpoints
-    from transport_sim.explore import trace
-    from transport_sim.explore.bounds import Bounds
-    from transport_sim.explore.walk import Limits, ShareFailed, Walk
+    from quorate.transport_sim.explore import checkpoint as checkpoints
+    from quorate.transport_sim.explore import trace
+    from quorate.transport_sim.explore.bounds import Bounds
+    from quorate.transport_sim.explore.walk import Limits, ShareFailed, Walk
 
     ended_by: list[int] = []
     trace_file = output or Path("violation.ndjson")
@@ -134,7 +134,7 @@ def _merge_with_checkpoint(
     context: click.Context, file: Path | None, bounds: dict[str, int], jobs: int | None
 ) -> tuple[dict[str, int], int]:
     """Return the bounds and the number of processes; options that were not given come from the checkpoint."""
-    from transport_sim.explore import checkpoint as checkpoints
+    from quorate.transport_sim.explore import checkpoint as checkpoints
 
     if file is None or not file.exists():
         return bounds, jobs or os.cpu_count() or 1
@@ -203,7 +203,7 @@ def _as_object(bounds: Bounds, progress: Progress, trace_file: Path) -> dict[str
 
 
 def _print(found: dict[str, Any], checkpoint: Path | None) -> None:
-    from actors.text import lines
+    from quorate.actors.text import lines
 
     console = plain_console(stderr=True)
     table = figures_table("exploration", "total")

@@ -8,7 +8,7 @@ import click
 
 from quorate.cli.options import NumberRange
 from quorate.cli.output import exit_with_error
-from transport_sim.faults.kinds import parse_kinds
+from quorate.transport_sim.faults.kinds import parse_kinds
 
 JSON = click.option("--json", "as_json", is_flag=True, help="Print one JSON object as the last line.")
 
@@ -40,7 +40,7 @@ class Positive(NumberRange):
 
 def refuse(command: str, problem: object) -> NoReturn:
     """Print the problem in one line on stderr and exit with code 2; control characters in it are escaped."""
-    from actors.text import one_line  # imported lazily: it is slow to load
+    from quorate.actors.text import one_line  # imported lazily: it is slow to load
 
     exit_with_error(problem, UNUSABLE, f"quorate sim {command}: {one_line(problem)}")
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 
 from quorate.cli.options import PathType
-from transport_sim.faults.fault_profile import CLIMATES
+from quorate.transport_sim.faults.fault_profile import CLIMATES
 
 from .options import JSON, Positive, fault_kinds, refuse, storage_option
 
@@ -52,9 +52,9 @@ def command(
 
     Exit codes: 0 the runs are equal, 1 they differ, 2 the trace cannot be read.
     """
-    from actors.text import lines, one_line
-    from transport_sim.replay.replaying import Recipe, replay, replay_recipe
-    from transport_sim.traces.reading import TraceError
+    from quorate.actors.text import lines, one_line
+    from quorate.transport_sim.replay.replaying import Recipe, replay, replay_recipe
+    from quorate.transport_sim.traces.reading import TraceError
 
     if (trace is None) == (seed is None):
         raise click.UsageError("give either a trace or --seed")

@@ -12,15 +12,15 @@ import click
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-from actors.text import lines
+from quorate.actors.text import lines
 from quorate.cli.console import figures_table, plain_console
 from quorate.cli.options import PathType
-from transport_sim.checks.cost import WHOLE
-from transport_sim.checks.situations import SITUATIONS
-from transport_sim.faults.kinds import format_kinds
-from transport_sim.simulation import COUNTED
-from transport_sim.soaking.runner import Plan, Summary, UnwritableHistory, run_seeds
-from transport_sim.traces.recording import UnwritableTrace
+from quorate.transport_sim.checks.cost import WHOLE
+from quorate.transport_sim.checks.situations import SITUATIONS
+from quorate.transport_sim.faults.kinds import format_kinds
+from quorate.transport_sim.simulation import COUNTED
+from quorate.transport_sim.soaking.runner import Plan, Summary, UnwritableHistory, run_seeds
+from quorate.transport_sim.traces.recording import UnwritableTrace
 
 from .options import JSON, Positive, fault_kinds, refuse, storage_option
 

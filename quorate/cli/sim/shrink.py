@@ -48,10 +48,10 @@ def command(trace: Path, output: Path, seconds: float, jobs: int | None, as_json
     from rich.table import Table
 
     from quorate.cli.console import plain_console
-    from transport_sim.replay.replaying import Recipe
-    from transport_sim.replay.shrinking import NothingToShrink, shrink
-    from transport_sim.traces.reading import TraceError, opened
-    from transport_sim.traces.recording import UnwritableTrace, check_writable, trace_file
+    from quorate.transport_sim.replay.replaying import Recipe
+    from quorate.transport_sim.replay.shrinking import NothingToShrink, shrink
+    from quorate.transport_sim.traces.reading import TraceError, opened
+    from quorate.transport_sim.traces.recording import UnwritableTrace, check_writable, trace_file
 
     console = plain_console(stderr=True)
     try:

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from rich.console import Console
     from rich.table import Table
 
-    from transport_sim.soaking.journal import Failure, Progress
+    from quorate.transport_sim.soaking.journal import Failure, Progress
 
 INTERRUPTED = 130
 TERMINATED = 143
@@ -89,9 +89,9 @@ def command(
     Exit codes: 0 every promise held, 1 a promise was broken, in this or an earlier session of the same soak, 2 usage
     error or an unusable directory, 130 interrupted.
     """
-    from transport_sim.soaking.journal import SoakError
-    from transport_sim.soaking.runner import Plan
-    from transport_sim.soaking.soak import MAX_FAILURES, soak
+    from quorate.transport_sim.soaking.journal import SoakError
+    from quorate.transport_sim.soaking.runner import Plan
+    from quorate.transport_sim.soaking.soak import MAX_FAILURES, soak
 
     kinds = fault_kinds(faults)
     console = plain_console(stderr=True)
@@ -164,7 +164,7 @@ class _Display:
             self._print_failure(failure)
 
     def _print_failure(self, failure: Failure) -> None:
-        from actors.text import lines
+        from quorate.actors.text import lines
 
         violation = failure.violation
         verdicts = {"hangs": "hangs", "failure": "fails"}
@@ -218,7 +218,7 @@ def _duration(seconds: float) -> str:
 
 
 def _as_object(progress: Progress, state: Path, interrupted: bool) -> dict[str, object]:
-    from transport_sim.simulation import COUNTED
+    from quorate.transport_sim.simulation import COUNTED
 
     summary = progress.summary
     return {

@@ -5,16 +5,16 @@ from __future__ import annotations
 from pathlib import Path
 from typing import BinaryIO
 
-from actors.client.deadline import Deadline
-from actors.client.requester import Requester
-from actors.errors import NodeStopped, Unavailable
-from actors.runtime.loop import Loop
-from actors.storage.backup_file import BackupFile, BackupWriter, StreamWriter, backup_writer
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.requester import Requester
+from quorate.actors.errors import NodeStopped, Unavailable
+from quorate.actors.runtime.loop import Loop
+from quorate.actors.storage.backup_file import BackupFile, BackupWriter, StreamWriter, backup_writer
 from quorate.client.links import Links
-from raft.errors import ReadFailed
-from raft.membership import Configuration
-from raft.snapshot import Snapshot
-from transport_zmq.errors import BackupCutOff, NotUnderstood, PortOverloaded
+from quorate.raft.errors import ReadFailed
+from quorate.raft.membership import Configuration
+from quorate.raft.snapshot import Snapshot
+from quorate.transport_zmq.errors import BackupCutOff, NotUnderstood, PortOverloaded
 
 from .node import NodeConnection, ReadPiece, Reply, TakeCopy
 

@@ -12,26 +12,26 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from actors.client.deadline import Deadline
-from actors.errors import NodeStopped, Unavailable
-from actors.runtime.loop import Loop, PendingResult
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import NodeStopped, Unavailable
+from quorate.actors.runtime.loop import Loop, PendingResult
 from quorate.client.settings import Settings
-from raft.driver.requests import Propose
-from raft.errors import NotLeader, RaftError, ReadFailed
-from raft.membership import MAX_MEMBERS
-from transport_zmq.errors import AnotherCluster, ClientClosed, InvalidAddress, NotAdmitted, NotConnected
-from transport_zmq.security.allow_list import READER, AllowList
-from transport_zmq.sockets.address import Address, Resolve
-from transport_zmq.sockets.alarm import Alarm
-from transport_zmq.sockets.network import Network
-from transport_zmq.sockets.security import Security
+from quorate.raft.driver.requests import Propose
+from quorate.raft.errors import NotLeader, RaftError, ReadFailed
+from quorate.raft.membership import MAX_MEMBERS
+from quorate.transport_zmq.errors import AnotherCluster, ClientClosed, InvalidAddress, NotAdmitted, NotConnected
+from quorate.transport_zmq.security.allow_list import READER, AllowList
+from quorate.transport_zmq.sockets.address import Address, Resolve
+from quorate.transport_zmq.sockets.alarm import Alarm
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.sockets.security import Security
 
 from .member_list import Discovery
 from .node import About, NodeConnection
 from .remote import RemoteLinks
 
 if TYPE_CHECKING:
-    from actors.supervision.supervisor import Request
+    from quorate.actors.supervision.supervisor import Request
 
 CONNECT_GRACE_S = 0.5  # enough time to connect to a live node on the same continent
 REPLACED_S = 30.0  # if the cluster is unreachable this long, a node of another cluster counts as its replacement

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
-from raft.errors import InvalidConfig
-from raft.membership import MAX_MEMBERS
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.membership import MAX_MEMBERS
 
 if TYPE_CHECKING:
     from .node import About

@@ -8,27 +8,36 @@ from itertools import repeat
 from operator import attrgetter
 from typing import Any, Protocol
 
-from actors.runtime.loop import Stop
-from actors.tracing.context import CURRENT
+from quorate.actors.runtime.loop import Stop
+from quorate.actors.tracing.context import CURRENT
 from quorate.client.links import ANSWER_S
 from quorate.client.read_attempts import MAX_READ_S, report_overdue
-from raft.driver.blocking_queries import StopWaiting, WaitFor
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE, Backup, ChangeMembership, Propose, Read, TransferLeadership
-from raft.errors import EntryTooLarge, OutcomeUnknown, RaftError, ReadFailed
-from raft.features import BASE_LEVEL
-from raft.machines import result_codec
-from raft.machines.session_commands import CLOSING_LEVEL, plain
-from raft.machines.side_store import encode_query
-from transport_zmq.errors import AnotherCluster, NotAdmitted, NotConnected
-from transport_zmq.refusal import Refusal
-from transport_zmq.sockets.address import Address, unknown_names
-from transport_zmq.sockets.alarm import Alarm
-from transport_zmq.sockets.channel import Channel
-from transport_zmq.sockets.client_connection import ANSWER_BYTES, ClientConnection
-from transport_zmq.sockets.connection import Connection, Route
-from transport_zmq.sockets.network import Network
-from transport_zmq.wire.client_answers import encode_changes, error_in, reply_in, value_in
-from transport_zmq.wire.client_codec import (
+from quorate.raft.driver.blocking_queries import StopWaiting, WaitFor
+from quorate.raft.driver.requests import (
+    LEASE,
+    LINEARIZABLE,
+    STALE,
+    Backup,
+    ChangeMembership,
+    Propose,
+    Read,
+    TransferLeadership,
+)
+from quorate.raft.errors import EntryTooLarge, OutcomeUnknown, RaftError, ReadFailed
+from quorate.raft.features import BASE_LEVEL
+from quorate.raft.machines import result_codec
+from quorate.raft.machines.session_commands import CLOSING_LEVEL, plain
+from quorate.raft.machines.side_store import encode_query
+from quorate.transport_zmq.errors import AnotherCluster, NotAdmitted, NotConnected
+from quorate.transport_zmq.refusal import Refusal
+from quorate.transport_zmq.sockets.address import Address, unknown_names
+from quorate.transport_zmq.sockets.alarm import Alarm
+from quorate.transport_zmq.sockets.channel import Channel
+from quorate.transport_zmq.sockets.client_connection import ANSWER_BYTES, ClientConnection
+from quorate.transport_zmq.sockets.connection import Connection, Route
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.wire.client_answers import encode_changes, error_in, reply_in, value_in
+from quorate.transport_zmq.wire.client_codec import (
     ANSWERS,
     BACKUP,
     CHANGE,
@@ -52,7 +61,7 @@ from transport_zmq.wire.client_codec import (
     frame_of,
     split,
 )
-from transport_zmq.wire.rows import BATCH_ITEMS, FULL_BYTES, OVERHEAD_BYTES
+from quorate.transport_zmq.wire.rows import BATCH_ITEMS, FULL_BYTES, OVERHEAD_BYTES
 
 LONG_S = 3600.0  # timeout for requests that may take a long time
 BACKUP_S = 60.0  # timeout for copying a large state, and for each chunk on a slow connection

@@ -7,28 +7,28 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO
 
-from actors.client.deadline import Deadline
-from actors.client.requester import LeaderTracker, Requester
-from actors.client.store_level import wait_for_store
-from actors.errors import UnknownNode
-from actors.machine import declared_name, is_store
-from actors.runtime.loop import Loop, PendingResult, TimedOut
-from actors.runtime.native_threads import MAX_WAIT_S
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.requester import LeaderTracker, Requester
+from quorate.actors.client.store_level import wait_for_store
+from quorate.actors.errors import UnknownNode
+from quorate.actors.machine import declared_name, is_store
+from quorate.actors.runtime.loop import Loop, PendingResult, TimedOut
+from quorate.actors.runtime.native_threads import MAX_WAIT_S
 from quorate.client.links import DaemonRequest, EndpointAnswer, Links, Recipient
-from raft.errors import RaftError
-from raft.machines.capabilities import Capabilities
-from raft.machines.kv import KeyValue
-from raft.machines.session_commands import STORE_LEVEL
-from raft.machines.session_table import SessionLimits
-from raft.machines.side_store import encode_query
-from transport_zmq.errors import NotAnswerable, WrongMachine
-from transport_zmq.wire.client_codec import DUMP, LOG_LEVEL, STATUS
-from transport_zmq.wire.rows import BATCH_ITEMS
+from quorate.raft.errors import RaftError
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.session_commands import STORE_LEVEL
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.side_store import encode_query
+from quorate.transport_zmq.errors import NotAnswerable, WrongMachine
+from quorate.transport_zmq.wire.client_codec import DUMP, LOG_LEVEL, STATUS
+from quorate.transport_zmq.wire.rows import BATCH_ITEMS
 
 from .node import About, NodeConnection
 
 if TYPE_CHECKING:
-    from actors.storage.backup_file import BackupFile
+    from quorate.actors.storage.backup_file import BackupFile
 
 TARGET_S = 2.0  # how long a new leader may need to learn which voters could take over
 
@@ -114,7 +114,7 @@ class RemoteLinks(Links, LeaderTracker):
         return waited_s < TARGET_S
 
     async def backup(self, requester: Requester, file: Path | BinaryIO, deadline: Deadline, force: bool) -> BackupFile:
-        from actors.storage.backup_file import check_is_free
+        from quorate.actors.storage.backup_file import check_is_free
 
         from .backup import back_up  # imported lazily: few clients need it
 

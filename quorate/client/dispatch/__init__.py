@@ -10,11 +10,11 @@ import sys
 from collections.abc import Callable, Coroutine
 from typing import Any, Generic, TypeVar
 
-from actors.client.blocking_query import Waiter
-from actors.client.deadline import Deadline
-from actors.errors import Unavailable
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import Loop
+from quorate.actors.client.blocking_query import Waiter
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Unavailable
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import Loop
 from quorate.client.core import Core, L
 from quorate.client.links import DaemonRequest as DaemonRequest
 from quorate.client.links import Links

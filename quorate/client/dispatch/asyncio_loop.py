@@ -9,8 +9,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from actors.runtime.loop import Event, Lock, Loop, PendingResult, Stop, TimedOut
-from transport_zmq.errors import WrongLoop
+from quorate.actors.runtime.loop import Event, Lock, Loop, PendingResult, Stop, TimedOut
+from quorate.transport_zmq.errors import WrongLoop
 
 
 class AsyncioFuture:

@@ -10,17 +10,17 @@ from functools import partial
 from inspect import CORO_CREATED, getcoroutinestate
 from typing import Any, TypeVar
 
-from actors.client.deadline import Deadline
-from actors.errors import Unavailable
-from actors.runtime import background
-from actors.runtime.background import Function, Work
-from actors.runtime.forks import this_process
-from actors.runtime.loop import run
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Unavailable
+from quorate.actors.runtime import background
+from quorate.actors.runtime.background import Function, Work
+from quorate.actors.runtime.forks import this_process
+from quorate.actors.runtime.loop import run
 from quorate.client.core import Call, Core, L
-from raft.driver.requests import LINEARIZABLE
-from raft.errors import OutcomeUnknown, RaftError
-from raft.machines.session_commands import StoreBytes
-from transport_zmq.errors import ClientClosed
+from quorate.raft.driver.requests import LINEARIZABLE
+from quorate.raft.errors import OutcomeUnknown, RaftError
+from quorate.raft.machines.session_commands import StoreBytes
+from quorate.transport_zmq.errors import ClientClosed
 
 from . import Dispatcher
 

@@ -23,20 +23,20 @@ from typing import Any, NoReturn, TypeVar
 from gevent import get_hub, sleep
 from gevent._hub_local import get_hub_if_exists
 
-from actors.client.deadline import Deadline
-from actors.errors import Unavailable
-from actors.runtime import background, sigint
-from actors.runtime.affinity import Affinity
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.forks import on_fork, this_process
-from actors.runtime.guarded_loop import GuardedLoop, is_interrupting, may_switch
-from actors.runtime.loop import Loop
-from actors.runtime.native_threads import new_lock
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Unavailable
+from quorate.actors.runtime import background, sigint
+from quorate.actors.runtime.affinity import Affinity
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.forks import on_fork, this_process
+from quorate.actors.runtime.guarded_loop import GuardedLoop, is_interrupting, may_switch
+from quorate.actors.runtime.loop import Loop
+from quorate.actors.runtime.native_threads import new_lock
 from quorate.client.connections import cluster
 from quorate.client.connections.cluster import ClusterConnections
 from quorate.client.core import Core
-from transport_zmq.errors import ClientClosed
-from transport_zmq.sockets.address import Resolve, resolve
+from quorate.transport_zmq.errors import ClientClosed
+from quorate.transport_zmq.sockets.address import Resolve, resolve
 
 from . import Dispatcher
 from .background import BLOCKED, BackgroundDispatcher

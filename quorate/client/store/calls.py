@@ -9,20 +9,20 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from actors.arguments import as_bytes
-from actors.client.blocking_query import Waiter
-from actors.client.deadline import Deadline
-from actors.client.stale_read import StaleRead
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.loop import Loop, run
+from quorate.actors.arguments import as_bytes
+from quorate.actors.client.blocking_query import Waiter
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.stale_read import StaleRead
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.loop import Loop, run
 from quorate.client.dispatch import DispatchedWaiter, Dispatcher
 from quorate.client.links import Links
-from raft.driver.requests import LEASE, LINEARIZABLE, STALE
-from raft.errors import InvalidCommand, InvalidConfig
-from raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions
-from raft.machines.kv import DONE, Result
-from raft.machines.kv_commands import OutOfBounds
-from raft.machines.session_commands import StoreBytes
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
+from quorate.raft.errors import InvalidCommand, InvalidConfig
+from quorate.raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions
+from quorate.raft.machines.kv import DONE, Result
+from quorate.raft.machines.kv_commands import OutOfBounds
+from quorate.raft.machines.session_commands import StoreBytes
 
 from . import operations
 from .leases import AsyncLease, Lease

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from os.path import commonprefix
 from weakref import WeakValueDictionary
 
-from actors.errors import Compacted, Unavailable
-from actors.runtime.forks import this_process
-from actors.runtime.loop import Event, Stop
-from raft.errors import OutcomeUnknown, Overloaded, RaftError, TooManyReads
+from quorate.actors.errors import Compacted, Unavailable
+from quorate.actors.runtime.forks import this_process
+from quorate.actors.runtime.loop import Event, Stop
+from quorate.raft.errors import OutcomeUnknown, Overloaded, RaftError, TooManyReads
 
 from .protocols import Store
 

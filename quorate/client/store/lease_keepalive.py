@@ -9,14 +9,14 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any
 
-from actors.client.deadline import Deadline
-from actors.errors import ResultNotKept, Unavailable
-from actors.runtime import background
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.forks import this_process
-from actors.runtime.loop import VIRTUAL_CLOCK, Loop, Stop, run
-from actors.runtime.timers import MonotonicClock
-from raft.errors import OutcomeUnknown, RaftError
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import ResultNotKept, Unavailable
+from quorate.actors.runtime import background
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.forks import this_process
+from quorate.actors.runtime.loop import VIRTUAL_CLOCK, Loop, Stop, run
+from quorate.actors.runtime.timers import MonotonicClock
+from quorate.raft.errors import OutcomeUnknown, RaftError
 
 from .held_keys import HeldKeys, is_unchanged
 from .protocols import Store

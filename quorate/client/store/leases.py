@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Self
 
-from actors.runtime.loop import run
-from raft.errors import InvalidConfig, RaftError
+from quorate.actors.runtime.loop import run
+from quorate.raft.errors import InvalidConfig, RaftError
 
 from .protocols import BlockingStore, Store
 from .types import BaseLease

@@ -13,12 +13,12 @@ from contextlib import suppress
 from types import MappingProxyType
 from typing import Self
 
-from actors.arguments import as_bytes
-from actors.client.deadline import Deadline
-from actors.errors import Compacted, Unavailable
-from actors.runtime.loop import run
-from raft.errors import OutcomeUnknown
-from raft.machines.kv_ranges import MAX_LIMIT
+from quorate.actors.arguments import as_bytes
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Compacted, Unavailable
+from quorate.actors.runtime.loop import run
+from quorate.raft.errors import OutcomeUnknown
+from quorate.raft.machines.kv_ranges import MAX_LIMIT
 
 from .protocols import Store
 from .scans import Pager

@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any
 
-from actors.client.deadline import Deadline
-from actors.errors import CommandRefused, LeaseExpired, TookEffect
-from raft.errors import NoEffect, OutcomeUnknown, ProposalRefused
-from raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
-from raft.machines.kv import NO_LEASE
-from raft.machines.kv_commands import COUNTING_LEVEL, DELETE_RANGE, SET_QUOTA, OutOfBounds
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import CommandRefused, LeaseExpired, TookEffect
+from quorate.raft.errors import NoEffect, OutcomeUnknown, ProposalRefused
+from quorate.raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
+from quorate.raft.machines.kv import NO_LEASE
+from quorate.raft.machines.kv_commands import COUNTING_LEVEL, DELETE_RANGE, SET_QUOTA, OutOfBounds
 
 from .protocols import Store
 from .results import in_doubt_without_result, is_unsupported

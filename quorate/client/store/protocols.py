@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import Any, Protocol, TypeVar
 
-from actors.runtime.loop import Loop
+from quorate.actors.runtime.loop import Loop
 from quorate.client.dispatch import Dispatcher
-from raft.machines.kv import Result
+from quorate.raft.machines.kv import Result
 
 from .transactions import AsyncTransaction
 from .types import BaseLease, Page

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from actors.errors import CommandRefused, StoreFull, TookEffect, TooManyLeases
-from raft.errors import OutcomeUnknown
-from raft.machines.kv import CROWDED, INVALID, Result
-from raft.machines.kv_commands import OutOfBounds
-from raft.machines.kv_leases import MAX_TTL_MS, MIN_TTL_MS
-from raft.machines.kv_quota import FULL
+from quorate.actors.errors import CommandRefused, StoreFull, TookEffect, TooManyLeases
+from quorate.raft.errors import OutcomeUnknown
+from quorate.raft.machines.kv import CROWDED, INVALID, Result
+from quorate.raft.machines.kv_commands import OutOfBounds
+from quorate.raft.machines.kv_leases import MAX_TTL_MS, MIN_TTL_MS
+from quorate.raft.machines.kv_quota import FULL
 
 
 def checked(result: Result) -> Result:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import deque
 from typing import Self
 
-from actors.arguments import as_bytes
-from actors.runtime.loop import run
-from raft.driver.requests import LINEARIZABLE
-from raft.machines.kv_commands import OutOfBounds
-from raft.machines.kv_ranges import MAX_LIMIT, after_prefix
+from quorate.actors.arguments import as_bytes
+from quorate.actors.runtime.loop import run
+from quorate.raft.driver.requests import LINEARIZABLE
+from quorate.raft.machines.kv_commands import OutOfBounds
+from quorate.raft.machines.kv_ranges import MAX_LIMIT, after_prefix
 
 from .protocols import Store
 from .types import Item, Page

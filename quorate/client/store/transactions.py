@@ -6,14 +6,14 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import Any, Generic, Self, TypeVar
 
-from actors.arguments import as_bytes
-from actors.client.deadline import Deadline
-from actors.errors import CommandRefused, LeaseExpired
-from actors.runtime.loop import run
-from raft.machines import kv_leases, kv_transactions
-from raft.machines.kv import NO_LEASE, Result
-from raft.machines.kv_commands import DELETE, GET, PUT, PUT_WITH_TTL, OutOfBounds
-from raft.machines.kv_transactions import ABSENT, PRESENT, REVISION, VALUE
+from quorate.actors.arguments import as_bytes
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import CommandRefused, LeaseExpired
+from quorate.actors.runtime.loop import run
+from quorate.raft.machines import kv_leases, kv_transactions
+from quorate.raft.machines.kv import NO_LEASE, Result
+from quorate.raft.machines.kv_commands import DELETE, GET, PUT, PUT_WITH_TTL, OutOfBounds
+from quorate.raft.machines.kv_transactions import ABSENT, PRESENT, REVISION, VALUE
 
 from .results import granted, is_unsupported, ttl_in_ms
 from .types import BaseLease, Item, lease_id

@@ -7,13 +7,13 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Self
 
-from actors.client.blocking_query import Waiter
-from actors.client.deadline import Deadline
-from actors.errors import CommandRefused, Compacted
-from actors.runtime.loop import run
-from raft.errors import RaftError
-from raft.machines import kv_history
-from raft.machines.kv import COMPACTED, INVALID, Result
+from quorate.actors.client.blocking_query import Waiter
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import CommandRefused, Compacted
+from quorate.actors.runtime.loop import run
+from quorate.raft.errors import RaftError
+from quorate.raft.machines import kv_history
+from quorate.raft.machines.kv import COMPACTED, INVALID, Result
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any, NamedTuple
 
-from raft.errors import PortableError
+from quorate.raft.errors import PortableError
 
 # Maelstrom's error codes. A *definite* error means that the request has had no effect, and never will.
 TIMEOUT = 0  # indefinite

@@ -10,30 +10,30 @@ from typing import TYPE_CHECKING, Any, cast
 
 from pykka import ActorDeadError, ActorRef
 
-from actors.address_book import AddressBook
-from actors.runtime.loop import run
-from actors.storage.memory import MemoryStorage
+from quorate.actors.address_book import AddressBook
+from quorate.actors.runtime.loop import run
+from quorate.actors.storage.memory import MemoryStorage
 from quorate.daemon.settings import Settings
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Message
+from quorate.raft.storage.identity import Identity
 from quorate.runtime.assembly import assemble
 from quorate.runtime.memory import MemoryFiles
 from quorate.runtime.ports import Peers
 from quorate.runtime.system import system_ports
-from raft.membership import Configuration
-from raft.messages import Message
-from raft.storage.identity import Identity
-from transport_zmq.refusal import NOT_OURS, SENDER, Refusal
-from transport_zmq.sockets.network import Network
-from transport_zmq.statistics import NODE_DOWN
-from transport_zmq.wire.codec import MessageUnpacker
-from transport_zmq.wire.frame import PEER, split
-from transport_zmq.wire.framing import Framer
-from transport_zmq.wire.limits import Limits
+from quorate.transport_zmq.refusal import NOT_OURS, SENDER, Refusal
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.statistics import NODE_DOWN
+from quorate.transport_zmq.wire.codec import MessageUnpacker
+from quorate.transport_zmq.wire.frame import PEER, split
+from quorate.transport_zmq.wire.framing import Framer
+from quorate.transport_zmq.wire.limits import Limits
 
 from .envelope import Envelope
 from .request_handler import RequestHandler
 
 if TYPE_CHECKING:
-    from actors.logging.process_log import ProcessLog
+    from quorate.actors.logging.process_log import ProcessLog
 
 FRAME = "raft"  # the body type that carries a frame
 

@@ -18,16 +18,16 @@ import gevent
 from gevent.pool import Pool
 from pykka import Timeout
 
-from actors.client.deadline import SOON_S, Deadline, Pause
-from actors.runtime.gevent_actor import GeventFuture
-from actors.supervision.node import NodeActor
-from raft.driver.requests import LINEARIZABLE, Propose, Read
-from raft.errors import OutcomeUnknown, ProposalRefused, ReadFailed
-from raft.machines import kv_commands
-from raft.machines.kv import CONFLICT, INVALID, KeyValue, Result
-from raft.machines.kv_commands import OutOfBounds
-from raft.machines.session_commands import plain
-from raft.machines.session_table import APPLIED, Reply
+from quorate.actors.client.deadline import SOON_S, Deadline, Pause
+from quorate.actors.runtime.gevent_actor import GeventFuture
+from quorate.actors.supervision.node import NodeActor
+from quorate.raft.driver.requests import LINEARIZABLE, Propose, Read
+from quorate.raft.errors import OutcomeUnknown, ProposalRefused, ReadFailed
+from quorate.raft.machines import kv_commands
+from quorate.raft.machines.kv import CONFLICT, INVALID, KeyValue, Result
+from quorate.raft.machines.kv_commands import OutOfBounds
+from quorate.raft.machines.session_commands import plain
+from quorate.raft.machines.session_table import APPLIED, Reply
 
 from .envelope import (
     ABORT,

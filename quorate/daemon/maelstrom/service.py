@@ -15,17 +15,17 @@ import gevent
 from gevent.event import Event
 from gevent.os import make_nonblocking, nb_read, nb_write
 
-from actors.log import logger, loguru_logger
-from actors.logging.process_log import ProcessLog
-from actors.runtime.gevent_actor import describe
-from actors.storage.ownership import names_a_folder
+from quorate.actors.log import logger, loguru_logger
+from quorate.actors.logging.process_log import ProcessLog
+from quorate.actors.runtime.gevent_actor import describe
+from quorate.actors.storage.ownership import names_a_folder
 from quorate.daemon import signals
 from quorate.daemon.errors import FAILED, STOPPED, UNUSABLE_DIRECTORY, ConflictingSettings, InvalidSetting
 from quorate.daemon.service import CannotStart, cannot_start
 from quorate.daemon.settings import DEFAULT, NOWHERE, Given, Settings, settle
-from raft.membership import MAX_ID_LENGTH, MAX_MEMBERS
-from raft.storage.errors import StorageError
-from transport_zmq.wire.limits import Limits
+from quorate.raft.membership import MAX_ID_LENGTH, MAX_MEMBERS
+from quorate.raft.storage.errors import StorageError
+from quorate.transport_zmq.wire.limits import Limits
 
 from .envelope import MALFORMED_REQUEST, TEMPORARILY_UNAVAILABLE, Envelope, Failure, NoEnvelope, decode
 from .member import MaelstromMember

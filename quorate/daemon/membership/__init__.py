@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from actors.storage.ownership import JOINING, ORIGIN
-from actors.storage.small_file import SmallFile
-from transport_zmq.wire.frame import Header
-from transport_zmq.wire.reports import Report
+from quorate.actors.storage.ownership import JOINING, ORIGIN
+from quorate.actors.storage.small_file import SmallFile
+from quorate.transport_zmq.wire.frame import Header
+from quorate.transport_zmq.wire.reports import Report
 
 from .absence import AbsentVoters
 from .census import Census

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import deque
 from typing import NamedTuple
 
-from actors.log import logger
-from raft.changes import REMOVED, Change
-from raft.driver.requests import ChangeMembership
-from raft.quorum import majority
+from quorate.actors.log import logger
+from quorate.raft.changes import REMOVED, Change
+from quorate.raft.driver.requests import ChangeMembership
+from quorate.raft.quorum import majority
 
 from .joining import Joining
 from .origin import Parts

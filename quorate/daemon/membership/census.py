@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import secrets
 
-from actors.address_book import MAX_PEERS
-from raft.membership import Configuration
-from transport_zmq.wire.frame import Header
-from transport_zmq.wire.reports import Report
+from quorate.actors.address_book import MAX_PEERS
+from quorate.raft.membership import Configuration
+from quorate.transport_zmq.wire.frame import Header
+from quorate.transport_zmq.wire.reports import Report
 
 from .origin import Origin, Parts
 

@@ -13,15 +13,15 @@ from __future__ import annotations
 from contextlib import suppress
 from itertools import cycle
 
-from actors.client.deadline import Deadline
-from actors.log import logger
-from actors.runtime.loop import TimedOut
-from actors.storage.small_file import SmallFile
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.log import logger
+from quorate.actors.runtime.loop import TimedOut
+from quorate.actors.storage.small_file import SmallFile
 from quorate.daemon.advice import ADD_AGAIN
 from quorate.daemon.options import AUTO
-from raft.changes import LEARNER, REMOVED, VOTER, Change
-from raft.driver.requests import ChangeMembership
-from raft.errors import (
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.driver.requests import ChangeMembership
+from quorate.raft.errors import (
     ChangeInProgress,
     ChangeRefused,
     InvalidChange,
@@ -30,8 +30,8 @@ from raft.errors import (
     QuorateError,
     TermNotCommitted,
 )
-from raft.membership import Configuration
-from transport_zmq.sockets.address import is_board
+from quorate.raft.membership import Configuration
+from quorate.transport_zmq.sockets.address import is_board
 
 from .census import Census
 from .origin import Parts

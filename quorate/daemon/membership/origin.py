@@ -7,14 +7,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
 
-from actors.log import logger
-from actors.runtime.loop import Loop
-from actors.storage.small_file import SmallFile
-from actors.supervision.node import NodeActor
-from actors.supervision.supervisor import Supervisor
+from quorate.actors.log import logger
+from quorate.actors.runtime.loop import Loop
+from quorate.actors.storage.small_file import SmallFile
+from quorate.actors.supervision.node import NodeActor
+from quorate.actors.supervision.supervisor import Supervisor
 from quorate.daemon.forwarding import Forwarding
 from quorate.daemon.settings import Settings
-from transport_zmq.wire.reports import UNKNOWN_AGE_MS
+from quorate.transport_zmq.wire.reports import UNKNOWN_AGE_MS
 
 MAX_TIME_S = 1e12  # a stored time beyond this is damaged, and would not fit into a report
 

@@ -7,11 +7,11 @@ can still be removed, and a backup taken.
 
 from __future__ import annotations
 
-from actors.address_book import MAX_PEERS
-from actors.log import logger
-from raft.membership import Configuration
-from transport_zmq.wire.frame import Header
-from transport_zmq.wire.reports import Report
+from quorate.actors.address_book import MAX_PEERS
+from quorate.actors.log import logger
+from quorate.raft.membership import Configuration
+from quorate.transport_zmq.wire.frame import Header
+from quorate.transport_zmq.wire.reports import Report
 
 from .census import Census
 from .origin import Origin, Parts

@@ -8,24 +8,24 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
-from actors.client.deadline import Deadline
-from actors.log import logger
-from actors.runtime.gevent_actor import describe
-from actors.runtime.loop import PendingResult, Stop, TimedOut
-from actors.supervision.signals import NodeSignals
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.log import logger
+from quorate.actors.runtime.gevent_actor import describe
+from quorate.actors.runtime.loop import PendingResult, Stop, TimedOut
+from quorate.actors.supervision.signals import NodeSignals
 from quorate.client.links import ANSWER_S
 from quorate.daemon.forwarding import MemberConnections
 from quorate.daemon.settings import Settings
 from quorate.member.leadership import BaseJobs
-from raft.errors import OutcomeUnknown
-from raft.members.tenure import Tenure
-from raft.membership import Configuration
-from transport_zmq.sockets.alarm import Alarm
-from transport_zmq.statistics import Statistics
-from transport_zmq.wire.calls import Part
-from transport_zmq.wire.client_answers import error_in
-from transport_zmq.wire.client_codec import Answer
-from transport_zmq.wire.limits import ClientLimits
+from quorate.raft.errors import OutcomeUnknown
+from quorate.raft.members.tenure import Tenure
+from quorate.raft.membership import Configuration
+from quorate.transport_zmq.sockets.alarm import Alarm
+from quorate.transport_zmq.statistics import Statistics
+from quorate.transport_zmq.wire.calls import Part
+from quorate.transport_zmq.wire.client_answers import error_in
+from quorate.transport_zmq.wire.client_codec import Answer
+from quorate.transport_zmq.wire.limits import ClientLimits
 
 from .copies import NO_COPY, Copy
 from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Launcher, Message, Pipe, Receiver, View

@@ -10,13 +10,13 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from actors.supervision.node_view import NodeView
-from actors.supervision.state_lock import StateLock
-from raft.entries import COMMAND, Entry
-from raft.errors import StateDiffers
-from raft.features import FEATURE_LEVEL
-from raft.machines.kv import KeyValue
-from raft.machines.sessions import SessionMachine, SnapshotSessionMachine
+from quorate.actors.supervision.node_view import NodeView
+from quorate.actors.supervision.state_lock import StateLock
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.errors import StateDiffers
+from quorate.raft.features import FEATURE_LEVEL
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
 
 from .protocol import Message
 

@@ -11,15 +11,15 @@ from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from actors.client.deadline import Deadline
-from actors.runtime.gevent_actor import describe
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime.gevent_actor import describe
 from quorate.member.leadership import BaseJobs
-from raft.errors import RaftError
-from raft.members.tenure import Tenure
-from transport_zmq.sockets.alarm import Alarm
-from transport_zmq.sockets.client_listener import FULL, GONE, SENT
-from transport_zmq.wire.calls import CALLS, Part
-from transport_zmq.wire.client_answers import of_error
+from quorate.raft.errors import RaftError
+from quorate.raft.members.tenure import Tenure
+from quorate.transport_zmq.sockets.alarm import Alarm
+from quorate.transport_zmq.sockets.client_listener import FULL, GONE, SENT
+from quorate.transport_zmq.wire.calls import CALLS, Part
+from quorate.transport_zmq.wire.client_answers import of_error
 
 from .copies import checksums, feed
 from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Message, Pipe, Receiver, View

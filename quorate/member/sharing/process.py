@@ -9,18 +9,18 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
-from actors.client.deadline import Deadline
-from actors.errors import Unavailable
-from actors.log import logger
-from actors.supervision.signals import Signal
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Unavailable
+from quorate.actors.log import logger
+from quorate.actors.supervision.signals import Signal
 from quorate.client.core import Core
 from quorate.daemon.forwarding import MemberConnections
 from quorate.daemon.settings import Settings
 from quorate.member.errors import MemberFailed
 from quorate.member.leadership import BaseJobs
 from quorate.member.links import MemberLinks
-from raft.driver.requests import STALE
-from raft.errors import MemberRemoved, ReadFailed, UsageError
+from quorate.raft.driver.requests import STALE
+from quorate.raft.errors import MemberRemoved, ReadFailed, UsageError
 
 from .attachment import Attachment, ReportedNode
 from .editions import Editions
@@ -34,7 +34,7 @@ from .states import RELEASE_S as RELEASE_S
 from .states import Ended, Owning, Seeking, State
 
 if TYPE_CHECKING:
-    from actors.supervision.node import NodeActor
+    from quorate.actors.supervision.node import NodeActor
     from quorate.runtime.member import MemberRuntime
 
     from .copies import Copy

@@ -11,10 +11,10 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 if TYPE_CHECKING:
-    from actors.ports import Clock
-    from actors.runtime.loop import Loop
+    from quorate.actors.ports import Clock
+    from quorate.actors.runtime.loop import Loop
+    from quorate.raft.machines.sessions import SessionMachine
     from quorate.runtime.member import MemberRuntime
-    from raft.machines.sessions import SessionMachine
 
 VERSION = 1
 MAX_BACKLOG_BYTES = 1 << 27  # calls and answers beyond this are dropped, as a network would

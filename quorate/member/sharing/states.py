@@ -17,14 +17,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from actors.client.deadline import Deadline
-from actors.errors import SchemaDiffers, Unavailable
-from actors.log import logger
-from actors.replay_check import SCHEMA
-from actors.storage.real_disk import DirectoryInUse
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import SchemaDiffers, Unavailable
+from quorate.actors.log import logger
+from quorate.actors.replay_check import SCHEMA
+from quorate.actors.storage.real_disk import DirectoryInUse
 from quorate.member.errors import in_use
-from raft.machines.capabilities import Capabilities
-from transport_zmq.errors import CannotListen
+from quorate.raft.machines.capabilities import Capabilities
+from quorate.transport_zmq.errors import CannotListen
 
 from .owner import Owner
 from .protocol import Edition

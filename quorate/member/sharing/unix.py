@@ -17,12 +17,12 @@ from typing import Any
 import msgpack
 from gevent import get_hub
 
-from actors.log import logger
-from actors.runtime import forks
-from actors.runtime.default_loop import GEVENT
-from actors.runtime.native_threads import start_thread
-from actors.storage.ownership import SOCKET
-from actors.storage.real_disk import make_directory
+from quorate.actors.log import logger
+from quorate.actors.runtime import forks
+from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.native_threads import start_thread
+from quorate.actors.storage.ownership import SOCKET
+from quorate.actors.storage.real_disk import make_directory
 from quorate.member.errors import in_use
 
 from .protocol import Message, Pipe, Receiver

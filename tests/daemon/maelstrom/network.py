@@ -8,13 +8,13 @@ from gevent.event import AsyncResult
 
 from quorate.daemon.maelstrom.envelope import Envelope, decode
 from quorate.daemon.maelstrom.service import Lines
-from raft.config import Config
-from raft.messages import Append, Heartbeat
+from quorate.raft.config import Config
+from quorate.raft.messages import Append, Heartbeat
+from quorate.transport_zmq.wire.codec import MessageUnpacker
+from quorate.transport_zmq.wire.frame import split
+from quorate.transport_zmq.wire.limits import Limits
 from tests.support.daemons import quorate
 from tests.support.waiting import until
-from transport_zmq.wire.codec import MessageUnpacker
-from transport_zmq.wire.frame import split
-from transport_zmq.wire.limits import Limits
 
 T = 30.0
 MAXIMUM = 64 * 1024 * 1024

@@ -17,9 +17,9 @@ from quorate.daemon.maelstrom.envelope import (
 )
 from quorate.daemon.maelstrom.service import member_settings
 from quorate.daemon.settings import gather
+from quorate.transport_sim.histories import CAS, GET, PUT, REGISTER, Recorder, check
 from tests.daemon.maelstrom.network import Maelstrom, T
 from tests.support.daemons import quorate
-from transport_sim.histories import CAS, GET, PUT, REGISTER, Recorder, check
 
 INDEFINITE = (TIMEOUT, CRASH)
 

@@ -7,11 +7,11 @@ import sys
 
 import pytest
 
+from quorate.transport_sim.explore import trace
+from quorate.transport_sim.explore.path import InvalidPath
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import apply
 from tests.transport_sim.explore.worlds import bounds
-from transport_sim.explore import trace
-from transport_sim.explore.path import InvalidPath
 
 ONE_ELECTION = bounds(nodes=3)
 TWO_CAMPAIGNS = bounds(nodes=3, max_timeouts=2)

@@ -7,19 +7,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.entries import COMMAND, NOOP, Entry
+from quorate.raft.entries import COMMAND, NOOP, Entry
+from quorate.transport_sim.explore import canonical, promises
+from quorate.transport_sim.explore import world as together
+from quorate.transport_sim.explore.bounds import Bounds, InvalidBounds
+from quorate.transport_sim.explore.clone import clone, field_names
+from quorate.transport_sim.explore.history import Elected, History
+from quorate.transport_sim.explore.member import Disk, Member, started
+from quorate.transport_sim.explore.partition import Visited, packed, unpacked
+from quorate.transport_sim.explore.space import Space, SymmetryHash, as_broken, initial_states
+from quorate.transport_sim.explore.turn import DURABLE, Turn, take_turn
+from quorate.transport_sim.explore.world import Worlds
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.transport_sim.explore.worlds import bounds
-from transport_sim.explore import canonical, promises
-from transport_sim.explore import world as together
-from transport_sim.explore.bounds import Bounds, InvalidBounds
-from transport_sim.explore.clone import clone, field_names
-from transport_sim.explore.history import Elected, History
-from transport_sim.explore.member import Disk, Member, started
-from transport_sim.explore.partition import Visited, packed, unpacked
-from transport_sim.explore.space import Space, SymmetryHash, as_broken, initial_states
-from transport_sim.explore.turn import DURABLE, Turn, take_turn
-from transport_sim.explore.world import Worlds
-from transport_sim.world.checker_state import InvariantError
 
 IDS = ("n1", "n2", "n3")
 CONFIG = bounds().config

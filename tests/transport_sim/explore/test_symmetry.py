@@ -2,11 +2,11 @@
 
 import pytest
 
+from quorate.transport_sim.explore.space import Space
+from quorate.transport_sim.explore.turn import SMALLEST_MESSAGE
+from quorate.transport_sim.explore.walk import Walk
+from quorate.transport_sim.explore.world import Worlds
 from tests.transport_sim.explore.worlds import TWO_NODES, bounds, walk_all
-from transport_sim.explore.space import Space
-from transport_sim.explore.turn import SMALLEST_MESSAGE
-from transport_sim.explore.walk import Walk
-from transport_sim.explore.world import Worlds
 
 
 @pytest.fixture(scope="module")

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from quorate.transport_sim.explore import checkpoint
+from quorate.transport_sim.explore.bounds import Bounds
+from quorate.transport_sim.explore.walk import Limits, ShareFailed, Shares, Walk
 from tests.transport_sim.explore.worlds import ONE_COMMAND, PARTED_LOGS, THREE_NODES, TWO_NODES, TWO_TERMS
-from transport_sim.explore import checkpoint
-from transport_sim.explore.bounds import Bounds
-from transport_sim.explore.walk import Limits, ShareFailed, Shares, Walk
 
 CHECKOUT = Path(__file__).resolve().parents[3]
 

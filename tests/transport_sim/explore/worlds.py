@@ -1,6 +1,6 @@
 """Small state spaces, and a naive walk that uses no digests, sharding or symmetry."""
 
-from transport_sim.explore.bounds import Bounds
+from quorate.transport_sim.explore.bounds import Bounds
 
 NOTHING = {
     "max_terms": 1,

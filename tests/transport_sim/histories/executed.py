@@ -3,8 +3,8 @@
 import random
 from dataclasses import replace
 
+from quorate.transport_sim.histories import MODELS, Operation
 from tests.transport_sim.histories.machines import perform
-from transport_sim.histories import MODELS, Operation
 
 
 def executed(seed, model, count, *, processes=10, values=0, unknown=0.02, keys=1, ops=None):

@@ -8,7 +8,7 @@ consistency level, and a stale read with its age, if known.
 import json
 import re
 
-from transport_sim.histories import Operation
+from quorate.transport_sim.histories import Operation
 
 LINE = re.compile(
     r"(?P<process>\d+) (?P<op>\w+)(?P<arguments>( \S+)*?)( = (?P<result>\S+))?"

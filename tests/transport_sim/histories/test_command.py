@@ -6,11 +6,11 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.sim.check import MODELS, command
+from quorate.transport_sim.histories import MODELS as KNOWN_MODELS
+from quorate.transport_sim.histories import checker, explanation, write_history
 from tests.support.json_errors import json_error
 from tests.transport_sim.histories.executed import executed, with_stale_result
 from tests.transport_sim.histories.notation import history
-from transport_sim.histories import MODELS as KNOWN_MODELS
-from transport_sim.histories import checker, explanation, write_history
 
 GOOD = '0 put "a" 0-1\n1 get = "a" 2-3\n2 put "b" 2-?'
 BAD = '0 put "a" 0-1\n0 put "[b]" 2-3\n1 get = "a" 4-5'

@@ -5,14 +5,14 @@ from dataclasses import replace
 
 import pytest
 
+from quorate.transport_sim.histories import check, checker
+from quorate.transport_sim.histories import explanation as explaining
+from quorate.transport_sim.histories.budget import Budget
+from quorate.transport_sim.histories.explanation import Core, Explainer, weakened
+from quorate.transport_sim.histories.models import problem_of
+from quorate.transport_sim.histories.search import Search
 from tests.transport_sim.histories.executed import executed, with_stale_result
 from tests.transport_sim.histories.notation import history
-from transport_sim.histories import check, checker
-from transport_sim.histories import explanation as explaining
-from transport_sim.histories.budget import Budget
-from transport_sim.histories.explanation import Core, Explainer, weakened
-from transport_sim.histories.models import problem_of
-from transport_sim.histories.search import Search
 
 
 @pytest.fixture(autouse=True)

@@ -6,8 +6,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate.transport_sim.histories import (
+    MODELS,
+    InvalidHistory,
+    Operation,
+    UnknownModel,
+    check,
+    read_history,
+    write_history,
+)
 from tests.transport_sim.histories.executed import executed
-from transport_sim.histories import MODELS, InvalidHistory, Operation, UnknownModel, check, read_history, write_history
 
 PUT = {"process": 3, "op": "put", "key": "x", "value": "a", "start": 1.25, "end": 1.5}
 GET = {"process": 3, "op": "get", "key": "x", "result": "a", "start": 2, "end": 2}
@@ -172,10 +180,10 @@ def test_process_may_continue_at_the_same_instant_or_after_an_unanswered_operati
 
 
 def test_line_length_and_operation_count_are_limited(tmp_path, monkeypatch):
-    monkeypatch.setattr("transport_sim.histories.files.MAX_LINE_BYTES", 200)
+    monkeypatch.setattr("quorate.transport_sim.histories.files.MAX_LINE_BYTES", 200)
     with pytest.raises(InvalidHistory, match="line 2: it is too long; at most 200 bytes"):
         read(tmp_path, PUT, {**PUT, "value": "a" * 200})
-    monkeypatch.setattr("transport_sim.histories.files.MAX_OPERATIONS", 2)
+    monkeypatch.setattr("quorate.transport_sim.histories.files.MAX_OPERATIONS", 2)
     with pytest.raises(InvalidHistory, match="line 3: there are too many operations; at most 2 operations"):
         read(tmp_path, {**PUT, "end": None}, {**PUT, "end": None}, {**PUT, "end": None})
 

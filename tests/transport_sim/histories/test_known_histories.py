@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
+from quorate.transport_sim.histories import check, checker
 from tests.transport_sim.histories.machines import is_linearizable
 from tests.transport_sim.histories.notation import history
-from transport_sim.histories import check, checker
 
 GOOD = {
     ("register", "nothing happened"): "",

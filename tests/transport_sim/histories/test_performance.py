@@ -4,9 +4,9 @@ import time
 
 import pytest
 
+from quorate.transport_sim.histories import check
 from tests.support.work import Work
 from tests.transport_sim.histories.executed import executed, with_stale_result
-from transport_sim.histories import check
 
 OPERATIONS = 5000
 

@@ -7,12 +7,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from quorate.transport_sim.histories import MODELS, Operation, check
+from quorate.transport_sim.histories.budget import Budget
+from quorate.transport_sim.histories.models import problem_of
+from quorate.transport_sim.histories.search import DIVE, Search
 from tests.transport_sim.histories.executed import executed, with_stale_result
 from tests.transport_sim.histories.machines import is_linearizable
-from transport_sim.histories import MODELS, Operation, check
-from transport_sim.histories.budget import Budget
-from transport_sim.histories.models import problem_of
-from transport_sim.histories.search import DIVE, Search
 
 VALUES = {
     "register": [1, 2, True, 1.0],

@@ -2,8 +2,16 @@
 
 import pytest
 
-from transport_sim.histories import AlreadyOver, InvalidHistory, Operation, Recorder, UnknownModel, check, read_history
-from transport_sim.histories import write_history as write
+from quorate.transport_sim.histories import (
+    AlreadyOver,
+    InvalidHistory,
+    Operation,
+    Recorder,
+    UnknownModel,
+    check,
+    read_history,
+)
+from quorate.transport_sim.histories import write_history as write
 
 
 class Clock:

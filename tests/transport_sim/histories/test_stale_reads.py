@@ -2,8 +2,8 @@
 
 import pytest
 
+from quorate.transport_sim.histories import check
 from tests.transport_sim.histories.notation import history
-from transport_sim.histories import check
 
 WRITES = """
     0 put 1 0-1

@@ -3,8 +3,8 @@
 import re
 from pathlib import Path
 
-from transport_sim.traces import reading
-from transport_sim.traces.reading import opened
+from quorate.transport_sim.traces import reading
+from quorate.transport_sim.traces.reading import opened
 
 TEXT = (Path(__file__).resolve().parents[3] / "docs" / "trace.md").read_text(encoding="utf-8")
 EXAMPLE = TEXT.split("```\n")[1]

@@ -8,9 +8,9 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.sim.convert import command
+from quorate.transport_sim.traces.etcd import translate
+from quorate.transport_sim.traces.reading import opened
 from tests.transport_sim.traces import sample
-from transport_sim.traces.etcd import translate
-from transport_sim.traces.reading import opened
 
 # The events in a translation. etcd also lists SendSnapshot and ReceiveSnapshot, but never writes them.
 NAMES = (

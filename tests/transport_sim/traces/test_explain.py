@@ -10,10 +10,10 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.sim.explain import command
+from quorate.transport_sim.traces.explain import bundle, explain
 from tests.transport_sim.traces import sample
-from transport_sim.traces.explain import bundle, explain
 
-PAGE = resources.files("transport_sim.traces") / "page"
+PAGE = resources.files("quorate.transport_sim.traces") / "page"
 MODULES = sorted((part for part in PAGE.iterdir() if part.name.endswith(".js")), key=lambda part: part.name)
 MAX_LINES = 400
 

@@ -10,9 +10,9 @@ from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.ui import WebDriverWait
 
+from quorate.transport_sim.traces.explain import explain
 from tests.browser.browsers import SIZE, prefer, resize
 from tests.transport_sim.traces import sample
-from transport_sim.traces.explain import explain
 
 EVENTS = [json.loads(line) for line in sample.lines(events=2_000)][1:-1]
 VIOLATION = len(EVENTS) - 1

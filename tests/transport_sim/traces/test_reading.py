@@ -2,9 +2,8 @@ import json
 
 import pytest
 
-from tests.transport_sim.traces import sample
-from transport_sim.traces import reading
-from transport_sim.traces.reading import (
+from quorate.transport_sim.traces import reading
+from quorate.transport_sim.traces.reading import (
     MalformedTrace,
     NoTrace,
     TraceError,
@@ -13,6 +12,7 @@ from transport_sim.traces.reading import (
     UnreadableFile,
     opened,
 )
+from tests.transport_sim.traces import sample
 
 HEADER = '{"trace":"quorate","version":1,"kind":"run","seed":7,'
 HEADER += '"members":[{"id":"n1","part":"voter"},{"id":"n2","part":"spare"}]}'

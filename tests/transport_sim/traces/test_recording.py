@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from raft.machines.kv_commands import get
-from transport_sim import Simulation
-from transport_sim.traces.reading import opened
-from transport_sim.traces.recording import STATE, trace_file
+from quorate import Simulation
+from quorate.raft.machines.kv_commands import get
+from quorate.transport_sim.traces.reading import opened
+from quorate.transport_sim.traces.recording import STATE, trace_file
 
 pytestmark = pytest.mark.long  # its tests share five recorded runs
 

@@ -6,15 +6,15 @@ import shutil
 import pytest
 from click.testing import CliRunner
 
+from quorate import Simulation
 from quorate.cli.sim.replay import command
+from quorate.transport_sim.faults.kinds import KINDS
+from quorate.transport_sim.replay.replaying import Recipe, replay, replay_recipe
+from quorate.transport_sim.traces.reading import MalformedTrace, NoTrace, TraceError, TruncatedTrace
+from quorate.transport_sim.traces.recording import trace_file
 from tests.mutations.run import ROOT
 from tests.support.json_errors import json_error
 from tests.transport_sim.traces import mutated
-from transport_sim import Simulation
-from transport_sim.faults.kinds import KINDS
-from transport_sim.replay.replaying import Recipe, replay, replay_recipe
-from transport_sim.traces.reading import MalformedTrace, NoTrace, TraceError, TruncatedTrace
-from transport_sim.traces.recording import trace_file
 
 
 @pytest.fixture(scope="module")

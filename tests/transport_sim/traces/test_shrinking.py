@@ -10,15 +10,15 @@ import time
 import pytest
 from click.testing import CliRunner
 
+from quorate import Simulation
 from quorate.cli.sim.shrink import command
+from quorate.transport_sim.replay.replaying import Recipe
+from quorate.transport_sim.replay.shrinking import NothingToShrink, shrink
+from quorate.transport_sim.traces.reading import opened
+from quorate.transport_sim.traces.recording import trace_file
 from tests.support.json_errors import json_error
 from tests.support.timeouts import ScaledDeadline
 from tests.transport_sim.traces import mutated, sample
-from transport_sim import Simulation
-from transport_sim.replay.replaying import Recipe
-from transport_sim.replay.shrinking import NothingToShrink, shrink
-from transport_sim.traces.reading import opened
-from transport_sim.traces.recording import trace_file
 
 # Run on the mutated sources: shrinks with one job and with two, and judges what is left by running it again.
 JUDGE = """

@@ -6,8 +6,8 @@ import signal
 
 import pytest
 
-from transport_sim import Simulation
-from transport_sim.traces.recording import UnwritableTrace, check_writable, trace_file
+from quorate import Simulation
+from quorate.transport_sim.traces.recording import UnwritableTrace, check_writable, trace_file
 
 
 def test_file_appears_only_when_complete(tmp_path):

@@ -32,10 +32,10 @@ import boto3
 import zmq
 from botocore.exceptions import BotoCoreError, ClientError
 
-from actors.machine import import_machine
 from quorate import PEER, AllowList, Client, KeyPair, QuorateError, restore
-from transport_zmq.security.keys import is_key
-from transport_zmq.security.private_file import replace
+from quorate.actors.machine import import_machine
+from quorate.transport_zmq.security.keys import is_key
+from quorate.transport_zmq.security.private_file import replace
 
 PROGRAM = "/opt/quorate/bin/quorate"
 SETTINGS = Path("/etc/quorate/machine.json")
