@@ -43,24 +43,17 @@ def settings_from(
     for keyword in keywords:
         _check_is_known(keyword)
     with in_python_terms():
-        texts = {
-            keyword.replace("_", "-"): _as_text(keyword.replace("_", "-"), value)
-            for keyword, value in keywords.items()
-            if value is not None
-        }
-        given = gather(texts, os.environ if environment is None else environment)
-        for name, (text, source) in given.items():
-            if name in texts:
-                given[name] = Given(text, _KEYWORD)
-            elif source == DEFAULT:
-                given[name] = Given(DEFAULTS.get(name, text), DEFAULT)
-        if given["election-timeout-ms"].source == given["heartbeat-interval-ms"].source == DEFAULT:
-            given["heartbeat-interval-ms"] = Given(HEARTBEAT_INTERVAL_MS, DEFAULT)
+        texts = _as_texts(keywords)
+        given = _gather(texts, os.environ if environment is None else environment)
         _check_machine(machine, given["machine"])
         selector = dev.selected_by(texts.get("dev"))
-        if not selector and given["name"].text is None and not given["peers"].text:
+        if selector:
+            dev_options = dev.options(given, machine, selector)
+            settings = dev.finish(settle(given | dev_options))
+        elif given["name"].text is None and not given["peers"].text:
             raise MissingSetting("name", "the id of this member, unless it is in dev mode (dev=True or QUORATE_DEV=1)")
-        settings = dev.finish(settle(given | dev.options(given, machine, selector))) if selector else settle(given)
+        else:
+            settings = settle(given)
         if given["listen"].source == DEFAULT:
             settings = replace(settings, listen=BY_NAME["listen"].read(_own_address(settings)))
         return replace(settings, machine_class=machine, is_embedded=True, **_absolute_paths(settings))
@@ -73,10 +66,25 @@ def in_python_terms() -> Iterator[None]:
         yield
     except SettingsError as error:
         field = getattr(error, "option", None) or getattr(error, "options", ["config"])[0]
-        details = {"value": getattr(error, "value", None), "bound": getattr(error, "bound", "")}
-        raise InvalidConfig.received(as_keywords(str(error)), {"field": field.replace("-", "_"), **details}) from (
-            error.__cause__
-        )
+        details = {
+            "field": field.replace("-", "_"),
+            "value": getattr(error, "value", None),
+            "bound": getattr(error, "bound", ""),
+        }
+        raise InvalidConfig.received(as_keywords(str(error)), details) from error.__cause__
+
+
+def _gather(texts: dict[str, str], environment: Mapping[str, str]) -> dict[str, Given]:
+    """Gather the options as a daemon does, with keywords in place of flags, and with an embedded member's defaults."""
+    given = gather(texts, environment)
+    for name, (text, source) in given.items():
+        if name in texts:
+            given[name] = Given(text, _KEYWORD)
+        elif source == DEFAULT:
+            given[name] = Given(DEFAULTS.get(name, text), DEFAULT)
+    if given["election-timeout-ms"].source == DEFAULT and given["heartbeat-interval-ms"].source == DEFAULT:
+        given["heartbeat-interval-ms"] = Given(HEARTBEAT_INTERVAL_MS, DEFAULT)
+    return given
 
 
 def _check_is_known(keyword: str) -> None:
@@ -85,12 +93,24 @@ def _check_is_known(keyword: str) -> None:
     near = difflib.get_close_matches(keyword, [*_KEYWORDS, *_OWN_KEYWORDS], n=1, cutoff=0.5)
     if keyword == "log_format":
         hint = 'configure the logger "quorate" with the logging module'
+    elif near:
+        hint = f"did you mean {near[0]!r}?"
     else:
-        hint = f"did you mean {near[0]!r}?" if near else f"the settings are {', '.join(_KEYWORDS)}"
+        hint = f"the settings are {', '.join(_KEYWORDS)}"
     # The value is left out, since the misspelt keyword may be the secret's.
     raise InvalidConfig.received(
         f"there is no setting {keyword!r}; {hint}", {"field": keyword, "value": None, "bound": "omitted"}
     )
+
+
+def _as_texts(keywords: Mapping[str, object]) -> dict[str, str]:
+    """Return the keywords that were given, as a daemon's command line would have them."""
+    texts = {}
+    for keyword, value in keywords.items():
+        if value is not None:
+            name = keyword.replace("_", "-")
+            texts[name] = _as_text(name, value)
+    return texts
 
 
 def _as_text(name: str, value: object) -> str:
@@ -102,7 +122,8 @@ def _as_text(name: str, value: object) -> str:
                 name, type(value), "a string or a list of strings; for a file, use secret-file", _KEYWORD
             )
         return "\n".join(map(str, secrets))
-    if value is False and name in BY_NAME and OFF in (BY_NAME[name].default, DEFAULTS.get(name)):
+    is_off_by_default = name in BY_NAME and OFF in (BY_NAME[name].default, DEFAULTS.get(name))
+    if value is False and is_off_by_default:
         return OFF
     if isinstance(value, str | int | float):
         return str(value)
@@ -110,10 +131,18 @@ def _as_text(name: str, value: object) -> str:
         return os.fsdecode(value)
     if name in LISTS and isinstance(value, Mapping):
         return ",".join(f"{id}={address}" for id, address in value.items())
-    if name in ARRAYS and isinstance(value, list | tuple | set | frozenset):
-        return ",".join(sorted(map(str, value)) if isinstance(value, set | frozenset) else map(str, value))
-    bound = "a string or a list" if name in ARRAYS else "a string, a number, a bool or a path"
-    raise InvalidSetting(name, type(value), "a string, a list or a dict" if name in LISTS else bound, _KEYWORD)
+    if name in ARRAYS and isinstance(value, list | tuple):
+        return ",".join(map(str, value))
+    if name in ARRAYS and isinstance(value, set | frozenset):
+        return ",".join(sorted(map(str, value)))  # a set's order differs between processes
+
+    if name in LISTS:
+        bound = "a string, a list or a dict"
+    elif name in ARRAYS:
+        bound = "a string or a list"
+    else:
+        bound = "a string, a number, a bool or a path"
+    raise InvalidSetting(name, type(value), bound, _KEYWORD)
 
 
 def _check_machine(machine: object, setting: Given) -> None:

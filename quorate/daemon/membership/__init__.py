@@ -32,12 +32,12 @@ class Membership:
     """
 
     def __init__(self, parts: Parts, file: Callable[[str], SmallFile], wall_s: Callable[[], float]) -> None:
-        origin = Origin(parts, file(ORIGIN), wall_s)
-        census = self._census = Census(parts, origin)
-        self.joining = Joining(parts, census, file(JOINING))
-        self._yielding = Yielding(parts, census, origin)
+        self._parts = parts
+        self._origin = Origin(parts, file(ORIGIN), wall_s)
+        self._census = Census(parts, self._origin)
+        self.joining = Joining(parts, self._census, file(JOINING))
+        self._yielding = Yielding(parts, self._census, self._origin)
         self._absent = AbsentVoters(parts, self.joining)
-        self._parts, self._origin = parts, origin
         self.tasks = (self.joining.run, self._watch)
 
     def receive(self, header: Header, report: Report | None) -> None:

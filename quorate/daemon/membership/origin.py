@@ -43,20 +43,18 @@ class Origin:
     """
 
     def __init__(self, parts: Parts, file: SmallFile, wall_s: Callable[[], float]) -> None:
-        self._parts, self._actor, self._file, self._wall_s = parts, parts.actor, file, wall_s
-        self._changed = parts.loop.event()
+        self._loop = parts.loop
+        self._actor = parts.actor
+        self._file = file
+        self._wall_s = wall_s
+        self._changed = parts.loop.event()  # set while the file is out of date
         self._known_s: float | None = None  # when it learned the cluster's id
         self._voted_s: float | None = None  # when it voted for the leader that drew that id
-        self.reason = self.holder = ""
+        self.reason = ""
+        self.holder = ""
         self._vote_term = self._actor.vote_term
-        with suppress(ValueError, RecursionError):
-            match json.loads(file.read()):
-                case {"cluster": self._actor.cluster, "known_s": float(known_s), "voted_s": float() | None} as stored:
-                    self._known_s, self._voted_s = known_s if abs(known_s) < MAX_TIME_S else None, stored["voted_s"]
-                    self.reason, self.holder = str(stored.get("reason", "")), str(stored.get("holder", ""))
-                case {"cluster": 0}:  # it crashed just after it had learned the id
-                    self._known_s = wall_s()
-                    self._changed.set()
+        with suppress(ValueError, RecursionError):  # a missing or damaged file leaves the age unknown
+            self._load()
         if not self._actor.cluster:
             self._actor.signals.role.add(self._follow_bootstrap)
             self._changed.set()  # without the file, its next cluster could pass for an old one
@@ -64,39 +62,65 @@ class Origin:
     @property
     def known_ms(self) -> int:
         """A lower bound of the cluster's age, or `UNKNOWN_AGE_MS`."""
-        return UNKNOWN_AGE_MS if self._known_s is None else max(0, int(1000 * (self._wall_s() - self._known_s)))
+        if self._known_s is None:
+            return UNKNOWN_AGE_MS
+        return max(0, int(1000 * (self._wall_s() - self._known_s)))
 
     @property
     def age_s(self) -> float | None:
         """An upper bound of the cluster's age; None unless this member took part in its bootstrap."""
-        age_s = -1.0 if self._voted_s is None else self._wall_s() - self._voted_s
+        if self._voted_s is None:
+            return None
+        age_s = self._wall_s() - self._voted_s
         return age_s if age_s >= 0 else None  # the clock may have been set back
 
     def set_reason(self, reason: str, holder: str = "") -> None:
         """Record why the cluster yields, or that it no longer does."""
         if (reason, holder) != (self.reason, self.holder):
-            self.reason, self.holder = reason, holder
+            self.reason = reason
+            self.holder = holder
             self._changed.set()
 
     async def save_or_wait(self, timeout_s: float) -> None:
         """Wait for a change, and store it."""
-        if not await self._parts.loop.wait(self._changed, timeout_s):
+        has_changed = await self._loop.wait(self._changed, timeout_s)
+        if not has_changed:
             return
         self._changed.clear()
-        times = {"known_s": self._known_s, "voted_s": self._voted_s}
-        stored = {"cluster": self._actor.cluster, **times, "reason": self.reason, "holder": self.holder}
+        stored = {
+            "cluster": self._actor.cluster,
+            "known_s": self._known_s,
+            "voted_s": self._voted_s,
+            "reason": self.reason,
+            "holder": self.holder,
+        }
         try:
             await self._file.write(json.dumps(stored))
         except OSError as error:
             logger.warning("cannot record when the cluster was bootstrapped, so it may fail to yield: {}", error)
 
+    def _load(self) -> None:
+        """Read the file, unless it describes another cluster than the node's."""
+        match json.loads(self._file.read()):
+            case {"cluster": self._actor.cluster, "known_s": float(known_s), "voted_s": float() | None} as stored:
+                if abs(known_s) < MAX_TIME_S:
+                    self._known_s = known_s
+                self._voted_s = stored["voted_s"]
+                self.reason = str(stored.get("reason", ""))
+                self.holder = str(stored.get("holder", ""))
+            case {"cluster": 0}:  # it crashed just after it had learned the id
+                self._known_s = self._wall_s()
+                self._changed.set()
+
     def _follow_bootstrap(self) -> None:
+        """The node has no cluster yet. Note when it votes, and when it learns the id: the bootstrap lies between."""
         actor = self._actor
         if actor.vote_term > self._vote_term:
-            self._vote_term, self._voted_s = actor.vote_term, self._wall_s()
+            self._vote_term = actor.vote_term
+            self._voted_s = self._wall_s()
         if actor.cluster:
             actor.signals.role.discard(self._follow_bootstrap)
             self._known_s = self._wall_s()
             if actor.bootstrap_term != self._vote_term:
-                self._voted_s = None
+                self._voted_s = None  # its vote was not for the first leader, so it bounds nothing
             self._changed.set()
