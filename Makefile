@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 SOURCES := aliases raft micro actors transport_zmq transport_sim quorate bench docs examples tests
 
 .DEFAULT_GOAL := help
-.PHONY: help demo boards test test-system test-long test-extended versions record nightly bench-memory lint types architecture docs clean build/installed
+.PHONY: help demo boards test test-affected test-system test-long test-extended versions record nightly bench-memory lint types architecture docs clean build/installed
 
 help: ## Show what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -22,11 +22,16 @@ boards: | $(BIN)/python ## Compile what MicroPython boards need into build/board
 	@rm -rf '$(BOARDS)' && $(BIN)/python -m micro.build '$(BOARDS)'
 
 # Some machines tell Python to keep no bytecode; then each of the many processes that tests start compiles all anew.
-test test-system test-long test-extended record nightly: export PYTHONDONTWRITEBYTECODE =
+test test-affected test-system test-long test-extended record nightly: export PYTHONDONTWRITEBYTECODE =
 
 # ARGS goes to pytest: make test ARGS=--random-order
 test: $(VENV)/.test ## Run the fast tests, in a few minutes; they need nothing but Python
 	$(BIN)/python -m pytest --durations 20 --tier fast -n auto --dist worksteal $(ARGS)
+
+TIERS ?= fast system
+
+test-affected: $(VENV)/.test ## Run the tests that your changes can affect (BASE=HEAD, TIERS=fast for fewer)
+	$(BIN)/python -m tests.affected --base '$(BASE)' --tiers $(TIERS) -- -n auto --dist worksteal $(ARGS)
 
 test-system: $(VENV)/.test ## Test daemons, sockets, boards, docs and packaging
 	$(BIN)/python -m pytest --durations 20 --tier system -n auto --dist worksteal $(ARGS)
