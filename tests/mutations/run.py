@@ -150,12 +150,17 @@ def ask_hunter(*request: object):
 
 
 def recorded_test(mutation: Mutation) -> tuple[str, int]:
-    """Return the test that found the bug the last time, and its salt; "" if there is none, or the bug names another."""
+    """Return the test that found the bug the last time, and its salt; "" if it is gone, or the bug names another."""
     known = remembered().get(mutation.name)
     test, salt = known if isinstance(known, list) else (known, 0)
-    if isinstance(test, str) and test.startswith(mutation.test):
+    if isinstance(test, str) and test.startswith(mutation.test) and _exists(test):
         return test, salt
     return "", 0
+
+
+def _exists(test: str) -> bool:
+    file, *_, function = test.partition("[")[0].split("::")
+    return (ROOT / file).exists() and f"def {function}(" in (ROOT / file).read_text()
 
 
 def _with_recorded_test(mutation: Mutation) -> Mutation:
@@ -208,7 +213,7 @@ def _run_tests(mutation: Mutation, tests: str, salt: int) -> Catch:
         if ran.returncode == 0:
             return Catch(mutation, None)
         if ran.returncode == pytest.ExitCode.USAGE_ERROR and tests != mutation.test and mutation.test:
-            return Catch(mutation, None)  # the recorded test is gone
+            return Catch(mutation, None)  # the recorded case of the test is gone
         if ran.returncode != 1:
             raise RuntimeError(f"the hunt for {mutation.name!r} failed:\n{ran.stdout}{ran.stderr}")
         [test] = json.loads((folder / LAST_FAILED).read_text())

@@ -8,7 +8,7 @@ from tests.mutations import run
 from tests.mutations.mutations import MUTATIONS
 
 NAME = "half of the voters are a majority"
-TEST = "tests/raft/test_elections.py::test_majority"
+TEST = "tests/mutations/test_recording.py::test_stale_test_gets_other_random_numbers"
 [BUG] = [mutation for mutation in MUTATIONS if mutation.name == NAME]
 
 
@@ -95,6 +95,13 @@ def test_stale_test_gets_other_random_numbers(hunted, monkeypatch, fails_with_bu
     assert run.record([BUG], 200) == ([] if recorded else [NAME])
     assert json.loads(run.REMEMBERED.read_text()) == {NAME: recorded or f"{TEST}[0]"}
     assert hunted == []
+
+
+@pytest.mark.parametrize("gone", [f"{TEST}_renamed[0]", "tests/mutations/test_deleted.py::test_it"])
+def test_record_of_a_test_that_is_gone_is_ignored(hunted, gone):
+    run.REMEMBERED.write_text(json.dumps({NAME: gone}))
+
+    assert run.search(BUG).seed == 25
 
 
 def test_recording_drops_bugs_that_no_longer_exist(hunted):
