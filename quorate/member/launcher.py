@@ -51,18 +51,33 @@ class RealLauncher:
             self.new_machine = MachineFactory(settings.machine, settings.machine_source, settings.machine_class).make
 
     def edition(self, machine: Any) -> Edition:
-        settings, code = self._settings, VERSION.encode()
+        """Return what this process would run the member with, as of now (contract H11)."""
+        return Edition(self.clock.now_ms(), self._code_fingerprint(machine), self._settings_fingerprint())
+
+    def _code_fingerprint(self, machine: Any) -> bytes:
+        code = VERSION.encode()
         typed = Capabilities(machine).typed
         if typed is not None:
             code += typed.fingerprint
-        elif settings.machine_class is not None:
+        elif self._settings.machine_class is not None:
             from quorate.typed.bytecode import fingerprint  # a program without a machine need not load that package
 
             code += fingerprint(type(machine))  # type: ignore[arg-type]
-        given = [getattr(settings, each.attribute) for each in OPTIONS if each.name not in ("data-dir", "log-level")]
-        values = [str(sorted(value.items()) if isinstance(value, dict) else value) for value in given]
-        values += [] if settings.secret is None else settings.secret.fingerprints
-        return Edition(self.clock.now_ms(), code, hashlib.sha256(ascii(values).encode()).digest())
+        return code
+
+    def _settings_fingerprint(self) -> bytes:
+        settings = self._settings
+        values = []
+        for option in OPTIONS:
+            if option.name in ("data-dir", "log-level"):
+                continue
+            value = getattr(settings, option.attribute)
+            if isinstance(value, dict):
+                value = sorted(value.items())  # the same peers in another order are no deploy
+            values.append(str(value))
+        if settings.secret is not None:
+            values.extend(settings.secret.fingerprints)
+        return hashlib.sha256(ascii(values).encode()).digest()
 
     def new_state(self) -> tuple[Any, SessionMachine]:
         machine = self.new_machine()
@@ -82,7 +97,7 @@ class RealLauncher:
             raise explain_listen_error(error, settings) from None
         self.runtime = runtime
         if is_takeover and runtime.node.configuration.voter_sets == ((settings.name,),):
-            runtime.node.skip_election_timeout()
+            runtime.node.skip_election_timeout()  # calls are waiting, and there is no other leader to hear from
         with ExitStack() as stack:
             stack.callback(runtime.close)
             runtime.diagnostics.watch_loop()

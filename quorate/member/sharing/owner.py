@@ -260,7 +260,9 @@ class Guest(Receiver):
         self._more = Alarm(FEED_PAUSE_S, self.flush, self._loop)
         sessions = self._node.session_machine
         typed = None if sessions is None else sessions.typed
-        schema = typed is not None and self._node.has_replayed and typed.saved_schema()
+        schema: bytes | bool = False  # unless there is one against which the process can check its class
+        if typed is not None and self._node.has_replayed:
+            schema = typed.saved_schema()
         pipe.open(self)
         pipe.send(("welcome", VERSION, self._forwarding.member, schema))
 
