@@ -11,22 +11,57 @@ An entry passes through them from the top:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol, cast
 
 from quorate.actors.machine import store_beside, with_sessions
-from quorate.actors.replay_check import Notes, ReplayCheck
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.members.witness import WitnessMachine
 
 if TYPE_CHECKING:
     from quorate.actors.machine_guard import MachineGuard
-    from quorate.actors.ports import Wall
-    from quorate.raft.machines.protocols import EntryMachine, StateMachine
+    from quorate.actors.ports import Notes, Wall
+    from quorate.raft.entries import Entry
+    from quorate.raft.machines.protocols import EntryMachine, StateMachine, TypedMachine
     from quorate.raft.machines.session_table import SessionLimits
     from quorate.raft.machines.sessions import SessionMachine
     from quorate.raft.node import Node
+
+
+class ReplayGuard(Protocol):
+    """What a member needs of a typed machine's `ReplayCheck`."""
+
+    sessions: SessionMachine
+    typed: TypedMachine
+
+    def apply(self, entry: Entry) -> object: ...
+
+    def restore(self, chunks: Iterable[bytes]) -> None: ...
+
+    def flush(self) -> None: ...
+
+    def is_verified(self) -> bool: ...
+
+    def allows_snapshot(self, is_extra: bool) -> bool: ...
+
+    def why_not_ready(self) -> str: ...
+
+
+class GuardedMachine(Protocol):
+    """The rest of `TypedMachine`, which the core cannot declare, because it takes this package's ports."""
+
+    def replay_check(
+        self,
+        node: Node,
+        machine: EntryMachine,
+        sessions: SessionMachine,
+        wall: Wall | None,
+        notes: Notes | None,
+        accepted: Collection[str],
+        make_spare: Callable[[], SessionMachine] | None,
+    ) -> ReplayGuard:
+        """Return the top layer of the stack, around `machine`."""
 
 
 @dataclass(frozen=True)
@@ -57,7 +92,7 @@ class MachineStack:
     sessions: SessionMachine | None = None
     store: KeyValue | None = None
     guard: MachineGuard | None = None
-    replay: ReplayCheck | None = None
+    replay: ReplayGuard | None = None
 
 
 def build_stack(
@@ -110,6 +145,7 @@ def build_stack(
 
     replay = None
     if sessions.typed is not None:
-        replay = ReplayCheck(node, top, sessions, wall, notes, accepted, make_spare)
+        typed = cast(GuardedMachine, sessions.typed)
+        replay = typed.replay_check(node, top, sessions, wall, notes, accepted, make_spare)
         top = replay
     return MachineStack(top, sessions, store, guard, replay)

@@ -92,6 +92,16 @@ class Storage(Protocol):
         """Stop posting completion messages; unfinished writes and downloads may be lost. Safe when not open."""
 
 
+class Notes(Protocol):
+    """The file in which a typed machine notes its results, which is never synced. Its methods do not raise."""
+
+    def read(self) -> bytes: ...
+
+    def append(self, data: bytes) -> None: ...
+
+    def replace(self, data: bytes) -> None: ...
+
+
 class Observer(Protocol):
     """Receives the events of a node."""
 

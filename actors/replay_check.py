@@ -14,11 +14,14 @@ import binascii
 import struct
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
+from quorate.actors.accepted_changes import ACCEPTABLE as ACCEPTABLE
+from quorate.actors.accepted_changes import RESULTS, SCHEMA, SKIPPED
 from quorate.actors.errors import ReplayDiffers
 from quorate.actors.log import logger
 from quorate.actors.machine import with_sessions
+from quorate.actors.ports import Notes, Wall
 from quorate.actors.second_replay import SecondReplay
 from quorate.raft.driver.ports import MachineWrapper
 from quorate.raft.entries import COMMAND
@@ -27,12 +30,9 @@ from quorate.raft.features import SCHEMA_LEVEL
 from quorate.raft.machines.session_commands import set_schema
 
 if TYPE_CHECKING:
-    from quorate.actors.ports import Wall
     from quorate.raft.entries import Entry
     from quorate.raft.machines.sessions import SessionMachine
     from quorate.raft.node import Node
-
-RESULTS, SCHEMA, SKIPPED = ACCEPTABLE = ("results", "schema", "skipped")
 
 FLUSH_MS = 50  # until a result that no caller waits for is written
 TRIAL_MS = 2000  # after a write, until the state is saved on trial
@@ -44,16 +44,6 @@ _RESULT = struct.Struct("<QQQ")  # index, term, checksum
 _ENTRY = struct.Struct("<QQ")  # index, term
 
 
-class Notes(Protocol):
-    """A file that is never synced. Its methods do not raise."""
-
-    def read(self) -> bytes: ...
-
-    def append(self, data: bytes) -> None: ...
-
-    def replace(self, data: bytes) -> None: ...
-
-
 class ReplayCheck(MachineWrapper):
     """Wraps a typed machine's `SessionMachine`. It is also a duty; see `raft.driver.log_timer`.
 
@@ -61,7 +51,7 @@ class ReplayCheck(MachineWrapper):
         machine: `sessions`, or a wrapper of it.
         wall: the source of a `raft.members.wall_clock.WallClock`.
         notes: None to keep none.
-        accepted: the losses that the user has accepted, from `ACCEPTABLE`.
+        accepted: the losses that the user has accepted, from `actors.accepted_changes`.
         make_spare: returns another `sessions` in its initial state; by default, around a copy of the typed machine.
 
     Raises:

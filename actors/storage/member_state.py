@@ -7,7 +7,7 @@ from typing import Any
 
 from quorate.actors.machine import make_machine
 from quorate.actors.machine_stack import MachineStack, build_stack
-from quorate.actors.replay_check import Notes
+from quorate.actors.ports import Notes
 from quorate.raft.entries import COMMAND
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.log import Log

@@ -28,7 +28,7 @@ def forget_if_applied(directory: Path, index: int, term: int) -> None:
 
 
 class NotesFile:
-    """Implements `actors.replay_check.Notes`. They are only a check, so a failed write does not stop the member."""
+    """Implements `actors.ports.Notes`. They are only a check, so a failed write does not stop the member."""
 
     def __init__(self, directory: Path) -> None:
         self._path = directory / FILE

@@ -17,8 +17,7 @@ from quorate.actors.machine import store_beside
 from quorate.actors.machine_guard import MachineGuard
 from quorate.actors.machine_stack import Monitors, build_stack
 from quorate.actors.metrics.node import NodeMetrics
-from quorate.actors.ports import Clock, Observer, Storage, Transport, Wall
-from quorate.actors.replay_check import Notes
+from quorate.actors.ports import Clock, Notes, Observer, Storage, Transport, Wall
 from quorate.actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, GeventInbox, describe
 from quorate.actors.runtime.timers import SystemWall
 from quorate.actors.tracing.ports import TracedMachine, TracedStorage

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorate.actors.machine_stack import ReplayGuard
 from quorate.actors.ports import Clock
-from quorate.actors.replay_check import ReplayCheck
 from quorate.raft.machines.revocations import Revocations
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SessionMachine
@@ -31,7 +31,7 @@ class NodeView:
     _node: Node
     _clock: Clock
     _sessions: SessionMachine | None
-    _replay: ReplayCheck | None
+    _replay: ReplayGuard | None
     _applied_ms: int
 
     def check_replayed(self) -> None:

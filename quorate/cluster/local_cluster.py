@@ -10,12 +10,12 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 import gevent
 
 from quorate.actors import log_queue
+from quorate.actors.accepted_changes import ACCEPTABLE, SCHEMA
 from quorate.actors.arguments import checked_timeout, disjoint_groups
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.lists import parts
 from quorate.actors.machine_trial import try_snapshots
 from quorate.actors.metrics.metrics import Metrics
-from quorate.actors.replay_check import ACCEPTABLE, SCHEMA
 from quorate.actors.runtime import background as background_thread
 from quorate.actors.runtime.loop import run
 from quorate.actors.storage.backup_file import BackupFile

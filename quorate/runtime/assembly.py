@@ -13,9 +13,9 @@ from functools import partial
 from socket import socket
 from typing import TYPE_CHECKING
 
+from quorate.actors.accepted_changes import SCHEMA
 from quorate.actors.log import logger
 from quorate.actors.paths import quoted_part
-from quorate.actors.replay_check import SCHEMA
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.supervisor import Supervisor
 from quorate.daemon.client_addresses import ClientAddresses

@@ -14,8 +14,7 @@ from typing import TYPE_CHECKING, Protocol
 from quorate.actors.address_book import AddressBook, Entry
 from quorate.actors.debugging.loop_watch import LoopWatch
 from quorate.actors.machine import store_beside
-from quorate.actors.ports import Clock, Observer, Storage, Transport, Wall
-from quorate.actors.replay_check import Notes
+from quorate.actors.ports import Clock, Notes, Observer, Storage, Transport, Wall
 from quorate.actors.runtime.loop import Loop, Stop
 from quorate.actors.storage.small_file import SmallFile
 from quorate.actors.supervision.node import NodeActor

@@ -11,6 +11,7 @@ from dataclasses import fields, is_dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
+from quorate.actors.replay_check import ReplayCheck
 from quorate.raft.errors import EntryTooLarge
 from quorate.raft.members.checksum_comparison import STATE
 
@@ -26,6 +27,7 @@ from .replica import HELPERS, Replica, Replicated
 from .schema import COMMANDS
 
 if TYPE_CHECKING:
+    from quorate.actors.machine_stack import GuardedMachine
     from quorate.raft.machines.protocols import TypedMachine
 
 # The checksum of a refusal covers only its code; see `Replica.apply`.
@@ -34,6 +36,8 @@ _REFUSALS = {crc32(code.encode()) for code in (answers.REFUSED, answers.TOO_EARL
 
 class Hooks:
     """The value of a machine's `__quorate__` attribute. It implements `raft.machines.protocols.TypedMachine`."""
+
+    replay_check = ReplayCheck  # `build_stack` lies in a lower layer, and cannot import it
 
     def __init__(self, machine: Replicated) -> None:
         self._machine = machine
@@ -204,7 +208,9 @@ class Hooks:
 
 
 if TYPE_CHECKING:
-    _IMPLEMENTS: type[TypedMachine] = Hooks  # the adapter finds it by name, so only this line checks the types
+    # The adapter finds it by name, so only these lines check the types.
+    _IMPLEMENTS: type[TypedMachine] = Hooks
+    _GUARDS: type[GuardedMachine] = Hooks
 
 
 def first_difference(original: Mapping[str, Any], restored: Mapping[str, Any]) -> str:

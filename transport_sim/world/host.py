@@ -8,10 +8,10 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
+from quorate.actors.accepted_changes import SKIPPED
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
 from quorate.actors.machine import with_sessions
-from quorate.actors.machine_stack import build_stack
-from quorate.actors.replay_check import SKIPPED, ReplayCheck
+from quorate.actors.machine_stack import ReplayGuard, build_stack
 from quorate.actors.storage.policy import ALWAYS, SyncPolicy
 from quorate.actors.supervision.leadership import Leadership
 from quorate.raft.changes import Change
@@ -197,7 +197,7 @@ class Host:
         self.id = id
         self.had_another_disk = False
         self.actor: SimActor | None = None
-        self.replay: ReplayCheck | None = None
+        self.replay: ReplayGuard | None = None
         self.accepted: tuple[str, ...] = (SKIPPED,)  # before there is a schema, the class that wrote the log replays it
         self.may_upgrade = not world.application.waits_for_schema
         self.release: type[Any] | None = None

@@ -91,7 +91,7 @@ class SimWall:
 
 
 class SimNotes:
-    """Implements `actors.replay_check.Notes`."""
+    """Implements `actors.ports.Notes`."""
 
     def __init__(self, rng: RandomSource) -> None:
         self._rng = rng

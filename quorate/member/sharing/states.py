@@ -17,10 +17,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from quorate.actors.accepted_changes import SCHEMA
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import SchemaDiffers, Unavailable
 from quorate.actors.log import logger
-from quorate.actors.replay_check import SCHEMA
 from quorate.actors.storage.real_disk import DirectoryInUse
 from quorate.member.errors import in_use
 from quorate.raft.machines.capabilities import Capabilities
