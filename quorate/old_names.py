@@ -16,6 +16,7 @@ MOVED = {
         "actors",
         "quorate.cluster",
     ): "cluster=local_cluster fault_calls=local_cluster local_nodes local_transport member_calls=local_cluster",
+    ("actors", "quorate.typed.safety"): "replay_check",
     ("actors", "raft.machines"): (
         "chunks=snapshot_reader kv kv_commands kv_contents=kv_snapshot kv_history kv_leases kv_order=kv_ranges "
         "kv_transactions results=result_codec session_commands session_table sessions"
@@ -50,6 +51,7 @@ MOVED = {
     ),
     ("quorate.cluster", "quorate.cluster"): "local_core=local_links",
     ("quorate.member", "quorate.daemon.membership"): "joining",
+    ("quorate.typed", "quorate.typed.safety"): "compatibility in_force",
     ("raft", "raft"): (
         "election_messages=messages log_messages=messages losses=leader message=messages news=commit_notice "
         "room=disk_space round_messages=messages succession=leadership_transfer transfer=leadership_transfer "
@@ -155,6 +157,8 @@ A package is named after its folder in the repository, so `raft` on the right st
 
 RENAMED = {
     "actors.cluster.local_cluster:SETTLE_S": "quorate.cluster.local_links:FLUSH_S",
+    "actors.replay_check:ACCEPTABLE": "quorate.actors.accepted_changes:ACCEPTABLE",
+    "actors.replay_check:Notes": "quorate.actors.ports:Notes",
     "quorate.client.client_core:AnyMachine": "quorate.client.connections.remote:AnyMachine",
     "quorate.client.client_core:ClientCore": "quorate.client.core:Core",
     "quorate.client.client_core:EndpointAnswer": "quorate.client.links:EndpointAnswer",

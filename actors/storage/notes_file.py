@@ -1,4 +1,4 @@
-"""The file in a data directory that holds the notes of `actors.replay_check`."""
+"""The file in a data directory that holds the notes of `quorate.typed.safety.replay_check`."""
 
 from __future__ import annotations
 

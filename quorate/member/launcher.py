@@ -60,7 +60,8 @@ class RealLauncher:
         if typed is not None:
             code += typed.fingerprint
         elif self._settings.machine_class is not None:
-            from quorate.typed.bytecode import fingerprint  # a program without a machine need not load that package
+            # A program without a machine need not load that package.
+            from quorate.typed.safety.bytecode import fingerprint
 
             code += fingerprint(type(machine))  # type: ignore[arg-type]
         return code

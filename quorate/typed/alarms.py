@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 
 from .containers import PLAIN, Natural
 from .encoding import VALUE_2, Encoding, Misfit
-from .in_force import SchemaInForce
 from .packing import pack_state, unpacker
+from .safety.in_force import SchemaInForce
 from .scalars import Choice
 
 TYPED = "()"  # ends the method's name in an alarm whose one argument holds all arguments, encoded by their annotations

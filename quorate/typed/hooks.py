@@ -11,20 +11,20 @@ from dataclasses import fields, is_dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from quorate.actors.replay_check import ReplayCheck
 from quorate.raft.errors import EntryTooLarge
 from quorate.raft.members.checksum_comparison import STATE
 
 from . import answers
-from .bytecode import fingerprint, mentions
-from .checksums import by_field, difference, state_table
 from .determinism import Probe
 from .encoding import LEVEL, Unacceptable
 from .errors import WrongState
-from .in_force import SchemaInForce
 from .packing import pack_state, unpack_request, unpacker
 from .replica import HELPERS, Replica, Replicated
-from .schema import COMMANDS
+from .safety.bytecode import fingerprint, mentions
+from .safety.checksums import by_field, difference, state_table
+from .safety.in_force import SchemaInForce
+from .safety.replay_check import ReplayCheck
+from .safety.schema import COMMANDS
 
 if TYPE_CHECKING:
     from quorate.actors.machine_stack import GuardedMachine

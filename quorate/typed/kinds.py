@@ -76,7 +76,7 @@ class Kind:
         return self.inner
 
     def restrict(self, pending: Collection[str]) -> None:
-        """Reject, in requests, the alternatives that are not in force. See `schema.py` for their names."""
+        """Reject, in requests, the alternatives that are not in force. See `safety/schema.py` for their names."""
         self.pending = pending
 
     # Bulk methods

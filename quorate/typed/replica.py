@@ -20,18 +20,18 @@ from quorate.raft.machines.kv import KeyValue
 
 from . import answers, snapshots
 from .alarms import TYPED, Alarm, Alarms, call_of, check_meaning, encode_again, encode_call, method_of, signatures
-from .checksums import Checksums
 from .containers import PLAIN, OneOf
 from .determinism import Watchdog
 from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
 from .errors import Refused, WrongState
 from .failures import Failures, stops_member
-from .in_force import SchemaInForce
 from .packing import Refusal, pack, pack_refusal, unpack
 from .records import Field, Named, initial
 from .references import Rows, Survey
 from .requests import Rejected, Requests, Shape
-from .schema import FIELDS, Key
+from .safety.checksums import Checksums
+from .safety.in_force import SchemaInForce
+from .safety.schema import FIELDS, Key
 from .specification import Specification
 from .wall_time import WallTime
 

@@ -9,8 +9,6 @@ from functools import cache, cached_property, lru_cache, partial
 from typing import Any, ClassVar, Final, get_origin
 
 from .annotations import Kinds, annotations_of, check_constants, check_unique
-from .bytecode import ANYTHING, alarm_methods, names_by_method
-from .compatibility import Compatibility
 from .containers import Mapping
 from .declarations import mark_of
 from .defaultdicts import DefaultDicts
@@ -22,7 +20,9 @@ from .kinds import Kind, reachable
 from .packing import unpacker
 from .records import Field, Named, Record
 from .requests import Declared, Requests
-from .schema import ALARM, COMMANDS, FIELDS, OPTIONAL, VARYING, Extraction
+from .safety.bytecode import ANYTHING, alarm_methods, names_by_method
+from .safety.compatibility import Compatibility
+from .safety.schema import ALARM, COMMANDS, FIELDS, OPTIONAL, VARYING, Extraction
 from .snapshots import ALARMS
 from .type_names import written
 

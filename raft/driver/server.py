@@ -119,7 +119,7 @@ class SharingActor(RaftActor):
 
 
 class TypedActor(SharingActor):
-    """The actor of a typed machine, which must be wrapped in an `actors.replay_check.ReplayCheck`."""
+    """The actor of a typed machine, which must be wrapped in a `quorate.typed.safety.replay_check.ReplayCheck`."""
 
     def __init__(self, lock, node: Node, *ports, snapshots: SnapshotScheduler, duties, **features) -> None:
         machine = ports[-2]

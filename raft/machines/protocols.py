@@ -179,7 +179,7 @@ class EntryMachine(Protocol):
 
 
 class ReplicatedSchema(Protocol):
-    """What the layers around a typed machine need of `quorate.typed.in_force.SchemaInForce`."""
+    """What the layers around a typed machine need of `quorate.typed.safety.in_force.SchemaInForce`."""
 
     generation: int
     accepts_any: bool
@@ -209,7 +209,7 @@ class ReplicatedSchema(Protocol):
 
 
 class ResultChecksums(Protocol):
-    """What the layers around a typed machine need of `quorate.typed.checksums.Checksums`."""
+    """What the layers around a typed machine need of `quorate.typed.safety.checksums.Checksums`."""
 
     entry: Entry
     command: str

@@ -4,12 +4,12 @@ from collections import Counter
 
 import pytest
 
-from quorate.actors.replay_check import ReplayCheck
 from quorate.raft.driver.server import TypedActor
 from quorate.typed import replica
-from quorate.typed.compatibility import Compatibility
 from quorate.typed.hooks import Hooks
-from quorate.typed.in_force import SchemaInForce
+from quorate.typed.safety.compatibility import Compatibility
+from quorate.typed.safety.in_force import SchemaInForce
+from quorate.typed.safety.replay_check import ReplayCheck
 from quorate.typed.specification import Specification
 from tests.deploys.cases import run
 from tests.support.seeds import first_find

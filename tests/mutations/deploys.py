@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-from .mutation import Mutation, in_actors, in_core
+from .mutation import Mutation, in_core
+
+_REPLAYS = "tests/deploys/test_replays.py"
 
 
-def _in_replay(name: str, before: str, after: str) -> Mutation:
-    return Mutation(name, (("actors/replay_check.py", before, after),), "tests/deploys/test_replays.py")
+def _in_replay(name: str, before: str, after: str, test: str = "") -> Mutation:
+    return Mutation(name, (("quorate/typed/safety/replay_check.py", before, after),), test)
 
 
 DEPLOYS = (
-    in_actors(
+    _in_replay(
         "class not checked against the noted schema",
-        "replay_check",
         "        if _SCHEMA in self._latest:\n",
         "        if _SCHEMA in self._latest and not self._frames:\n",
     ),
-    in_actors(
+    _in_replay(
         "edited class starts although it changes a replayed result",
-        "replay_check",
         "        if not self._accepts_results:\n",
         "        if self._accepts_results:\n",
     ),
@@ -26,16 +26,19 @@ DEPLOYS = (
         "replay may contradict its notes if the fingerprint is unchanged",
         "        if not self._accepts_results:\n",
         "        if not self._accepts_results and self._has_code_changed:\n",
+        _REPLAYS,
     ),
     _in_replay(
         "replay excuses a result although the command has stored it",
         "if second is not None and second.has_run:",
         "if second is not None and not second.has_run:",
+        _REPLAYS,
     ),
     _in_replay(
         "replay that is refused notes its own results",
         "self._withheld += outcomes\n",
         "self._unwritten += outcomes\n",
+        _REPLAYS,
     ),
     in_core(
         "clean stop does not ask for a snapshot",

@@ -51,14 +51,14 @@ TYPED_MACHINES = (
     ),
     _bug(
         "new field may have a default that differs between members",
-        "compatibility",
+        "safety/compatibility",
         "elif self._new(key).default == VARYING:",
         "elif False:",
         "tests/typed/test_schemas.py::test_new_field_with_a_computed_default_is_refused",
     ),
     _bug(
         "verdict that precedes the own digest is forgotten",
-        "checksums",
+        "safety/checksums",
         "if self._verdict is not None:",
         "if False:",
         "tests/typed/test_checksums.py::test_verdict_stops_a_diverged_replica_whose_digest_comes_later",

@@ -4,7 +4,7 @@ import pytest
 
 from quorate.raft.errors import StateDiffers
 from quorate.raft.members.checksum_comparison import STATE
-from quorate.typed.checksums import Checksums, state_table
+from quorate.typed.safety.checksums import Checksums, state_table
 
 
 @pytest.mark.contract("M16")

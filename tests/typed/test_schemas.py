@@ -4,12 +4,12 @@ import pytest
 
 from quorate import ReadFailed, SchemaDiffers
 from quorate.actors.machine import with_sessions
-from quorate.actors.replay_check import ReplayCheck
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.node import Node
 from quorate.typed.description import DESCRIBE_STATE
 from quorate.typed.json_snapshots import snapshot_as_json
 from quorate.typed.packing import pack, unpack
+from quorate.typed.safety.replay_check import ReplayCheck
 from tests.typed.releases import release, request
 
 pytestmark = pytest.mark.contract("T4")

@@ -19,10 +19,10 @@ from quorate.actors.storage.real_disk import DirectoryInUse, held
 from quorate.actors.text import one_line
 from quorate.cli.options import PathType
 from quorate.raft.errors import MachineDiffers
-from quorate.typed import schema_file
-from quorate.typed.compatibility import Compatibility
 from quorate.typed.machine import Machine
-from quorate.typed.schema import label
+from quorate.typed.safety import schema_file
+from quorate.typed.safety.compatibility import Compatibility
+from quorate.typed.safety.schema import label
 
 from .offline import FILE, UNUSABLE, end, exit_on_error, imported_machine
 from .saved_state import reloaded

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from itertools import permutations, product
 
-from .containers import PLAIN, Items, Natural, OneOf, OrNone, Row
-from .kinds import Kind
-from .records import Record, TypedDicts
-from .scalars import Choice, Member
+from ..containers import PLAIN, Items, Natural, OneOf, OrNone, Row
+from ..kinds import Kind
+from ..records import Record, TypedDicts
+from ..scalars import Choice, Member
+from ..type_names import canonical
 from .schema import Extraction, Key
-from .type_names import canonical
 
 
 class Unions:

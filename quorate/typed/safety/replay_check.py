@@ -5,7 +5,7 @@ it checks the replay against these notes. They are never synced: after a power f
 entries that they covered are then replayed unchecked.
 
 A replay that contradicts the notes is refused, whatever the fingerprint says: it misses data files, libraries and much
-else. The one exception is a command that merely returns the time or a random value; see `actors.second_replay`.
+else. The one exception is a command that merely returns the time or a random value; see `second_replay.py`.
 """
 
 from __future__ import annotations
@@ -16,20 +16,20 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
-from quorate.actors.accepted_changes import ACCEPTABLE as ACCEPTABLE
 from quorate.actors.accepted_changes import RESULTS, SCHEMA, SKIPPED
 from quorate.actors.errors import ReplayDiffers
 from quorate.actors.log import logger
 from quorate.actors.machine import with_sessions
-from quorate.actors.ports import Notes, Wall
-from quorate.actors.second_replay import SecondReplay
 from quorate.raft.driver.ports import MachineWrapper
 from quorate.raft.entries import COMMAND
 from quorate.raft.errors import ReadFailed
 from quorate.raft.features import SCHEMA_LEVEL
 from quorate.raft.machines.session_commands import set_schema
 
+from .second_replay import SecondReplay
+
 if TYPE_CHECKING:
+    from quorate.actors.ports import Notes, Wall
     from quorate.raft.entries import Entry
     from quorate.raft.machines.sessions import SessionMachine
     from quorate.raft.node import Node

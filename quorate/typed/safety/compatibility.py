@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from .packing import unpacker
+from ..packing import unpacker
 from .schema import COMMANDS, FIELDS, OPTIONAL, RESULT, VARYING, Extraction, Key, Part, Schema, difference, label
 from .unions import Unions
 

@@ -19,12 +19,12 @@ from typing import Any
 from quorate.actors.errors import SchemaDiffers
 from quorate.actors.runtime.forks import lockless_property
 
+from ..encoding import Unacceptable
+from ..packing import pack, pack_state, unpack_request, unpacker
+from ..requests import MAX_COMMAND_VALUES, MAX_NAMES
+from ..specification import Specification
 from .compatibility import Compatibility
-from .encoding import Unacceptable
-from .packing import pack, pack_state, unpack_request, unpacker
-from .requests import MAX_COMMAND_VALUES, MAX_NAMES
 from .schema import COMMANDS, FIELDS, Key, Schema, difference, label
-from .specification import Specification
 
 ADOPT, AMEND = "adopt", "amend"
 

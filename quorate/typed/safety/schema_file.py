@@ -6,7 +6,7 @@ import json
 from contextlib import suppress
 from typing import Any
 
-from .packing import pack_state, unpacker
+from ..packing import pack_state, unpacker
 from .schema import OPTIONAL, VARYING, Part, Schema
 
 FORMAT = 1

@@ -19,15 +19,15 @@ from functools import partial
 from itertools import count
 from typing import Any, NamedTuple
 
-from .containers import Items, Mapping, OneOf, OrNone, Row
-from .description import Describer
-from .encoding import LEAN, Misfit
-from .kinds import Kind
-from .packing import pack_state
-from .records import Field, Models, Named, TypedDicts
-from .requests import Declared
-from .scalars import Choice, Member, Plain
-from .type_names import canonical, written
+from ..containers import Items, Mapping, OneOf, OrNone, Row
+from ..description import Describer
+from ..encoding import LEAN, Misfit
+from ..kinds import Kind
+from ..packing import pack_state
+from ..records import Field, Models, Named, TypedDicts
+from ..requests import Declared
+from ..scalars import Choice, Member, Plain
+from ..type_names import canonical, written
 
 FIELDS, COMMANDS = "fields", "commands"
 ALARM = "alarm "  # begins the name of an alarm's argument, which is state, and so is listed in `FIELDS`

@@ -16,8 +16,8 @@ from quorate.actors.log import logger
 from quorate.raft.errors import StateDiffers
 from quorate.raft.members.checksum_comparison import LAYOUT_BYTES, RESULTS, STATE
 
-from .packing import pack, unpack
-from .snapshots import ALARMS, LINKED, ROWS
+from ..packing import pack, unpack
+from ..snapshots import ALARMS, LINKED, ROWS
 
 _KEEPS_VOTING = (
     "{} has diverged from the leader's replica as of entry {}, in {}, and no majority agrees on either; this member "
