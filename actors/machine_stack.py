@@ -7,6 +7,8 @@ An entry passes through them from the top:
     SessionMachine   applies each command once, and keeps the store beside the machine
     monitors         on a member: the time of each kind of command
     the machine
+
+A typed machine supplies its own `ReplayCheck`, from `quorate.typed.safety`.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """State machines whose commands are typed methods, with automatic snapshots.
 
-Start reading at `machine.py`. docs/typed-commands.md shows how to use them.
+Start reading at `machine.py`. `safety/` guards a machine across edits and deploys. docs/typed-commands.md shows how to
+use them.
 """
 
 from .calls import AsyncCalls

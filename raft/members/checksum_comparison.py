@@ -3,6 +3,7 @@
 At a `CHECK` entry, a second after a command, each member reports a *table* with a checksum for each command. At a
 `COMPARE` entry (see `state_comparison.py`) it also reports one with a checksum for each field. If they differ, the
 leader logs a `VERDICT` with the majority's table, or else with its own, and each member judges itself by it.
+`quorate.typed.safety.checksums` makes the tables, and judges.
 """
 
 from ..errors import ProposalRefused

@@ -2,7 +2,7 @@
 
 A member whose class differs from the schema in force says so, and the leader then polls all members. As in
 `machine_versions.py`, a response is valid for one poll only. The state machine reads the responses and writes the
-entry; to this module both are opaque.
+entry; to this module both are opaque. See `quorate.typed.safety` for that side.
 """
 
 from ..errors import ProposalRefused

@@ -1,1 +1,31 @@
-"""What guards a typed machine across edits and deploys (contract T4, T5, M16)."""
+"""What guards a typed machine across edits and deploys (contract T4, T5, M16).
+
+A log of method calls means what the class that applies it makes of it, and users edit that class. A member may replay
+entries that another release wrote, and the members of a rolling deploy run different classes. Either can change the
+state without an error. So there are three guards, each for what the one before cannot see:
+
+1. The *schema* holds what a class declares: commands, fields, types and defaults. It is replicated state, so all
+   members read an entry alike, and an addition takes effect at one index. A class that does not fit it is refused.
+2. The schema says nothing of what a method does. So a member *notes* a checksum of each result, and after a restart
+   it refuses a replay that contradicts its notes.
+3. Notes cover only a member's own past. So the members also compare *checksums* of their results and fields.
+
+A refused class has changed nothing, so the previous release still starts. Read in this order:
+
+    schema.py          a class's schema, as plain data
+    compatibility.py   whether a class may run under a schema; `unions.py` has the hard case
+    in_force.py        the replicated schema, and the entries that change it
+    bytecode.py        which fields a method may use, and whether the code has changed
+    replay_check.py    the notes, and the check of a replay
+    second_replay.py   tells a command that merely returns the time from one that has changed
+    checksums.py       what the members compare, and how one judges itself
+    schema_file.py     the schema as JSON, so that `quorate check` finds a bad edit before the deploy
+
+The leader's part exchanges messages and proposes entries, so it is in the core, to which schemas and checksums are
+opaque: `raft/members/schema_changes.py` polls the members' classes, and `raft/members/checksum_comparison.py` collects
+their checksums. The core reaches this package through `typed/hooks.py`.
+
+A member without a typed machine loads none of this, so what every member must know is in `actors/`: the errors
+`SchemaDiffers` and `ReplayDiffers`, the losses that a user may accept (`accepted_changes.py`), and the notes' file in
+the data directory (`storage/notes_file.py`).
+"""
