@@ -27,7 +27,7 @@ WORKERS = (
     _bug("jobs start before the others have returned", "owner", "return not is_busy and ", "return "),
     _bug("the youngest process runs the jobs", "owner", "chosen = min(", "chosen = max("),
     _bug("a report counts as contact", "owner", "current_ms=node.current_ms", "current_ms=self.readiness.at_ms"),
-    _bug("the old owner takes the member back", "states", " and has_turn\n", "\n"),
+    _bug("the old owner takes the member back", "process", " and has_turn\n", "\n"),
     _bug("a new owner is read in its replay", "process", "        if node.has_replayed:", "        if True:"),
     _bug("a process outlives its cluster", "process", "if not self._cluster:", "if True:", _SCRIPTED),
     _bug("a refused rollback fails old processes", "editions", "self._another_worked_last or ", "", _SCRIPTED),
