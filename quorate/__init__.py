@@ -17,13 +17,10 @@ Names are imported on first use, so `import quorate` is fast.
 """
 
 from importlib import import_module as _import_module
+from importlib.machinery import ModuleSpec as _ModuleSpec
 
-from . import compat as _compat
 from . import errors
 from . import layout as _layout
-
-_layout.install()
-_compat.install()
 
 DISTRIBUTION = "quorate-raft"  # distinguishes this package from others with the same name
 
@@ -103,3 +100,12 @@ def __getattr__(name: str) -> object:
 
 def __dir__() -> list[str]:
     return sorted({*globals(), *__all__, *_SUBMODULES})
+
+
+def _find_old_name(name: str) -> _ModuleSpec | None:
+    from .compat import find_spec  # a program that uses no old name never loads it
+
+    return find_spec(name)
+
+
+_layout.install(_find_old_name)

@@ -1,7 +1,7 @@
 """Old import paths, so that programs written for an earlier release keep working. Quorate does not use them.
 
 Up to 0.3.0, `raft`, `actors` and the other `SHORT_NAMES` were top-level packages. Each is now a small file from
-`aliases/`, which calls `replace_module`. From then on a finder serves their modules, and those in `old_names.MOVED`.
+`aliases/`, which calls `replace_module`. `find_spec` serves their modules, and those in `old_names.MOVED`.
 
 A module that only gained the prefix `quorate.` is the same object under both names, so patching either patches both.
 Any other old name, and any package, is an empty module that forwards attribute lookups. A forwarding package has no
@@ -14,6 +14,7 @@ from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 
 from . import layout
+from .layout import SHORT_NAMES
 from .old_names import EXPORTED, MOVED, RENAMED, moved_modules
 
 TYPE_CHECKING = False
@@ -22,15 +23,20 @@ if TYPE_CHECKING:
     from types import CodeType, ModuleType
 
 DISTRIBUTION = "quorate-raft"
-SHORT_NAMES = (*layout.PACKAGES, "storage")
 
 _OLD_PACKAGES = frozenset(package for package, _ in MOVED if package)
 
 
-def install() -> None:
-    """Let `import` find the old paths."""
-    # First, because in a checkout the short names are also real folders.
-    sys.meta_path.insert(0, _Finder())
+def find_spec(name: str) -> ModuleSpec | None:
+    """Return the spec of an old import path; None if the name is not one, or belongs to the program."""
+    if name in SHORT_NAMES:
+        return _top_level_spec(name)
+    top = name.partition(".")[0]
+    if top == "quorate":
+        return _moved_spec(name)
+    if getattr(sys.modules.get(top), "DISTRIBUTION", None) == DISTRIBUTION:
+        return _moved_spec(name) or _prefixed_spec(name)
+    return None
 
 
 def replace_module(name: str) -> None:
@@ -54,18 +60,6 @@ forward_exports = forward_module  # its name for packages, up to 0.3.0
 
 def _home_of(old: str) -> str:
     return moved_modules().get(old, f"quorate.{old}")
-
-
-class _Finder:
-    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
-        if name in SHORT_NAMES:
-            return _top_level_spec(name)
-        top = name.partition(".")[0]
-        if top == "quorate":
-            return _moved_spec(name)
-        if top in SHORT_NAMES and getattr(sys.modules.get(top), "DISTRIBUTION", None) == DISTRIBUTION:
-            return _moved_spec(name) or _prefixed_spec(name)
-        return None
 
 
 def _top_level_spec(name: str) -> ModuleSpec:
@@ -100,7 +94,7 @@ def _programs_own(name: str) -> ModuleSpec | None:
     """Return what `import` would find for a short name without Quorate, unless that is a folder without code."""
     elsewhere = [entry for entry in sys.path if not _is_ours(PathFinder.find_spec(name, [entry]))]
     for finder in sys.meta_path:
-        if isinstance(finder, _Finder) or not hasattr(finder, "find_spec"):  # that of an old `six` has none
+        if isinstance(finder, layout.OldNames) or not hasattr(finder, "find_spec"):  # that of an old `six` has none
             continue
         spec = finder.find_spec(name, elsewhere if finder is PathFinder else None)
         if spec is None or _is_ours(spec):

@@ -11,11 +11,12 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
     from types import ModuleType
 
 ON_BOARDS = ("raft", "micro")
 PACKAGES = (*ON_BOARDS, "actors", "transport_sim", "transport_zmq")
+SHORT_NAMES = (*PACKAGES, "storage")  # which releases up to 0.3.0 installed
 
 _HERE = os.path.dirname(os.path.abspath(__file__))
 _IS_CHECKOUT = not os.path.isdir(os.path.join(_HERE, "raft"))
@@ -24,9 +25,11 @@ HOME = os.path.dirname(_HERE) if _IS_CHECKOUT else _HERE
 """The directory that contains `PACKAGES`."""
 
 
-def install() -> None:
-    """Let `import` find `PACKAGES` under `quorate`."""
+def install(find_old_name: "Callable[[str], ModuleSpec | None]") -> None:
+    """Let `import` find `PACKAGES` under `quorate`, and the paths of earlier releases."""
     sys.meta_path.insert(0, _Finder())
+    sys.meta_path.insert(0, OldNames(SHORT_NAMES, find_old_name))  # first: in a checkout these are real folders too
+    sys.meta_path.append(OldNames(["quorate"], find_old_name))
     for package in ON_BOARDS:
         _adopt(package)
 
@@ -43,6 +46,19 @@ def _adopt(package: str) -> None:
         if name.partition(".")[0] == package:
             sys.modules[f"quorate.{name}"] = module
     setattr(sys.modules["quorate"], package, sys.modules[package])
+
+
+class OldNames:
+    """A finder that passes on the names of the modules in some packages."""
+
+    def __init__(self, packages: "Sequence[str]", find: "Callable[[str], ModuleSpec | None]") -> None:
+        self._packages = packages
+        self._find = find
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        if name.partition(".")[0] not in self._packages:
+            return None
+        return self._find(name)
 
 
 class _Finder:

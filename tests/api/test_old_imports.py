@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.compat import SHORT_NAMES
+from quorate.layout import SHORT_NAMES
 from quorate.old_names import moved_modules
 
 CHECKOUT = Path(__file__).parents[2]

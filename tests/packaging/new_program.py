@@ -7,7 +7,7 @@ from importlib import import_module
 
 import quorate
 from quorate import LocalCluster, Lock, Member, Simulation
-from quorate.compat import SHORT_NAMES
+from quorate.layout import SHORT_NAMES
 
 with socket.create_server(("127.0.0.1", 0)) as unused:
     port = unused.getsockname()[1]

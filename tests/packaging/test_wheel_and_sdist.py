@@ -12,8 +12,7 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
-from quorate.compat import SHORT_NAMES
-from quorate.layout import PACKAGES
+from quorate.layout import PACKAGES, SHORT_NAMES
 from tests.micro.packages import listed
 from tests.support import installed, timeouts
 
