@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from gevent import get_hub
 from gevent.event import AsyncResult
 
+from quorate.actors.lists import ALL
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.storage.log import SPARE
 from quorate.raft.storage.segment import number_of
@@ -17,7 +18,7 @@ from quorate.raft.storage.segment import number_of
 from .node import NodeMetrics
 from .process import LoopMetrics, ProcessMetrics
 from .registry import Histogram, Registry, Sample
-from .selection import ALL, UnknownMetric, selected
+from .selection import UnknownMetric, selected
 
 if TYPE_CHECKING:
     from .statsd import StatsdSink

@@ -9,7 +9,6 @@ from quorate.raft.errors import UsageError
 
 from .catalogue import HISTOGRAM, METRICS
 
-ALL = "*"
 STATSD_NAMES = tuple(
     name
     for metric in METRICS.values()

@@ -15,11 +15,12 @@ import gevent
 from gevent import socket
 from statsd import StatsClient
 
+from quorate.actors.lists import ALL
 from quorate.actors.log import logger
 
 from .catalogue import COUNTER, NODE, PREFIX
 from .registry import Histogram, Reading, Registry
-from .selection import ALL, selected
+from .selection import selected
 
 EVERY_S = 10.0  # statsd's flush interval
 LAST_S = 1.0  # timeout for the final send

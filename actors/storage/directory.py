@@ -26,7 +26,6 @@ from gevent.event import AsyncResult
 from pykka import ActorRef
 
 from quorate.actors.log import logger
-from quorate.actors.metrics.registry import Histogram
 from quorate.actors.runtime.native_threads import NativeEvent
 from quorate.raft.driver.actor import StorageBroke
 from quorate.raft.machines.session_table import SessionLimits
@@ -53,6 +52,7 @@ from .transfers import StoredContent, content_in_directory
 from .worker import Worker
 
 if TYPE_CHECKING:
+    from quorate.actors.metrics.registry import Histogram
     from quorate.raft.storage.disk import Operations
 
 CHECK_US = 1_000_000  # how often to check that the files are still in the directory

@@ -16,11 +16,9 @@ from quorate.actors.errors import NodeStopped
 from quorate.actors.machine import store_beside
 from quorate.actors.machine_guard import MachineGuard
 from quorate.actors.machine_stack import Monitors, build_stack
-from quorate.actors.metrics.node import NodeMetrics
 from quorate.actors.ports import Clock, Notes, Observer, Storage, Transport, Wall
 from quorate.actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, GeventInbox, describe
 from quorate.actors.runtime.timers import SystemWall
-from quorate.actors.tracing.ports import TracedMachine, TracedStorage
 from quorate.raft.config import Config
 from quorate.raft.driver.actor import Tick
 from quorate.raft.driver.deferred_responses import can_defer
@@ -37,6 +35,7 @@ from .runner import GeventRunner, Runner
 from .state_lock import StateLock
 
 if TYPE_CHECKING:
+    from quorate.actors.metrics.node import NodeMetrics
     from quorate.actors.tracing.member import MemberTracing
 
 
@@ -95,8 +94,12 @@ class NodeActor(GeventActor, NodeView):
         self.id = id
         restored = storage.load()
         skipped = getattr(storage, "skipped", {})
+        trace = None
         if tracing is not None:
+            from quorate.actors.tracing.ports import TracedMachine, TracedStorage  # most members are not traced
+
             storage = TracedStorage(storage, tracing)
+            trace = partial(TracedMachine, tracing=tracing)
         self._storage = storage
         self._transport = transport
         self._clock = clock
@@ -107,7 +110,7 @@ class NodeActor(GeventActor, NodeView):
         monitors = Monitors(
             guard=MachineGuard,
             measure=None if metrics is None else metrics.commands.measured,
-            trace=None if tracing is None else partial(TracedMachine, tracing=tracing),
+            trace=trace,
         )
         self._stack = build_stack(
             self._node,

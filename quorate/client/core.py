@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Coroutine, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from quorate.actors.arguments import checked_timeout
 from quorate.actors.client.blocking_query import Waiter
@@ -19,7 +19,6 @@ from quorate.actors.client.session_client import SessionClient
 from quorate.actors.client.stale_read import StaleRead
 from quorate.actors.errors import NodeStopped, ResultNotKept, TookEffect
 from quorate.actors.runtime.loop import Stop, TimedOut
-from quorate.actors.tracing.client import ClientTracing
 from quorate.raft.changes import Change
 from quorate.raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from quorate.raft.errors import ReadFailed, TransferRefused
@@ -30,6 +29,9 @@ from quorate.transport_zmq.errors import ClientClosed, doubt_when_closed, in_dou
 
 from .links import ANSWER_S, Links, Recipient
 from .read_attempts import Overdue, ReadAttempts
+
+if TYPE_CHECKING:
+    from quorate.actors.tracing.client import ClientTracing
 
 L = TypeVar("L", bound=Links, covariant=True)
 

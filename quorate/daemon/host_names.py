@@ -11,7 +11,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterable
 
-ANY = "*"
+from quorate.actors.lists import ALL
 
 # Suffixes that nobody can register: RFC 6761 and 8375, ICANN's "internal", appendix G of RFC 6762, and Kubernetes
 # service names.
@@ -48,7 +48,7 @@ class HostNames:
         name = name_in(host)
         return (
             not host
-            or ANY in self._names
+            or ALL in self._names
             or name in self._names
             or (self._private and _is_private(name))
             or _is_address(name)

@@ -12,8 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from quorate.actors.lists import parts
-from quorate.actors.metrics.selection import ALL, UnknownMetric, selected
+from quorate.actors.lists import ALL, parts
 from quorate.actors.paths import with_home
 from quorate.actors.storage.policy import InvalidPolicy, SyncPolicy
 from quorate.raft.errors import PortableError
@@ -24,8 +23,6 @@ from quorate.transport_zmq.security.board_keys import KEY as BOARD_KEY
 from quorate.transport_zmq.security.keys import has_secret_or_token, is_key
 from quorate.transport_zmq.security.secret import is_misplaced
 from quorate.transport_zmq.sockets.address import BOARD, Address, is_board
-
-from .host_names import ANY
 
 LOG_LEVELS = ("error", "warning", "info", "debug", "trace")
 LOG_FORMATS = ("human", "text", "json")
@@ -216,7 +213,7 @@ def ids(text: str) -> tuple[str, ...]:
 def hosts(text: str) -> tuple[str, ...]:
     """Parse a comma-separated list of host names, or "*" for any. An empty string is allowed."""
     names = tuple(parts(text))
-    if all(name == ANY or _HOST.fullmatch(name) for name in names):
+    if all(name == ALL or _HOST.fullmatch(name) for name in names):
         return names
     raise Unreadable("host names without http:// or a port, for example status.example, or * for any", text)
 
@@ -242,6 +239,8 @@ def sync_policy(text: str) -> SyncPolicy:
 
 def metrics(text: str) -> str:
     """Validate a list of metrics and strip any trailing comma."""
+    from quorate.actors.metrics.selection import UnknownMetric, selected  # most members have no metrics
+
     text = text.rstrip(", ")
     try:
         selected(text)

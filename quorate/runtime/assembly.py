@@ -22,14 +22,12 @@ from quorate.daemon.client_addresses import ClientAddresses
 from quorate.daemon.disk_watch import DiskWatch
 from quorate.daemon.errors import InvalidSecretSetting
 from quorate.daemon.event_history import STARTED
+from quorate.daemon.event_log import EventLog
 from quorate.daemon.forwarding import Forwarding
-from quorate.daemon.host_names import HostNames
 from quorate.daemon.keys import MemberKeys
-from quorate.daemon.logs import EventLog
 from quorate.daemon.member_addresses import MemberAddresses, address_book
 from quorate.daemon.membership import Membership
 from quorate.daemon.membership.origin import Parts
-from quorate.daemon.metrics import DaemonMetrics
 from quorate.daemon.options import AUTO
 from quorate.daemon.server_sent_events import Streams
 from quorate.daemon.settings import Settings
@@ -205,6 +203,8 @@ def _build(
     if http is not None:
         node.signals.batch.add(streams.notify)
     if site.metrics is not None and node_metrics is not None:
+        from quorate.daemon.metrics import DaemonMetrics  # an optional part; see below
+
         figures = DaemonMetrics(state, site.network.statistics, clients, node_metrics.requests)
         site.metrics.registry.add(settings.name, figures)
 
@@ -336,6 +336,7 @@ def _serve_http(
     if settings.http is None:
         return None
     from quorate.actors.metrics.prometheus import exposition
+    from quorate.daemon.host_names import HostNames
     from quorate.daemon.http import HttpServer, names_of
 
     server = HttpServer(

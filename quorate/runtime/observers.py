@@ -6,13 +6,13 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from quorate.actors.debugging.flight_recorder import FlightRecorder
-from quorate.actors.metrics.node import NodeMetrics
 from quorate.actors.ports import Observer
 from quorate.daemon.event_history import EventHistory
-from quorate.daemon.logs import EventLog
+from quorate.daemon.event_log import EventLog
 from quorate.raft.events.observer import ESSENTIAL, SnapshotFailed
 
 if TYPE_CHECKING:
+    from quorate.actors.metrics.node import NodeMetrics
     from quorate.actors.tracing.member import MemberTracing
 
 

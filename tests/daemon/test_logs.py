@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from quorate.daemon.logs import EventLog
+from quorate.daemon.event_log import EventLog
 from quorate.raft.events.observer import (
     AcknowledgedLost,
     CampaignBegun,
