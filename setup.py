@@ -8,7 +8,7 @@ from setuptools import find_packages, setup
 from setuptools.command.build_py import build_py
 
 PACKAGES = runpy.run_path("quorate/layout.py")["PACKAGES"]
-MOVED = runpy.run_path("quorate/old_names.py")["moved_modules"]()
+OLD_NAMES = runpy.run_path("quorate/old_names.py")
 
 
 class Build(build_py):
@@ -28,20 +28,31 @@ class Build(build_py):
 
 def write_stubs(target: Path) -> None:
     """Write a stub for each old import path. Those of a short name form a stub-only package (PEP 561)."""
-    homes = {**short_names(), **MOVED}
+    homes = {**short_names(), **OLD_NAMES["moved_modules"]()}
     parents = {old.rpartition(".")[0] for old in homes}
     for old, new in homes.items():
         top, *inner = old.split(".")
         root = target / (top if top == "quorate" else f"{top}-stubs")
         path = root.joinpath(*inner, "__init__") if old in parents else root.joinpath(*inner)
         path.parent.mkdir(parents=True, exist_ok=True)
-        text = f"from {new} import *\n"
-        if old in ("actors", "transport_sim", "transport_zmq"):
-            text += "from quorate import *\n"
-        path.with_suffix(".pyi").write_text(text, encoding="utf-8")
+        path.with_suffix(".pyi").write_text(stub_of(old, new), encoding="utf-8")
         if not inner:
             # For other modules, type checkers go on to look for a user's own package with this name.
             (root / "py.typed").write_text("partial\n", encoding="utf-8")
+
+
+def stub_of(old: str, new: str) -> str:
+    """Return the stub of an old module, whose successor is `new`."""
+    text = f"from {new} import *\n"
+    if old in OLD_NAMES["EXPORTED"]:
+        text += "from quorate import *\n"
+    for before, after in OLD_NAMES["RENAMED"].items():
+        old_module, old_name = before.split(":")
+        new_module, new_name = after.split(":")
+        if old_module == old:
+            text += f"from {new_module} import {new_name} as _{old_name}\n"
+            text += f"{old_name} = _{old_name}\n"
+    return text
 
 
 def short_names() -> dict[str, str]:

@@ -25,6 +25,7 @@ import quorate
 from actors import LocalCluster
 from actors.recipes import Lock
 from micro.espnow import SCHEME
+from raft.actor import RoomLeft
 from raft.config import Config
 from storage.errors import DamagedStorage
 from transport_sim import OWN
@@ -40,6 +41,7 @@ d: int = Config()  # wrong
 e: int = DamagedStorage  # wrong
 f: str = OWN  # wrong
 g: int = Client  # wrong
+h: int = RoomLeft  # wrong
 """
 
 
