@@ -26,6 +26,7 @@ from quorate.raft.driver.server import TypedActor, server_actor
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.members.tenure import Tenure, Tenures
 from quorate.raft.membership import Configuration
 from quorate.raft.node import Node
@@ -53,7 +54,7 @@ class NodeActor(GeventActor, NodeView):
         metrics: the node's metrics, if any. Their counters are updated only if they also receive the node's events.
         on_down: called with the exception if the node failed, or with None if it was stopped. Not called after `crash`.
         tracing: optional; notified of the entries that the node stores and applies.
-        notes, accepted: for a typed machine; see `ReplayCheck`.
+        notes, accepted, make_spare: for a typed machine; see `ReplayCheck`.
         runner, wall: gevent and the system's wall clock if None. With another runner, start the node through that.
         new_store: see `store_beside`.
 
@@ -88,6 +89,7 @@ class NodeActor(GeventActor, NodeView):
         runner: Runner | None = None,
         wall: Wall | None = None,
         new_store: Callable[[StateMachine], KeyValue | None] = store_beside,
+        make_spare: Callable[[], SessionMachine] | None = None,
     ) -> None:
         self._runner = runner = runner or GeventRunner()
         super().__init__()
@@ -123,6 +125,7 @@ class NodeActor(GeventActor, NodeView):
             wall=wall or SystemWall(),
             notes=notes,
             accepted=accepted,
+            make_spare=make_spare,
         )
         self._sessions = self._stack.sessions
         self._replay = self._stack.replay

@@ -11,6 +11,7 @@ from typing import Any
 from quorate.actors.runtime.gevent_actor import describe
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.supervisor import Supervisor
+from quorate.raft.machines.kv import KeyValue
 from quorate.runtime.ports import Peers
 from quorate.transport_zmq.sockets.network import Network
 
@@ -153,8 +154,8 @@ class State:
     def _schedules(self) -> list[dict[str, Any]]:
         from .schedules import schedules_in
 
-        actor = self._actor
-        return schedules_in(actor.store) if actor.store is not None and actor.applied_index else []
+        store = self._actor.store
+        return schedules_in(store) if isinstance(store, KeyValue) and self._actor.applied_index else []
 
     def _snapshot_failure(self) -> str | None:
         failure = self._actor.snapshot_failure

@@ -8,8 +8,10 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from pathlib import Path
+from typing import Any, Protocol
 
 import gevent
 
@@ -19,11 +21,12 @@ from quorate.actors.errors import AlreadyRunning
 from quorate.actors.log import logger
 from quorate.actors.runtime import background
 from quorate.actors.runtime.forks import this_process
-from quorate.actors.runtime.loop import run
+from quorate.actors.runtime.loop import Event, Stop, run
 from quorate.actors.runtime.native_threads import new_lock
 from quorate.daemon.settings import Settings
 from quorate.raft.errors import QuorateError
 from quorate.runtime.member import READY_POLL_S, MemberRuntime
+from quorate.runtime.ports import Ports
 from quorate.runtime.system import system_ports
 from quorate.transport_zmq.errors import CannotListen
 from quorate.transport_zmq.sockets.address import resolve
@@ -34,6 +37,7 @@ from .launcher import RealLauncher
 from .leadership import BaseJobs
 from .sharing.owner import IDLE_POLL_S as IDLE_POLL_S  # it was here in 0.2
 from .sharing.process import Process
+from .sharing.protocol import Rendezvous
 from .sharing.unix import UnixRendezvous
 
 RESOLVE_POLL_S = 0.25
@@ -48,10 +52,35 @@ RELOADER_VARIABLES = ("RUN_MAIN", "WERKZEUG_RUN_MAIN")
 _abandoned: list[object] = []  # inherited from parent processes, and so never to be garbage-collected
 
 
+class OwnRendezvous(Rendezvous, Protocol):
+    """A `Rendezvous`, as the one who has opened it has it."""
+
+    def close(self) -> None: ...
+
+
+@dataclass(frozen=True)
+class ProcessPorts:
+    """What a `Lifecycle` takes from its process. The simulator has its own.
+
+    Attributes:
+        of_member: returns the ports on which the member is assembled.
+        rendezvous: opens the place where the processes of a data directory meet.
+        at_exit: the functions to call when the interpreter exits.
+    """
+
+    of_member: Callable[[Settings], Ports]
+    rendezvous: Callable[[Path], OwnRendezvous]
+    at_exit: list[Callable[[], object]]
+
+
+THIS_PROCESS = ProcessPorts(system_ports, UnixRendezvous, background.at_exit)
+
+
 class Lifecycle:
     """Starts, monitors and stops one member. After `stop` it can start again, and in a forked child it does by itself.
 
-    `wait_for_name`, `start`, `wait_started` and `wait_ready` run on the background thread. Any thread may use the rest.
+    `wait_for_name`, `start`, `wait_started`, `wait_ready` and the coroutines run on the member's loop, which in a real
+    process is that of the background thread. Any thread may use the rest.
 
     Args:
         on_inherited: called in the thread of a forked child that has just started the member again.
@@ -62,19 +91,30 @@ class Lifecycle:
     """
 
     def __init__(
-        self, settings: Settings, registry: Any, jobs: BaseJobs, changes: Changes, on_inherited: Callable[[], object]
+        self,
+        settings: Settings,
+        registry: Any,
+        jobs: BaseJobs,
+        changes: Changes,
+        on_inherited: Callable[[], object],
+        ports: ProcessPorts = THIS_PROCESS,
     ) -> None:
         self.settings = settings
         self.process: Process | None = None
         self.core_by_pid: dict[int, Any] = {}
-        self._registry, self._jobs, self._changes, self._on_inherited = registry, jobs, changes, on_inherited
+        self._registry = registry
+        self._jobs = jobs
+        self._changes = changes
+        self._on_inherited = on_inherited
+        self._ports = ports
         self._home: object = None  # the process that started the member
         self._is_open = False  # from `start` to `stop`, even if the node fails in between
         self._is_implicit = False  # whether it has attached by itself, so that the program may still call `start`
         self._is_cancelled = False  # since `starting`
         self._starting: dict[object, Any] = {}  # a lock for each process
         self._launcher: RealLauncher | None = None
-        self._monitor: Any = None  # the greenlet that runs `_run`
+        self._task: Stop | None = None  # runs `_run`; a forked child must keep it from being collected
+        self._has_ended: Event | None = None  # set when that task has returned
 
     @property
     def runtime(self) -> MemberRuntime | None:
@@ -117,6 +157,14 @@ class Lifecycle:
         """Whether this process has started the member and not stopped it yet."""
         return self._is_open and self.is_here
 
+    @property
+    def _is_in_use(self) -> bool:
+        if not self.is_here:
+            return False
+        if self._is_open:
+            return not self._is_implicit
+        return self._has_ended is not None and not self._has_ended.is_set()  # it is still stopping
+
     def why_not_ready(self) -> str:
         """Return why the member is not ready, or "". Only a forked child's first use waits for anything."""
         try:
@@ -128,11 +176,11 @@ class Lifecycle:
     def starting(self) -> Iterator[None]:
         """Reserve the right to call `start`; raise `AlreadyRunning` if the member is starting, running or stopping."""
         lock = self._starting.setdefault(this_process(), new_lock())
-        is_in_use = self.is_here and (not self._is_implicit if self._is_open else bool(self._monitor))
-        if is_in_use or not lock.acquire(blocking=False):
+        if self._is_in_use or not lock.acquire(blocking=False):
             name = self.settings.name
             raise AlreadyRunning.received(f"member {name} has already been started; close it first", {"node": name})
-        self._is_cancelled = self._is_implicit = False
+        self._is_cancelled = False
+        self._is_implicit = False
         try:
             yield
         finally:
@@ -140,7 +188,8 @@ class Lifecycle:
 
     def wait_for_name(self, timeout_s: float | None) -> None:
         """Wait until the member's host name resolves, as a new pod's does after a moment; else raise `CannotListen`."""
-        own, began_s = self.settings.listen, time.monotonic()
+        own = self.settings.listen
+        began_s = time.monotonic()
         if resolve(own.host):
             return
         logger.warning("member {} waits for its name {} to resolve; check it for a typo", self.settings.name, own.host)
@@ -161,13 +210,14 @@ class Lifecycle:
 
     def start(self, is_implicit: bool = False) -> None:
         """Run the member, or begin to attach to the process that does."""
-        settings, parent = self.settings, self.process if self._is_open else None
+        settings = self.settings
+        parent = self.process if self._is_open else None
         if not self.is_here:
             _abandoned.extend(dict(vars(each)) for each in (self, self._jobs, self._changes) if self.process)
-        launcher = RealLauncher(settings, system_ports(settings), self._registry)
+        launcher = RealLauncher(settings, self._ports.of_member(settings), self._registry)
         machine = launcher.new_machine()
         edition = launcher.edition(machine) if parent is None else parent.edition  # a fork is no deploy
-        rendezvous = UnixRendezvous(settings.data_dir)
+        rendezvous = self._ports.rendezvous(settings.data_dir)
         try:
             self._jobs.open(launcher.clock, launcher.loop.now_s)
             has_caught_up = parent is not None and (parent.has_caught_up or parent.node.has_replayed)
@@ -184,25 +234,38 @@ class Lifecycle:
         self._is_implicit = is_implicit
         self.core_by_pid.clear()
         self.core_by_pid[os.getpid()] = process.core
-        self._monitor = gevent.spawn(self._run, process, rendezvous)
-        self.process, self._launcher, self._home, self._is_open = process, launcher, this_process(), True
+        self._has_ended = launcher.loop.event()
+        self._task = launcher.loop.spawn(partial(self._run, process, rendezvous, self._has_ended))
+        self.process = process
+        self._launcher = launcher
+        self._home = this_process()
+        self._is_open = True
 
     def wait_started(self, timeout_s: float | None) -> None:
         """Wait until this process runs the member or is attached to it; raise what has prevented that."""
-        process, until_s = self.started(), math.inf if timeout_s is None else time.monotonic() + timeout_s
-        while not (process.has_started or process.is_over) and time.monotonic() < until_s:
-            gevent.sleep(ATTACH_POLL_S)
-        if not process.has_started and (failure := process.failure):
-            raise failure.__cause__ or failure
+        run(self._until_started(timeout_s))
 
     def wait_ready(self, timeout_s: float | None, began_s: float | None = None) -> None:
         """Wait until the member is ready; raise `MemberNotReady` on timeout, and otherwise as `running` does."""
+        run(self.until_ready(timeout_s, began_s))
+
+    async def until_ready(self, timeout_s: float | None, began_s: float | None = None) -> None:
+        """Like `wait_ready`, on any loop."""
         deadline = None if timeout_s is None else Deadline(timeout_s, began_s)
-        self.wait_started(None if deadline is None else deadline.left_s)
+        await self._until_started(None if deadline is None else deadline.left_s)
         while reason := self._check(self.running()):
             if deadline is not None and not deadline.left_s:
                 raise MemberNotReady(self.settings.name, deadline.timeout_s, reason)
-            gevent.sleep(READY_POLL_S)
+            await self.started().launcher.loop.sleep(READY_POLL_S)
+
+    async def _until_started(self, timeout_s: float | None) -> None:
+        process = self.started()
+        loop = process.launcher.loop
+        until_s = math.inf if timeout_s is None else loop.now_s() + timeout_s
+        while not (process.has_started or process.is_over) and loop.now_s() < until_s:
+            await loop.sleep(ATTACH_POLL_S)
+        if not process.has_started and (failure := process.failure):
+            raise failure.__cause__ or failure
 
     def leave(self, deadline: Deadline) -> None:
         """Remove the member from its cluster; see `Member.leave`."""
@@ -223,9 +286,14 @@ class Lifecycle:
         if not background.is_here():
             log_queue.flush()
 
+    async def end(self, timeout_s: float | None = None) -> None:
+        """Do the part of `stop` that runs on the loop. A timeout replaces `stop_timeout_ms`."""
+        process = self.started()
+        process.end(timeout_s)
+        await process.launcher.loop.wait(self._has_ended, None)
+
     def _stop(self, timeout_s: float | None = None) -> None:
-        self.started().end(timeout_s)
-        self._monitor.join()
+        run(self.end(timeout_s))
 
     def _inherit(self, started_here: list[object]) -> None:
         """Start again in a forked child, unless another of its threads has done so."""
@@ -235,14 +303,15 @@ class Lifecycle:
         with suppress(Exception):  # it is the member's `failure`
             self.wait_started(ATTACH_S)
 
-    def _run(self, process: Process, rendezvous: UnixRendezvous) -> None:
-        background.at_exit.append(self._exit)
+    async def _run(self, process: Process, rendezvous: OwnRendezvous, has_ended: Event) -> None:
+        self._ports.at_exit.append(self._exit)
         try:
-            run(process.run())
+            await process.run()
         finally:
+            has_ended.set()  # its waiters run only after the rest of this block, even if that raises
             rendezvous.close()
             with suppress(ValueError):
-                background.at_exit.remove(self._exit)
+                self._ports.at_exit.remove(self._exit)
 
     def _exit(self) -> None:
         """Hand over as the interpreter exits. The core stays open, so daemon threads wait instead of raising."""

@@ -246,6 +246,7 @@ def _load_node(
         transport=site.peers,
         machine=site.machine,
         new_store=ports.new_store,
+        make_spare=ports.new_spare,
         limits=ports.directory.first_limits(),
         wanted_limits=settings.session_limits,
         observer=RoutingObserver(site.peers, events),

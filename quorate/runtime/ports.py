@@ -23,6 +23,7 @@ from quorate.actors.supervision.runner import Runner, Task
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.membership import Configuration
 from quorate.raft.storage.identity import Identity
 from quorate.transport_zmq.security.board_keys import BoardKeys
@@ -208,6 +209,7 @@ class Ports:
         wall: the time of day, and the seeds of a typed machine's random numbers.
         random_bits: returns a number with that many random bits.
         new_machine, new_store: create the node's state machine, and the key-value store beside it.
+        new_spare: creates a replica for a second replay; see `ReplayCheck`.
         watch_loop: starts a watchdog that reports when the loop is blocked.
         observer: gets the node's events before any part of the member does.
     """
@@ -221,5 +223,6 @@ class Ports:
     connect: Connect
     new_machine: Callable[[], StateMachine]
     new_store: Callable[[StateMachine], KeyValue | None] = store_beside
+    new_spare: Callable[[], SessionMachine] | None = None
     watch_loop: Callable[[], LoopWatch] | None = None
     observer: Observer | None = None

@@ -22,7 +22,6 @@ from quorate.raft.members.tenure import Tenures
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import HeartbeatEcho
 from quorate.transport_sim.cluster import Cluster
-from quorate.transport_sim.workloads.member_ports import SimMember
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.delays import DiskSpeed
 from quorate.transport_sim.world.host import Setting
@@ -30,6 +29,7 @@ from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.places import initial_address
 from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_zmq.wire.frame import PEER, Header
+from tests.lives.old_member import SimMember
 
 NAMES = tuple(f"n{number}" for number in range(1, 10))
 E = 1000

@@ -10,7 +10,7 @@ EMBEDDED = (
     _bug(
         "close does not wait for the directory and the ports",
         "lifecycle",
-        "        self._monitor.join()\n",
+        "        await process.launcher.loop.wait(self._has_ended, None)\n",
         "",
         "tests/member/test_lifecycle.py::test_closed_member_refuses_calls_and_can_start_again",
     ),

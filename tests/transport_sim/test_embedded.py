@@ -1,5 +1,7 @@
 """The shipped logic of embedded members, in scripted and in random runs."""
 
+from contextlib import ExitStack
+
 import pytest
 
 from quorate import Simulation
@@ -16,25 +18,34 @@ E = 1000
 
 
 @pytest.fixture
-def cluster():
+def after_scenario():
+    with ExitStack() as stack:
+        yield stack
+
+
+@pytest.fixture
+def cluster(after_scenario):
     with Scenario() as scenario:
         yield scenario
 
 
 @pytest.fixture
-def programs(cluster):
+def programs(cluster, after_scenario):
     """The programs on the hosts, which only read locally. n1 leads."""
     inner = cluster._cluster
     parts = inner, inner.rng.fork("operator")
     operator = Operator(*parts, ())
     replacement = Replacement(*parts, operator)
     members = EmbeddedMembers(inner, operator, replacement, lambda: members.acknowledged_position)
+    after_scenario.callback(members.close)
     members.is_stopped = True
+    for id in ("n1", "n2", "n3"):
+        cluster.crash(id)
+        cluster.restart(id)
     cluster.elect("n1")
     cluster.run(2 * E)
     assert members.are_ready()
-    yield members.programs
-    members.close()
+    return members.programs
 
 
 @pytest.mark.contract("H4")
@@ -56,15 +67,15 @@ def test_late_messages_do_not_open_local_reads_after_a_restart(cluster, programs
     cluster.run(10)
 
     assert len(cluster.host("n2").machine.commands) == 1
-    assert programs["n2"].actor.staleness_ms() is not None
-    assert not programs["n2"].actor.has_replayed
+    assert programs["n2"].runtime.actor.staleness_ms() is not None
+    assert not programs["n2"].runtime.actor.has_replayed
     cluster.heal()
-    cluster.run_until(lambda: not programs["n2"].state.why_not_ready())
+    cluster.run_until(lambda: not programs["n2"].runtime.state.why_not_ready())
 
 
 @pytest.mark.contract("H3")
 def test_parts_of_two_answers_are_never_joined(programs, monkeypatch):
-    leader, connection = programs["n1"].forwarding, programs["n2"].forwarding.connection("n1")
+    leader, connection = programs["n1"].runtime.forwarding, programs["n2"].runtime.forwarding.connection("n1")
     frames, answers = [], []
 
     def send_call(kind, member, stream, commit_index, frame, number):
@@ -77,7 +88,7 @@ def test_parts_of_two_answers_are_never_joined(programs, monkeypatch):
         leader._answer("n2", connection._carrier.stream, None, answer)
 
     for frame in (frames[0][0], frames[1][1], *frames[2]):
-        programs["n2"].forwarding.transport._receive(*split(frame))
+        programs["n2"].runtime.forwarding.transport._receive(*split(frame))
 
     assert answers == [b"cccc"]
 
@@ -91,10 +102,10 @@ def test_refusal_by_a_member_that_is_behind_does_not_keep_a_member_from_being_re
 
     cluster.host(id).receive(refusal)
     cluster.run(0)
-    assert "refused by n3" in programs[id].state.why_not_ready()
+    assert "refused by n3" in programs[id].runtime.state.why_not_ready()
 
     cluster.run(E)
-    assert programs[id].state.why_not_ready() == ""
+    assert programs[id].runtime.state.why_not_ready() == ""
 
 
 @pytest.mark.contract("L5")
@@ -107,7 +118,7 @@ def test_leader_that_never_draws_level_with_its_commit_index_stays_ready(cluster
         cluster.run(20)
         assert log.applied_index < log.commit_index or not step
 
-    assert programs["n1"].state.why_not_ready() == ""
+    assert programs["n1"].runtime.state.why_not_ready() == ""
 
 
 @pytest.mark.long

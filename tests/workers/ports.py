@@ -16,9 +16,9 @@ from quorate.actors.machine import with_sessions
 from quorate.member.sharing.protocol import Receiver
 from quorate.raft.driver.actor import Tick
 from quorate.raft.members.tenure import Tenures
-from quorate.transport_sim.workloads.member_ports import SimMember, SimNode
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.loop import SimLoop
+from tests.lives.old_member import SimMember, SimNode
 
 BAD_SCHEMA, BAD_REPLAY = b"bad schema", b"bad replay"  # code that T4 and T5 refuse
 BREAKING = b"breaking"  # once this code has run, T4 refuses any other

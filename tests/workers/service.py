@@ -205,7 +205,9 @@ class Worker:
             accept_changes=(),
         )
         self.loop, self.clock = WorkerLoop(self), SimpleNamespace(now_ms=lambda: site.host.now_ms)
-        self.jobs, self.rendezvous = SimJobs(self), SimRendezvous(self)
+        self.jobs, self.rendezvous = SimJobs(self.settings, self.loop), SimRendezvous(self)
+        self.jobs.open(self.clock, self.loop.now_s)
+        self.jobs.begin()
         edition, machine = Edition(self.clock.now_ms(), code, options), self.service.new_machine()
         self.process = Process(self.settings, edition, machine, self.jobs, SimLauncher(self), self.rendezvous)
         self.calls = AsyncKeyValueCalls(Dispatcher(self.process.core, self.loop), self.loop)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from quorate.raft.driver.actor import Tick
@@ -19,6 +20,7 @@ class _Member:
 
     Attributes:
         needed_index: the state must include this entry when the next tenure begins.
+        is_assembled: whether the member updates its tenures itself.
     """
 
     node: Node
@@ -27,6 +29,7 @@ class _Member:
     term: int = 0
     expires_ms: int = 0
     needed_index: int = 0
+    is_assembled: bool = False
 
 
 class TenureChecker:
@@ -52,36 +55,52 @@ class TenureChecker:
         """Return a host's tenure as of its last batch."""
         return self._members[host.id].tenure
 
+    def follow(self, host: Host, node: Node, tenures: Tenures) -> None:
+        """Leave it to an assembled member to update its tenures; see `check`."""
+        self._members[host.id] = _Member(node, tenures, is_assembled=True)
+
     def turn_ended(self, host: Host) -> None:
+        """Update the tenures of a bare node, and check them."""
         node = host.node
         member = self._members.get(host.id)
         if member is None or member.node is not node:
             member = self._members[host.id] = _Member(node, Tenures(node))
-        if node.leading is None and member.tenure is None and member.tenures.current is None:
+        if member.is_assembled or (node.leading is None and member.tenure is None and member.tenures.current is None):
             return
+
+        def update() -> None:
+            if member.tenures.update(max(host.now_ms, node.now), self.has_jobs):
+                host.tell(Tick())
+
+        self.check(host, self.has_jobs, update)
+
+    def check(self, host: Host, has_jobs: bool = True, update: Callable[[], object] = lambda: None) -> Tenure | None:
+        """Call a function that may update a host's tenures, check them, and return the current one."""
+        node = host.node
+        member = self._members[host.id]
         now = max(host.now_ms, node.now)
         before, last_index = member.tenure, node.log.last_index
         has_expired = before is not None and now >= member.expires_ms
-        if member.tenures.update(now, self.has_jobs):
-            host.tell(Tick())
-        if node.log.last_index != last_index and not self.has_jobs:
+        update()
+        if node.log.last_index != last_index and not has_jobs:
             raise InvariantError("H6", f"{host.id} appends an entry for a tenure, but has no jobs")
         tenure = member.tenure = member.tenures.current
         if before is not None:
             must_end = has_expired or tenure is not before or not node.leads(member.term) or node.transfer is not None
             if must_end and before.holds(now):
                 raise InvariantError("H7", f"the tenure of {host.id} with token {before.token} should have ended")
-            if tenure is not before and self.has_jobs:
+            if tenure is not before and has_jobs:
                 member.needed_index = node.log.commit_index
         if tenure is None:
-            return
+            return None
         if tenure is not before:
             member.term = node.term
             self._check_state(host, member.needed_index)
-            self._check_token(host, tenure.token)
+            self._check_token(host, tenure.token, has_jobs)
         if tenure is not before or tenure.expires_ms != member.expires_ms:
             member.expires_ms = tenure.expires_ms
             self._check_expiry(host, tenure.expires_ms)
+        return tenure
 
     def _check_state(self, host: Host, needed_index: int) -> None:
         """Check that the state has all that was committed in earlier terms, or when the member's last tenure ended."""
@@ -92,14 +111,14 @@ class TenureChecker:
         if applied < needed_index or node.log.term_at(applied) != node.term:
             raise InvariantError("H6", f"{host.id} begins a tenure, but has applied only the entries up to {applied}")
 
-    def _check_token(self, host: Host, token: int) -> None:
+    def _check_token(self, host: Host, token: int, has_jobs: bool) -> None:
         """Check that tokens grow with the term, and within it. A paused leader may begin after its successor."""
         term = host.node.term
         for other_term, tokens in self.tokens.items():
             if other_term > term:
                 is_ordered = token < tokens[0]
             else:
-                is_ordered = token > tokens[-1] or (other_term == term and not self.has_jobs)
+                is_ordered = token > tokens[-1] or (other_term == term and not has_jobs)
             if not is_ordered:
                 raise InvariantError(
                     "H8", f"{host.id} gets the token {token} in term {term}, but term {other_term} had {tokens}"

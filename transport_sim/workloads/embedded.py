@@ -3,29 +3,33 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from quorate.actors.errors import TookEffect
 from quorate.client.core import Call
 from quorate.client.links import ANSWER_S
+from quorate.member.changes import Changes
 from quorate.member.leadership import Lead
+from quorate.member.lifecycle import Lifecycle, ProcessPorts
 from quorate.member.local import LocalState, local_reads
-from quorate.member.sharing.process import Process
-from quorate.member.sharing.protocol import Edition
+from quorate.member.sharing.protocol import Pipe
 from quorate.raft.errors import MemberRemoved, OutcomeUnknown, RaftError, ReadFailed
+from quorate.runtime.member import MemberRuntime
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.faults.operator import Operator
 from quorate.transport_sim.faults.replacement import Replacement
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.machine import Machine
 
 from .ledger import Ledger
-from .member_ports import JobFailed, SimJobs, SimMember, SimPeers
+from .member_ports import JobFailed, ProcessLoop, SimJobs, SimMachines
 
 
 class EmbeddedMembers(Ledger):
-    """Starts a `Program` whenever a node starts, and keeps what outlives a crash.
+    """Makes each host start a `Program` in place of a bare node, and keeps what outlives a crash.
 
     Attributes:
         written: returns the position of the last command that any client has had acknowledged.
@@ -40,12 +44,11 @@ class EmbeddedMembers(Ledger):
         self.written = written
         self.cluster, self.operator, self.replacement = cluster, operator, replacement
         self.programs: dict[str, Program] = {}
-        self.peers: dict[str, SimPeers] = {}
+        self.machines = SimMachines(cluster, operator)
         self.is_stopped = False
         cluster.tenures.has_jobs = True
         for host in cluster.hosts:
-            host.after_batch = partial(self._after_batch, host)
-            host.saves_batches = True
+            host.program = _Service(self, host)
 
     def are_ready(self) -> bool:
         """Whether no call is pending, all members are ready, and the leader runs its job."""
@@ -53,72 +56,94 @@ class EmbeddedMembers(Ledger):
         if leader is None or self.programs[leader.id].lead is None:
             return False
         members = [self.programs[id] for id in leader.node.configuration.members]
-        return not any(each.pending or each.state.why_not_ready() for each in members)
+        return not any(each.pending or each.runtime.state.why_not_ready() for each in members)
 
     def close(self) -> None:
-        for host in self.cluster.hosts:
-            host.after_batch = lambda: None
+        """End the run. The hosts stay as they are, and what is pending gets no answer."""
+        self.cluster.close()
+        self.cluster.world.has_clients = False
         for program in self.programs.values():
             program.close()
 
-    def _after_batch(self, host: Host) -> None:
-        if host.actor is None or not self.cluster.world.has_clients:
-            return
-        program = self.programs.get(host.id)
-        if program is None or not program.loop.is_alive:
-            if program is not None:
-                program.close()
-            program = self.programs[host.id] = Program(self, host, program)
-        program.after_batch()
+
+class _Service:
+    """Starts a host's `Program`, as its service manager would."""
+
+    def __init__(self, members: EmbeddedMembers, host: Host) -> None:
+        self._members = members
+        self._host = host
+
+    def start(self, agrees: bool) -> None:
+        self.crash()  # a program outlives the failure of its node
+        programs = self._members.programs
+        program = Program(self._members, self._host, programs.get(self._host.id), agrees)
+        program.loop.call_now(program.start)
+        programs[self._host.id] = program
+
+    def crash(self) -> None:
+        if program := self._members.programs.get(self._host.id):
+            program.close()
 
 
-class Program(SimMember):
-    """A member with a program that makes calls, reads locally and has a leader-only job.
+class Program:
+    """A process with a member, as `Member` runs it. It makes calls, reads locally and has a leader-only job.
 
     Attributes:
         lead: the argument of the running job, if there is one.
         pending: the number of writes in flight.
     """
 
-    failure = None
-
-    def __init__(self, members: EmbeddedMembers, host: Host, previous: Program | None) -> None:
+    def __init__(self, members: EmbeddedMembers, host: Host, previous: Program | None, agrees: bool) -> None:
         cluster = members.cluster
-        self._members, self._incarnation = members, host.disk.incarnation
-        if previous is not None and previous._incarnation != self._incarnation:
-            previous = None
-        files = {} if previous is None else previous.files
-        join = self._incarnation in members.replacement.joiners
-        peers = {each.id: each.address for each in cluster.hosts}
-        super().__init__(cluster, host, members.operator, files, members.peers, join=join, peers=peers)
-        # The least that a local read may return. Entries that were never synced are exempt (contract D6).
-        self._seen: int = 0 if previous is None or host.node.config.may_lose_acknowledged else previous._seen
-        self._read_at = -1  # the index of the last local read that succeeded
+        machines = members.machines
+        self.host = host
+        self.rng = cluster.rng.fork(f"member {host.id}.{host.starts}")
+        self.loop = ProcessLoop(cluster, host)
         self.lead: Lead | None = None
         self.pending = 0
-        runtime: Any = self
-        self._jobs = SimJobs(runtime, self._job)
-        process = Process(self.settings, Edition(0, b"", b""), None, self._jobs, runtime, runtime)
-        process.own(runtime)  # it is alone on its host; `tests/workers` has several
-        self._local = local_reads(LocalState(lambda: process), type(host.machine))
-        self._core = process.core
+        self._members = members
+        self._incarnation = host.disk.incarnation
+
+        # The run has decided what each disk was made for, and a host that is to wait for an operator has no `join`.
+        machines.directory(host).create(None if host.joins else cluster.world.configuration, host.is_witness)
+        joins_by_itself = self._incarnation in members.replacement.joiners
+        self.settings = replace(machines.settings(host, join=joins_by_itself), accept_changes=host.accepted)
+        self._jobs = SimJobs(self.settings, self.loop, self._job)
+        ports = ProcessPorts(lambda _: machines.ports(host, self.loop, agrees=agrees), lambda _: _Alone(), at_exit=[])
+        self.lifecycle = Lifecycle(self.settings, None, self._jobs, Changes(), lambda: None, ports)
+        self._local = local_reads(LocalState(self.lifecycle.running), Machine)
+
+        # The least that a local read may return. Entries that were never synced are exempt (contract D6).
+        self._seen = 0
+        if previous is not None and previous._incarnation == self._incarnation:
+            self._seen = 0 if self.settings.config.may_lose_acknowledged else previous._seen
+        self._read_at = -1  # the index of the last local read that succeeded
+
+    @property
+    def runtime(self) -> MemberRuntime:
+        assert self.lifecycle.runtime is not None
+        return self.lifecycle.runtime
+
+    def start(self) -> None:
+        self.lifecycle.start()
+        self._jobs.begin()
+        self.runtime.node.signals.batch.add(self._after_batch)
         self.loop.spawn(self._work)
 
-    def after_batch(self) -> None:
-        super().after_batch()
+    def close(self) -> None:
+        """Kill the process."""
+        self.loop.call_now(self.loop.close)
+        self.loop.call_now(self.lifecycle.started().core.close)
+
+    def _after_batch(self) -> None:
         if self._read_at != self.host.node.log.readable_index:
             self._read_locally("H4")
         if self.lead is not None and not self.lead.lost:
             self._check_lead(self.lead, "H7")
 
-    def close(self) -> None:
-        self.loop.close()
-        self._core.close()
-        super().close()
-
     async def _work(self) -> None:
         members, rng = self._members, self.rng
-        while self.membership.joining.problem:
+        while self.runtime.membership.joining.problem:
             await self.loop.sleep(0.05)
         members.replacement.joined(self.host)
         while not members.is_stopped:
@@ -128,7 +153,8 @@ class Program(SimMember):
 
     def _call(self, timeout: float, is_read: bool) -> None:
         """Write, or read the number of commands."""
-        members, core = self._members, self._core
+        members = self._members
+        core = self.lifecycle.started().core
         command: Any = None if is_read else members.new_command()
         call: Any = Call(core, command, timeout, is_read)
         call.finish = partial(self._was_read, members.written()) if is_read else partial(self._written, command)
@@ -154,14 +180,14 @@ class Program(SimMember):
             members.refused.append(command)
 
     def _read_locally(self, promise: str) -> None:
-        if self.actor.machine is None or self.host.machine.is_restoring:
+        if self.runtime.node.machine is None or self.host.machine.is_restoring:
             return  # a witness has no state, and during a restore a thread would wait for the lock
         try:
             count = self._local.read(None)
         except MemberRemoved:
             pass
         except ReadFailed:
-            if self.actor.staleness_ms() is not None and not self.state.why_not_ready():
+            if self.runtime.node.staleness_ms() is not None and not self.runtime.state.why_not_ready():
                 raise InvariantError("H4", f"{self.host.id} is ready, but refuses local reads") from None
         else:
             if count < self._seen:
@@ -182,8 +208,27 @@ class Program(SimMember):
     def _check_lead(self, lead: Lead, promise: str) -> None:
         """Check a job that believes it may work against the tenure, which `TenureChecker` has checked."""
         tenure = self._members.cluster.tenures.current(self.host)
-        if tenure is None or tenure.token != lead.token or self.clock.now_ms() >= tenure.expires_ms:
+        if tenure is None or tenure.token != lead.token or self.runtime.clock.now_ms() >= tenure.expires_ms:
             raise InvariantError(promise, f"a job on {self.host.id} has {lead} outside that tenure")
+
+
+class _Alone:
+    """The `Rendezvous` of a process that has its host to itself."""
+
+    def lock(self) -> bool:
+        return True
+
+    def listen(self, accept: Callable[[Pipe], object]) -> None:
+        pass
+
+    def unlock(self) -> None:
+        pass
+
+    def connect(self) -> None:
+        return None
+
+    def close(self) -> None:
+        pass
 
 
 def _check_expected(error: Exception | None) -> None:

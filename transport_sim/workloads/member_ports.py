@@ -1,121 +1,138 @@
-"""What the shipped parts of an embedded member run on in the simulator: a loop, a node, peer connections and files."""
+"""The simulator's `Ports`, on which `quorate.runtime.assembly.assemble` builds the same member as in a real process."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterable, Mapping
+from collections.abc import Callable, Coroutine
+from dataclasses import replace
 from functools import partial
-from types import SimpleNamespace
-from typing import Any
+from operator import attrgetter
+from typing import Any, cast
 
-from quorate.actors.runtime.loop import Stop
+from pykka import ActorRef
+
+from quorate.actors.address_book import AddressBook
+from quorate.actors.ports import Observer
+from quorate.actors.runtime.loop import Loop, Stop
 from quorate.actors.supervision.node_view import NodeView
-from quorate.actors.supervision.state_lock import StateLock
-from quorate.actors.supervision.supervisor import Supervisor
-from quorate.daemon.forwarding import Forwarding
-from quorate.daemon.membership import Membership
-from quorate.daemon.membership.origin import Parts
-from quorate.daemon.state import State
+from quorate.daemon.settings import Settings
 from quorate.member.leadership import AnyLead, BaseJobs, Job, Routine, TenureWatch
-from quorate.raft.driver.actor import Tick
-from quorate.raft.driver.requests import ChangeMembership, Propose, ProposeAll, Read, ReadAll
-from quorate.raft.events.observer import SnapshotFailed
-from quorate.raft.machines.session_commands import FIRST_CHOSEN, OPEN, open_as
-from quorate.raft.members.tenure import Tenure
+from quorate.member.settings import settings_from
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import Message
+from quorate.raft.ready import Restored
+from quorate.raft.storage.identity import Identity
+from quorate.runtime.memory import MemoryFile, MemoryFiles
+from quorate.runtime.ports import Peers, Ports
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.faults.operator import Operator
+from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.loop import SimLoop
+from quorate.transport_sim.world.machine import Machine
 from quorate.transport_sim.world.rng import RandomSource
-from quorate.transport_zmq.server.client_port import ClientPort
-from quorate.transport_zmq.statistics import Statistics
+from quorate.transport_sim.world.typed import SimNotes
 from quorate.transport_zmq.wire import calls, reports
 from quorate.transport_zmq.wire.frame import Header, split
-from quorate.transport_zmq.wire.limits import ClientLimits
+from quorate.transport_zmq.wire.versions import version_at
+
+from .member_runner import SimRunner
 
 PAUSED_S = 0.02  # how often a paused process checks whether it may continue
+WRITE_S = 0.01  # how long a small file takes to write
 
 
-class SimMember:
-    """One run of a host's process. To the member's parts, it is the `MemberRuntime`.
+class SimMachines:
+    """What the hosts of a cluster offer to members: their data directories, and the connections between them.
 
     Args:
-        files: the small files on the host's disk, by name; they outlive this run.
-        transports: the `SimPeers` of each host's latest run.
-        node_class: takes the place of `SimNode`.
-        settings: `join` and `peers`, and any others that differ from the defaults.
+        operator: learns of the membership changes that members ask for, if it makes changes of its own.
+
+    Attributes:
+        peers: the connections of each host's latest member.
     """
 
-    def __init__(
-        self,
-        cluster: Cluster,
-        host: Host,
-        operator: Operator,
-        files: dict[str, str],
-        transports: dict[str, SimPeers],
-        node_class: type[SimNode] | None = None,
-        **settings: Any,
-    ) -> None:
-        config = host.node.config
-        self.host, self.files = host, files
-        self.rng = cluster.rng.fork(f"member {host.id}.{host.starts}")
-        self.loop = loop = ProcessLoop(cluster, host)
-        self.settings: Any = SimpleNamespace(
-            name=host.id,
-            witnesses=(),
-            is_embedded=True,
-            # For readiness. Real members cannot be made quiescent, so it does not allow for those pauses.
-            election_timeout_ms=config.election_timeout_ms * (1 + config.quiescent_timeouts),
-            stop_timeout_ms=config.election_timeout_ms,
+    def __init__(self, cluster: Cluster, operator: Operator | None = None) -> None:
+        self.cluster = cluster
+        self.peers: dict[str, SimPeers] = {}
+        self._operator = operator
+        self._directories: dict[str, SimDirectory] = {}
+        self._processes = 0
+
+    def settings(self, host: Host, machine: Callable[[], Any] = Machine, **keywords: Any) -> Settings:
+        """Return the settings of a member on a host, from the keywords of `Member` and the cluster's `Setting`.
+
+        Args:
+            machine: the class with which the process decodes results, and copies the state.
+        """
+        setting = self.cluster.setting
+        config = self.cluster.programs.config(host.id)
+        limits = setting.wanted_limits.get(host.id, setting.limits)
+        defaults = {
+            "name": host.id,
+            "data_dir": f"/simulated/{host.id}",
+            "listen": "127.0.0.1:7000",  # not a name, which would be looked up
+            "advertise": host.address,
+            "peers": {each.id: each.address for each in self.cluster.hosts},
+            "otlp": "off",
+            "election_timeout_ms": config.election_timeout_ms,
+            "heartbeat_interval_ms": config.heartbeat_interval_ms,
+            "stop_timeout_ms": config.election_timeout_ms,
+        }
+        return replace(
+            settings_from(machine, defaults | keywords, environment={}),
+            # The simulator also draws values that no option offers, such as tiny limits and quiescence.
             config=config,
-            spelled=str,
-            **{"remove_absent_after_ms": 0, **settings},
+            election_timeout_ms=config.election_timeout_ms * (1 + config.quiescent_timeouts),
+            max_sessions=limits.sessions,
+            session_timeout_ms=limits.timeout_ms,
+            session_idle_ms=limits.idle_ms,
+            session_window=limits.window,
+            session_reply_bytes=limits.session_reply_bytes,
+            reply_bytes=limits.reply_bytes,
         )
-        untyped: Any = self
-        actor: Any = (node_class or SimNode)(cluster, host, self.rng.fork(" sessions"), operator)
-        transport: Any = SimPeers(cluster, host, self.rng.fork(" calls"), loop, transports, self)
-        network: Any = SimpleNamespace(loop=loop, statistics=Statistics(), security=None)
-        no_addresses: Any = {}
-        file: Any = partial(SimFile, loop, files)
 
-        self.actor = self.clock = actor
-        self.supervisor = Supervisor(host.id, lambda on_down: actor, lambda id: None)
-        self.supervisor.start()
-        port = ClientPort(network, host.id, None, ClientLimits.of(config), cluster.setting.limits)
-        port.open(actor, actor.machine)
-        self.forwarding = Forwarding(network, transport, port, no_addresses, actor)
-        actor.signals.role.add(self.forwarding.follow_role)
-        host.on_event = lambda event: None if type(event) is SnapshotFailed else self.supervisor.observe(event)
-        parts = Parts(untyped.settings, network.loop, actor, self.supervisor, self.forwarding, lambda id: "")
-        self.membership = Membership(parts, file, loop.now_s)
-        addresses: Any = SimpleNamespace(missing=str)
-        self.state = State(
-            parts.settings, network, transport, actor, self.supervisor, addresses, self.membership.joining
+    def directory(self, host: Host) -> SimDirectory:
+        """Return the directory on a host's current disk."""
+        directory = self._directories.get(host.id)
+        if directory is None or directory.incarnation != host.disk.incarnation:
+            directory = self._directories[host.id] = SimDirectory(host, self.cluster.setting.limits)
+        return directory
+
+    def ports(self, host: Host, loop: SimLoop, release: type[Any] | None = None, agrees: bool = True) -> Ports:
+        """Return the ports of one process on a host. For `release` and `agrees`, see `Host.new_machine`."""
+        self._processes += 1
+        rng = self.cluster.rng.fork(f"process {self._processes}")
+        runner = SimRunner(self.cluster, host, loop, rng.fork(" sessions"), self._operator)
+        full_loop = cast(Loop, loop)  # a member uses none of the threads and descriptors that it lacks
+        return Ports(
+            loop=full_loop,
+            runner=runner,
+            clock=_Clock(host),
+            wall=host.wall,
+            random_bits=lambda bits: rng.between(0, (1 << bits) - 1),
+            directory=_OpenDirectory(self, host, loop),
+            connect=lambda network, book, *_: SimPeers(self, host, full_loop, rng.fork(f" calls {host.starts}"), book),
+            new_machine=partial(host.new_machine, agrees, release),
+            new_store=attrgetter("side"),
+            new_spare=host.new_spare,
+            observer=cast(Observer, host),
         )
-        for task in self.membership.tasks:
-            loop.spawn(task)
-
-    def after_batch(self) -> None:
-        if not self.actor.has_replayed:
-            self.actor.check_replayed()
-        self.actor.signals.after_batch(self.host.node)
-
-    def close(self) -> None:
-        self.loop.close()
-        self.forwarding.close()
 
 
 class ProcessLoop(SimLoop):
-    """The loop of one run of a host's process. It pauses with the host, and runs nothing after a crash."""
+    """The loop of one process on a host. It pauses with the host, and runs nothing once it is closed."""
 
     def __init__(self, cluster: Cluster, host: Host) -> None:
         super().__init__(cluster.scheduler)
-        self._world, self._host, self._actor = cluster.world, host, host.actor
+        self._world = cluster.world
+        self._host = host
         self._tasks: list[Stop] = []
         self._is_closed = False
 
     @property
     def is_alive(self) -> bool:
-        return self._host.actor is self._actor and self._world.has_clients and not self._is_closed
+        return self._world.has_clients and not self._is_closed
 
     def call_next(self, call: Callable[[], None]) -> None:
         self._scheduler.next(partial(self._run, [call]))
@@ -147,87 +164,171 @@ class ProcessLoop(SimLoop):
             self._context.run(pending[0])
 
 
-class SimNode(NodeView):
-    """Takes the place of the `NodeActor`, and is its clock. Requests go through the host, where they are audited."""
+class _Clock:
+    """A host's monotonic clock. The host's own may jump back, which only a node is built to survive (contract E9)."""
 
-    snapshot_failure = None
-
-    def __init__(self, cluster: Cluster, host: Host, rng: RandomSource, operator: Operator) -> None:
-        self._node, self._clock, self._sessions, self._replay = host.node, self, host.sessions, host.replay
-        self._cluster, self._host, self._rng, self._operator = cluster, host, rng, operator
-        self.machine = None if host.is_witness else host.machine
-        self.store = host.machine.store
-        self.state_lock = StateLock()
-        self.actor_ref = SimpleNamespace(tell=lambda message: self.tell_all([message]))
-        self._note_stored()
+    def __init__(self, host: Host) -> None:
+        self._host = host
+        self._latest_ms = 0
 
     def now_ms(self) -> int:
-        return max(self._host.now_ms, self._node.now)
-
-    def update_tenure(self, has_jobs: bool) -> Tenure | None:
-        return self._cluster.tenures.current(self._host)
-
-    def tell_all(self, messages: Iterable[Any]) -> None:
-        for message in messages if self._host.node is self._node else ():
-            if isinstance(message, ChangeMembership):
-                self._operator.ask(self._host, message.changes, message.reply)
-            elif isinstance(message, Propose):
-                # The port draws session ids from the operating system, which no seed could repeat.
-                seeded = open_as(FIRST_CHOSEN + self._rng.between(0, 1 << 50))
-                self._host.propose(seeded if message.data[0] == OPEN else message.data, message.reply)
-            elif isinstance(message, Read):
-                self._host.read(message.consistency, message.reply, message.query)
-            elif isinstance(message, ProposeAll):
-                for index, command in enumerate(message.commands):
-                    self._host.propose(command, partial(_reply, message, index))
-            elif isinstance(message, ReadAll):
-                for index, query in enumerate(message.queries):
-                    self._host.read(message.consistency, partial(_reply, message, index), query)
-            else:
-                self._host.tell(message)
-
-    def _tick(self) -> None:
-        self._host.tell(Tick())
+        self._latest_ms = max(self._latest_ms, self._host.now_ms)
+        return self._latest_ms
 
 
-def _reply(batch: Any, index: int, error: Exception | None, result: object) -> None:
-    encode = getattr(batch, "encode", lambda result: result)
-    batch.reply(error, None if error else [encode(result)], index, index + 1)
+class SimDirectory(MemoryFiles):
+    """What a member keeps on a host's disk besides its log. It is lost with that disk.
+
+    Attributes:
+        stored: None until a member has started from the disk.
+    """
+
+    def __init__(self, host: Host, limits: SessionLimits) -> None:
+        super().__init__()
+        self.incarnation = host.disk.incarnation
+        self.stored: Identity | None = None
+        self._host = host
+        self._limits = limits
+
+    def create(self, first: Configuration | None, is_witness: bool) -> None:
+        """Give the disk its identity: that of an initial member, or with None that of one that joins."""
+        host = self._host
+        self.stored = Identity(host.id, self.incarnation, is_witness, b"" if first is None else first.encode())
+        host.joins = first is None
+        host.disk.is_witness = is_witness
+
+    def first_limits(self) -> SessionLimits:
+        return self._limits
 
 
-class SimPeers:
-    """The part of `PeerTransport` that carries calls and reports. They suffer delays, losses and partitions."""
+class _OpenDirectory:
+    """A process's view of its host's `SimDirectory`, which may have been replaced between two of its launches."""
 
-    def __init__(
-        self,
-        cluster: Cluster,
-        host: Host,
-        rng: RandomSource,
-        loop: ProcessLoop,
-        peers: dict[str, SimPeers],
-        parts: SimMember,
-    ) -> None:
-        self._parts = parts
+    def __init__(self, machines: SimMachines, host: Host, loop: SimLoop) -> None:
+        self._machines = machines
+        self._host = host
+        self._loop = loop
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._machines.directory(self._host), name)
+
+    def identity(self) -> Identity | None:
+        return self._machines.directory(self._host).stored
+
+    def disk(self, first: Configuration | None, is_witness: bool, fsyncs: object) -> _Disk:
+        return _Disk(self._host, self._machines.directory(self._host), first, is_witness)
+
+    def notes(self) -> SimNotes:
+        return self._host.notes
+
+    def file(self, name: str) -> SimFile:
+        return SimFile(self._loop, self._machines.directory(self._host).files, name)
+
+
+class _Disk:
+    """A host's `SimDisk`, as one run of a member has it. The disk reports to the host, and so needs no mailbox."""
+
+    hangs_s = 0.0
+
+    def __init__(self, host: Host, directory: SimDirectory, first: Configuration | None, is_witness: bool) -> None:
+        self._host = host
+        self._directory = directory
+        self._first = first
+        self._is_witness = is_witness
+        self._run: int | None = None
+        disk = host.disk
+        self.incarnation = disk.incarnation
+        self.write = disk.write
+        self.save_snapshot = disk.save_snapshot
+        self.receive_chunk = disk.receive_chunk
+        self.read_chunk = disk.read_chunk
+        self.read_snapshot = disk.read_snapshot
+
+    def lock(self) -> None:
+        if self._host.actor is not None:
+            raise InvariantError("H10", f"{self._host.id} launches a member that still runs")
+
+    def load(self) -> Restored:
+        if self._directory.stored is None:
+            self._directory.create(self._first, self._is_witness)
+        return self._host.load(self._first)
+
+    def open(self, mailbox: ActorRef[Any]) -> None:
+        self._run = self._host.starts
+
+    def close(self) -> None:
+        pass
+
+    def settle(self) -> None:
+        """Do nothing: `SimRunner` has finished the writes, while the checker still followed the node."""
+
+    def release(self) -> None:
+        host = self._host
+        if self._run == host.starts and host.actor is not None and not host.actor.actor_stopped.is_set():
+            host.kill_node(loses_power=False)
+
+
+class SimFile(MemoryFile):
+    """A `SmallFile` whose writes take time, so that a crash can come first."""
+
+    def __init__(self, loop: SimLoop, files: dict[str, str], name: str) -> None:
+        super().__init__(files, name)
+        self._loop = loop
+
+    async def write(self, content: str) -> None:
+        await self._loop.sleep(WRITE_S)
+        self.write_now(content)
+
+
+class SimPeers(Peers):
+    """A member's connections. The host carries its Raft messages; calls and reports suffer the same faults here."""
+
+    def __init__(self, machines: SimMachines, host: Host, loop: Loop, rng: RandomSource, book: AddressBook) -> None:
         self.member = host.id
-        self.book = SimpleNamespace(own=host.address, addresses=lambda id: [cluster.host(id).address])
-        self._network, self._host, self._rng, self._loop, self._peers = cluster.network, host, rng, loop, peers
+        self.book = book
+        self._network = machines.cluster.network
+        self._peers = machines.peers
+        self._host = host
+        self._loop = loop
+        self._rng = rng
         self._part_bytes = rng.pick((24, 1 << 20))
         self._arrivals_s: dict[str, float] = {}
-        peers[host.id] = self
+        self._run = 0  # the host's start count while the node runs
+
+    def attach(
+        self,
+        node: NodeView,
+        on_call: Callable[[Header, calls.Part], None],
+        on_report: Callable[[Header, reports.Report | None], None],
+    ) -> None:
+        self._node = node
+        self._on_call = on_call
+        self._on_report = on_report
+
+    def open(self, mailbox: ActorRef[Any]) -> None:
+        self._run = self._host.starts
+        self._peers[self.member] = self
+
+    def close(self) -> None:
+        self._run = 0
+
+    def send(self, messages: list[tuple[str, Message]]) -> None:
+        self._host.send(messages)
 
     @property
     def connected(self) -> dict[str, bool]:
-        return {id: peer._loop.is_alive for id, peer in self._peers.items()}
+        return {id: bool(peer._run) for id, peer in self._peers.items()}
+
+    @property
+    def wire_version(self) -> int:
+        return version_at(self._node.feature_level)
 
     def signature(self) -> tuple[int, int]:
-        return self._host.node.identity.cluster, self._host.disk.incarnation
-
-    def introduce(self, addresses: Mapping[str, str]) -> None:
-        """Do nothing: calls need no addresses here."""
+        return self._node.cluster, self._node.incarnation
 
     def call_route(self, member: str) -> int:
         peer = self._peers.get(member)
-        return peer._host.starts if peer is not None and peer._loop.is_alive and self._loop.is_alive else 0
+        return peer._run if peer is not None and self._run else 0
 
     def send_call(self, kind: int, member: str, stream: int, commit_index: int, frame: bytes, number: int = 0) -> bool:
         if not self.call_route(member):
@@ -252,27 +353,12 @@ class SimPeers:
             peer._loop.call_later(at_s - now_s, partial(peer._receive, *split(frame)))
 
     def _receive(self, header: Header, body: memoryview) -> None:
+        if not self._run:
+            return
         if header.kind == reports.REPORT:
-            self._parts.membership.receive(header, reports.report_in(body))
-        elif len({header.cluster, self.signature()[0]} - {0}) < 2:
-            self._parts.forwarding.receive(header, calls.part_in(header.kind, body))
-
-
-class SimFile:
-    """A `SmallFile` whose writes take time, so that a crash can come first."""
-
-    def __init__(self, loop: ProcessLoop, files: dict[str, str], name: str) -> None:
-        self._loop, self._files, self._name = loop, files, name
-
-    def read(self) -> str:
-        return self._files.get(self._name, "")
-
-    def write_now(self, content: str) -> None:
-        self._files[self._name] = content
-
-    async def write(self, content: str) -> None:
-        await self._loop.sleep(0.01)
-        self.write_now(content)
+            self._on_report(header, reports.report_in(body))
+        elif len({header.cluster, self._node.cluster} - {0}) < 2:
+            self._on_call(header, calls.part_in(header.kind, body))
 
 
 class JobFailed(Exception):
@@ -282,14 +368,18 @@ class JobFailed(Exception):
 class SimJobs(BaseJobs):
     """Runs each job as a task. Like a thread, it cannot be cancelled."""
 
-    def __init__(self, runtime: Any, *jobs: Job) -> None:
-        super().__init__(runtime.settings)
-        self._loop: ProcessLoop = runtime.loop
-        self.open(runtime.clock, runtime.loop.now_s)
+    def __init__(self, settings: Settings, loop: SimLoop, *jobs: Job) -> None:
+        super().__init__(settings)
+        self._loop = loop
         for job in jobs:
             self.add(job)
+
+    def begin(self) -> None:
+        """Run the jobs in each tenure from now on. Call this after `open`."""
         self._loop.spawn(partial(self._supervise, self._watch))
-        self.wait = partial(self._wait, self._watch)
+
+    async def wait(self, condition: Callable[[], object], timeout: float | None = None) -> bool:
+        return await self._wait(self._watch, condition, timeout)
 
     async def stop(self) -> None:
         self._watch.close()

@@ -6,12 +6,13 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Protocol
 
 from quorate.actors.accepted_changes import SKIPPED
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
 from quorate.actors.machine import with_sessions
-from quorate.actors.machine_stack import ReplayGuard, build_stack
+from quorate.actors.machine_stack import MachineStack, ReplayGuard, build_stack
 from quorate.actors.storage.policy import ALWAYS, SyncPolicy
 from quorate.actors.supervision.leadership import Leadership
 from quorate.raft.changes import Change
@@ -23,7 +24,6 @@ from quorate.raft.driver.server import SharingActor, TypedActor, server_actor
 from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
 from quorate.raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, ReadFailed, StorageFailed
 from quorate.raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
-from quorate.raft.log import Log
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.members.leader_loss import MemberDown
@@ -44,7 +44,7 @@ from .places import initial_address
 from .programs import InstalledReleases
 from .restorer import SimRestorer
 from .rng import RandomSource
-from .runtime import SimActor, SimClock, SimTimer
+from .runtime import Replies, SimActor, SimClock, SimTimer
 from .scheduler import Scheduler
 from .stored_disk import StoredDisk
 from .typed import SimNotes, SimWall
@@ -165,7 +165,9 @@ class Host:
         node: the running actor's node, or the most recent node while the host is down.
         machine: the node's state machine, without the session wrapper.
         sessions: that wrapper; None on a witness.
+        program: what `start` starts in place of a bare node, if anything.
         after_batch, on_event: hooks for a program that embeds the member.
+        repairs: whether the host comes back after a refusal or a disk failure, with a class or release that fits.
         saves_batches: whether a leader sleeps through late acknowledgements and outdated timers, as servers of this
             release do. Boards and earlier releases wake up for them.
         replay: the check around a typed machine; None for another machine.
@@ -192,6 +194,8 @@ class Host:
     machine: Machine
     timer: SimTimer
     saves_batches = False
+    program: Program | None = None
+    repairs = True
 
     def __init__(self, id: str, world: World, is_witness: bool, drift_ppm: int) -> None:
         self.id = id
@@ -220,7 +224,7 @@ class Host:
         self._restores = world.rng.fork(f"restores {id}")
         self._snapshots = world.rng.fork(f"snapshots {id}")
         self._lateness = world.rng.fork(f"late {id}")
-        self._wall = SimWall(world.scheduler, world.rng.fork(f"wall {id}"))
+        self.wall = SimWall(world.scheduler, world.rng.fork(f"wall {id}"))
         self.notes = SimNotes(world.rng.fork(f"notes {id}"))
         rng = world.rng.fork(f"disk {id}")
         disk = (world.scheduler, rng, world.setting.disk_speed, self.tell, self._disk_changed, is_witness)
@@ -267,85 +271,120 @@ class Host:
         return self._clock.lasts_us(milliseconds)
 
     def start(self, agrees: bool = True) -> None:
-        """Start the node from its disk, unless the disk is corrupt. For `agrees`, see `Application.machine`."""
-        world = self._world
+        """Start the `program`, or else a bare node, unless the disk is corrupt. For `agrees`, see `new_machine`."""
         if self.disk.forgets and self.starts and not self.disk.is_new:
             self.lose_disk()
         try:
-            restored = self.disk.load()
+            if self.program is not None and self._world.has_clients:
+                self.program.start(agrees)
+            else:
+                self._start_bare_node(agrees)
         except DamagedStorage:
-            return
-        self._earlier_lease_reads = self.lease_reads
-        self.starts += 1
-        self.changes += 1
-        self.disk.delays.forget()
-        seed = self._rng.between(0, (1 << 30) - 1)
-        known = None if self.joins else world.configuration
-        self._check_downgrade_refused(restored, known)
-        self.node = Node(self.id, known, world.programs.config(self.id), restored, seed, self._clock.now_ms())
-        self._latest_ms = self.node.now
-        version = world.programs.machine(self.id) if self.may_upgrade else 1
-        self.machine = world.application.machine(self.id, agrees=agrees, version=version, make=self.release)
-        if isinstance(self.machine, SnapshotMachine):
-            self.machine.trouble = self._snapshot
-        if world.application.sets_up and world.programs.has_setup(self.id):
-            self.machine.use_setup()
-        side: Any = self.machine.side
-        self.replay = None
-        try:
-            stack = build_stack(
-                self.node,
-                None if self.is_witness else self.machine,
-                world.setting.limits,
-                wanted_limits=world.setting.wanted_limits.get(self.id),
-                new_store=lambda machine: side,
-                wall=self._wall,
-                notes=self.notes,
-                accepted=self.accepted,
-                make_spare=partial(self._spare_replica, version, self.release),
-            )
+            pass
         except SchemaDiffers as error:
-            if not self._may_refuse(error):
-                raise
-            self.disk.crash(loses_power=False)
-            self._replace_class(error)
-            self.start()
-            return
-        self.sessions = stack.sessions
-        self.replay = stack.replay
-        if stack.sessions is not None:
-            stack.sessions.state.every_entries = COMPARE_ENTRIES
-            stack.sessions.state.every_ms = world.setting.compare_ms
-        machine = stack.top
-        self.timer = timer = SimTimer(world.scheduler, self._clock, self._on_timer)
-        self._restorer = SimRestorer(world.scheduler, self._restore_duration_us, self.machine, self.tell)
-        ports = (self.node, self._clock, timer, self, self.disk, machine, self)
-        behaviour = RaftActor(*ports) if world.setting.boards else server_actor(*ports, self._restorer, self._is_late)
-        world.checker.started(self)
-        world.audit.started(self, behaviour.snapshots if hasattr(machine, "snapshot") else None)
-        world.coverage.started(self)
-        if world.trace is not None:
-            world.trace.started(self, self.disk.incarnation)
-        self.actor = SimActor(
+            self.refused(error)
+
+    def _start_bare_node(self, agrees: bool) -> None:
+        """Run the core with nothing of a member around it, which is faster."""
+        world = self._world
+        known = None if self.joins else world.configuration
+        restored = self.load(known)
+        seed = self._rng.between(0, (1 << 30) - 1)
+        node = Node(self.id, known, world.programs.config(self.id), restored, seed, self._clock.now_ms())
+        machine = self.new_machine(agrees)
+        stack = build_stack(
+            node,
+            None if self.is_witness else machine,
+            world.setting.limits,
+            wanted_limits=world.setting.wanted_limits.get(self.id),
+            new_store=attrgetter("side"),
+            wall=self.wall,
+            notes=self.notes,
+            accepted=self.accepted,
+            make_spare=self.new_spare,
+        )
+        ports = (node, self._clock, self.new_timer(self._on_timer), self, self.disk, stack.top, self)
+        restorer = self.new_restorer()
+        behaviour = RaftActor(*ports) if world.setting.boards else server_actor(*ports, restorer, self.is_late)
+        actor = SimActor(
             behaviour,
             world.scheduler,
             lambda message: world.audit.handle(self, message, behaviour.on_receive),
             lambda message: (
-                not world.setting.boards and (can_defer if self.saves_batches else is_idle_echo)(self.node, message)
+                not world.setting.boards and (can_defer if self.saves_batches else is_idle_echo)(node, message)
             ),
-            self._turn_delay,
-            self._turn_ended,
-            self._failed,
+            self.turn_delay_us,
+            self.turn_ended,
+            self.node_failed,
         )
+        self.run(actor, stack)
+
+    def load(self, first: Configuration | None) -> Restored:
+        """Read the disk for a node with this initial configuration; raise `DamagedStorage` if it is corrupt."""
+        restored = self.disk.load()
+        self.disk.delays.forget()
+        self._world.programs.check_downgrade_refused(self.id, restored, first)
+        return restored
+
+    def new_machine(self, agrees: bool = True, release: type[Any] | None = None) -> Machine:
+        """Return the next node's `machine`, by default of the installed class. For `agrees`, see `Application`."""
+        world = self._world
+        version = world.programs.machine(self.id) if self.may_upgrade else 1
+        self._make = partial(world.application.machine, self.id, version=version, make=release or self.release)
+        self.machine = self._make(agrees=agrees)
+        if isinstance(self.machine, SnapshotMachine):
+            self.machine.trouble = self._snapshot
+        if world.application.sets_up and world.programs.has_setup(self.id):
+            self.machine.use_setup()
+        self.replay = None
+        return self.machine
+
+    def new_timer(self, fire: Callable[[object], None]) -> SimTimer:
+        self.timer = SimTimer(self._world.scheduler, self._clock, fire)
+        return self.timer
+
+    def new_restorer(self) -> SimRestorer:
+        self._restorer = SimRestorer(self._world.scheduler, self._restore_duration_us, self.machine, self.tell)
+        return self._restorer
+
+    def run(self, actor: SimActor, stack: MachineStack) -> None:
+        """Start a node that was built from this host's parts, and put it under the checks."""
+        world = self._world
+        behaviour = actor.behaviour
+        self._earlier_lease_reads = self.lease_reads
+        self.starts += 1
+        self.changes += 1
+        self.node = behaviour.node
+        self.sessions = stack.sessions
+        self.replay = stack.replay
+        self._latest_ms = self.node.now
+        if stack.sessions is not None:
+            stack.sessions.state.every_entries = COMPARE_ENTRIES
+            stack.sessions.state.every_ms = world.setting.compare_ms
+        world.checker.started(self)
+        world.audit.started(self, behaviour.snapshots if hasattr(stack.top, "snapshot") else None)
+        world.coverage.started(self)
+        if world.trace is not None:
+            world.trace.started(self, self.disk.incarnation)
+        self.actor = actor
         self.disk.space.begin()
         if world.network.places is not None:
             world.network.places.started(self)
         world.leadership.begin(self.id, self.node.configuration)
-        self.actor.launch()
+        actor.launch()
 
-    def _spare_replica(self, version: int, release: type[Any] | None) -> SessionMachine:
+    def refused(self, error: SchemaDiffers) -> None:
+        """Check that a member was right to refuse its class before it started."""
+        if not self._may_refuse(error):
+            raise error
+        self.disk.crash(loses_power=False)
+        if self.repairs:
+            self._replace_class(error)
+            self.start()
+
+    def new_spare(self) -> SessionMachine:
         """Return a replica for a second replay, which no check compares with the others."""
-        machine = self._world.application.machine(self.id, agrees=False, version=version, make=release)
+        machine = self._make(agrees=False)
         side: Any = machine.side
         return with_sessions(machine, self._world.setting.limits, make_store=lambda: side)
 
@@ -354,29 +393,18 @@ class Host:
         if not (isinstance(behaviour, SharingActor) and behaviour.postpone_tick()):
             self.tell(tick)
 
-    def _check_downgrade_refused(self, restored: Restored, known: Configuration | None) -> None:
-        """Check that a release too old for the data on the disk refuses to start (contract M10)."""
-        if not self._world.programs.differ:
-            return
-        level = Log.restored(restored, Configuration.first(self.id, known)).configurations.newest.feature_level
-        older = self._world.programs.older_config(level)
-        if older is None:
-            return
-        try:
-            Node(self.id, known, older, restored)
-        except ProgramTooOld as error:
-            assert error.level == level
-            return
-        raise InvariantError(
-            "M10", f"a release that is too old starts on the disk of {self.id}, which needs feature level {level}"
-        )
-
     def upgrade(self) -> None:
         """Install the next release; it takes effect when the node restarts."""
         self._world.programs.upgrade(self.id)
 
     def crash(self, loses_power: bool = True, is_clean: bool = False) -> None:
-        """Crash the node. Unless `loses_power`, only the process dies; see `SimDisk.crash`."""
+        """Crash the node and the `program`. Unless `loses_power`, only processes die; see `SimDisk.crash`."""
+        self.kill_node(loses_power, is_clean)
+        if self.program is not None:
+            self.program.crash()
+
+    def kill_node(self, loses_power: bool = True, is_clean: bool = False) -> None:
+        """Like `crash`, but the `program` lives on."""
         actor, self.actor = self.actor, None
         if actor is not None:
             self.changes += 1
@@ -392,7 +420,7 @@ class Host:
                 raise InvariantError("S6", f"a crash takes the durable term of {self.id} back from {term}")
             if loses_power and not is_clean:
                 self.notes.lose_power()
-            actor.behaviour.abandon("the node crashed")
+            actor.abandon("the node crashed")
 
     def take_last_snapshot(self) -> bool:
         """Prepare a typed machine for a clean stop; return whether to wait, and call this again."""
@@ -507,7 +535,7 @@ class Host:
             last.commands.append(data)
             last.reply.replies.append(reply)
             return True
-        return self._ask(ProposeAll([data], _Replies(reply)))
+        return self._ask(ProposeAll([data], Replies(reply)))
 
     def read(self, consistency: str, reply: Reply, query: Query | bytes | None = None) -> bool:
         """Query the state machine, by default for the number of applied commands; return False if the node is down."""
@@ -521,7 +549,7 @@ class Host:
             last.queries.append(query)
             last.reply.replies.append(reply)
             return True
-        return self._ask(ReadAll([query], consistency, _Replies(reply)))
+        return self._ask(ReadAll([query], consistency, Replies(reply)))
 
     def transfer(self, target: str | None, reply: Reply) -> bool:
         """Ask the node to transfer leadership; return False if it is down."""
@@ -602,7 +630,7 @@ class Host:
             self._world.trace.record("power-loss", node=self.id, last_index=index)
         self._world.checker.disk_cut(self, index)
 
-    def _turn_delay(self) -> int:
+    def turn_delay_us(self) -> int:
         world = self._world
         paused_us = self._paused_until_us - world.scheduler.now_us
         if paused_us > 0:
@@ -614,11 +642,11 @@ class Host:
         delay_us = self._rng.between(1, TURN_DELAY_US)
         return delay_us if self._rng.strikes("busy", world.setting.busy) else 0
 
-    def _is_late(self) -> bool:
+    def is_late(self) -> bool:
         """Whether the actor should defer its remaining work to the next batch."""
         return self.is_overloaded or self._lateness.strikes("busy", self._world.setting.busy)
 
-    def _turn_ended(self) -> None:
+    def turn_ended(self) -> None:
         self._clock.ahead_us = 0
         now = self.node.now
         if now < self._latest_ms:
@@ -658,7 +686,7 @@ class Host:
             raise SnapshotError
         return _failing_snapshot(content, rng.between(0, len(content)))
 
-    def _failed(self, error: Exception) -> None:
+    def node_failed(self, error: Exception) -> None:
         self.actor = None
         self.changes += 1
         self._restorer.close()
@@ -674,6 +702,8 @@ class Host:
         if self._world.trace is not None:
             self._world.trace.record("crash", node=self.id, why=str(error))
         self._world.faults["lost-write"] += self.disk.crash()
+        if not self.repairs:
+            return
         if is_refused:
             self._replace_class(error)
             self._world.scheduler.after(UPGRADE_US, self._start_if_down)
@@ -710,17 +740,11 @@ def _failing_snapshot(content: Sequence[bytes], after: int) -> Iterator[bytes]:
     raise SnapshotError
 
 
-class _Replies:
-    """Routes the replies for commands that were proposed together to their separate callers."""
+class Program(Protocol):
+    """The processes on a host, which `assemble` its member when they see fit."""
 
-    def __init__(self, first: Reply) -> None:
-        self.replies = [first]
-
-    def __call__(
-        self, error: Exception | None, results: list[object] | None, start: int = 0, stop: int | None = None
-    ) -> None:
-        for place in range(start, len(self.replies) if stop is None else stop):
-            self.replies[place](error, None if results is None else results[place - start])
+    def start(self, agrees: bool) -> None: ...
+    def crash(self) -> None: ...
 
 
 # What a host reports to. The classes of the same names in `transport_sim.checks` implement these.

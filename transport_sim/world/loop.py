@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
+from typing import Any, TypeVar
 
 from quorate.actors.log import MUTED
 from quorate.actors.runtime.loop import VIRTUAL_CLOCK
 from quorate.actors.runtime.tasks import CoroutineTasks
 
 from .scheduler import Scheduler
+
+T = TypeVar("T")
 
 
 class SimLoop(CoroutineTasks):
@@ -25,6 +28,10 @@ class SimLoop(CoroutineTasks):
     @property
     def now_s(self) -> Callable[[], float]:
         return lambda: self._scheduler.now_us / 1_000_000
+
+    def call_now(self, call: Callable[..., T], *arguments: Any) -> T:
+        """Call a function as a task would: with the virtual clock, and with its log muted."""
+        return self._context.copy().run(call, *arguments)  # a copy, because a task may be running
 
     def call_next(self, call: Callable[[], None]) -> None:
         self._scheduler.next(partial(self._context.run, call))  # every task is resumed from here

@@ -8,7 +8,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from quorate.raft.config import Config
+from quorate.raft.errors import ProgramTooOld
 from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL
+from quorate.raft.log import Log
+from quorate.raft.membership import Configuration
+from quorate.raft.node import Node
+from quorate.raft.ready import Restored
+
+from .checker_state import InvariantError
 
 LATEST = FEATURE_LEVEL
 """The highest feature level in a simulation."""
@@ -57,6 +64,23 @@ class InstalledReleases:
     def older_config(self, level: int) -> Config | None:
         """Return the config of a release that does not support `level`, or None if there is none."""
         return self._configs.get(level - 1)
+
+    def check_downgrade_refused(self, id: str, restored: Restored, known: Configuration | None) -> None:
+        """Check that a release too old for the data on the disk refuses to start (contract M10)."""
+        if not self.differ:
+            return
+        level = Log.restored(restored, Configuration.first(id, known)).configurations.newest.feature_level
+        older = self.older_config(level)
+        if older is None:
+            return
+        try:
+            Node(id, known, older, restored)
+        except ProgramTooOld as error:
+            assert error.level == level
+            return
+        raise InvariantError(
+            "M10", f"a release that is too old starts on the disk of {id}, which needs feature level {level}"
+        )
 
     def upgrade(self, id: str, level: int | None = None) -> None:
         """Install the next release on a host, or the first one that supports `level`."""

@@ -101,9 +101,16 @@ class SimActor(Actor):
         ActorRegistry.register(self.actor_ref)
         self._start_actor_loop()
 
+    def abandon(self, reason: str) -> None:
+        """Fail the requests that were pending when the actor was killed."""
+        self.behaviour.abandon(reason)
+
+    def _begin(self) -> None:
+        self.behaviour.on_start()
+
     def _start_actor_loop(self) -> None:
         try:
-            self.behaviour.on_start()
+            self._begin()
         except Exception as error:  # for example, a snapshot that needs a newer release
             self._stop_with(error)
             return
@@ -159,6 +166,19 @@ class SimActor(Actor):
         self.kill()
         self.behaviour.abandon(f"the node stopped: {error}")
         self._failed(error)
+
+
+class Replies:
+    """Routes the replies for commands that were proposed together to their separate callers."""
+
+    def __init__(self, first: Callable[[Exception | None, object], None]) -> None:
+        self.replies = [first]
+
+    def __call__(
+        self, error: Exception | None, results: list[object] | None, start: int = 0, stop: int | None = None
+    ) -> None:
+        for place in range(start, len(self.replies) if stop is None else stop):
+            self.replies[place](error, None if results is None else results[place - start])
 
 
 # A simulated host's clock, and its node's timer.
@@ -217,6 +237,9 @@ class SimTimer:
         self._setting += 1
         self.deadline_ms = deadline_ms
         self._scheduler.at(self._clock.when_us(deadline_ms), self._ring, self._setting)
+
+    def cancel(self) -> None:
+        self._setting += 1
 
     def _ring(self, setting: int) -> None:
         if setting == self._setting:

@@ -106,6 +106,9 @@ class SimNotes:
     def replace(self, data: bytes) -> None:
         self._content[:] = data
 
+    def close(self) -> None:
+        pass
+
     def lose_power(self) -> None:
         """Lose any part of the end, because the file is never synced."""
         if self._content:
