@@ -5,8 +5,20 @@ from functools import partial
 from .mutation import Mutation, in_package
 
 _bug = partial(in_package, "quorate/member")
+_in_assembly = partial(in_package, "quorate/runtime", file="assembly", test="")
 
 EMBEDDED = (
+    _in_assembly(
+        "a member replays its log under the session limits of its settings",
+        before="limits=ports.directory.first_limits(),",
+        after="limits=settings.session_limits,",
+    ),
+    _in_assembly(
+        "a member does not hear that its peers refuse it",
+        before="    events.subscribe(supervisor.observe)\n",
+        after="",
+        test="tests/transport_sim/test_embedded.py",
+    ),
     _bug(
         "close does not wait for the directory and the ports",
         "lifecycle",
