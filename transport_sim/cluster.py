@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import marshal
+import sys
 import traceback
 from collections.abc import Callable
 from functools import cache
@@ -18,6 +19,7 @@ from quorate.raft.errors import StateDiffers
 from quorate.raft.leader import Leader
 from quorate.raft.messages import Message
 from quorate.transport_sim.checks.audit import Audit
+from quorate.transport_sim.checks.clusters import ChainsOfClusters, Checks, ChecksByCluster
 from quorate.transport_sim.checks.committed import NOTHING, InheritedState
 from quorate.transport_sim.checks.coverage import Coverage
 from quorate.transport_sim.checks.invariants import Checker
@@ -53,6 +55,7 @@ class Cluster:
         loop: the event loop of the clients.
         leadership: tracks the leader for clients.
         faults: the number of faults so far, by kind.
+        checks: the checks of each cluster id. Unless `Setting.may_split`, those of id 0 check everything.
         programs: the release installed on each host.
         situations: the rare situations reached so far.
         tenures: runs and checks the logic behind leader-only jobs.
@@ -97,6 +100,8 @@ class Cluster:
             config.election_timeout_ms,
             self.sessions,
             heritage,
+            ChainsOfClusters() if setting.may_split else None,
+            setting.may_bootstrap,
         )
         self.network = Network(self.scheduler, rng, setting.network_conditions, self._deliver)
         self.situations = Situations()
@@ -108,6 +113,13 @@ class Cluster:
             lambda: self.scheduler.now_us, self.hosts, self.checker, config.election_timeout_ms, longest_pause_ms
         )
         self.liveness = Liveness(self.scheduler, self.network, self.hosts, self.checker, config, self.situations)
+        self.checks = ChecksByCluster(
+            Checks(self.checker, self.levels, self._removals, self.tenures, self.audit),
+            self.hosts,
+            lambda: SessionModel(setting.limits, setting.application.machine()),
+        )
+        if setting.may_split:
+            self._check_each_cluster()
         self.programs = InstalledReleases(config, setting.programs, setting.application.versions)
         self.world = World(
             setting=setting,
@@ -137,6 +149,14 @@ class Cluster:
                 self.scheduler, lambda: self.network.cut, self.hosts, founding, self.timeout_us
             )
 
+    def _check_each_cluster(self) -> None:
+        self.checker = self.checks.router("checker")
+        self.levels = self.checks.router("levels")
+        self._removals = self.checks.router("removals")
+        self.tenures = self.checks.router("tenures")
+        self.audit = self.checks.router("audit")
+        self.liveness.due_us = sys.maxsize  # members of other clusters are neither up nor down, so P1 says nothing
+
     def _drift_ppm(self, id: str) -> int:
         drift_ppm = self.setting.drift_ppm
         if not drift_ppm:
@@ -164,9 +184,8 @@ class Cluster:
 
     def start_trace(self, sink: Callable[[Line], None]) -> Recorder:
         """Pass every event from now on to `sink`, as a line of a trace."""
-        recorder = Recorder(
-            sink, lambda: self.scheduler.now_us, self.setting.application.in_words, self.checker.committed
-        )
+        committed = self.checks.by_id[0].checker.committed
+        recorder = Recorder(sink, lambda: self.scheduler.now_us, self.setting.application.in_words, committed)
         self.trace = self.world.trace = self.network.trace = recorder
         self.rng.decision_log.watch = recorder.decided
         return recorder

@@ -59,6 +59,11 @@ class Ages:
         self._known: dict[str, Known] = {}
         self._rounds: dict[int, tuple[list[int], list[int]]] = {}  # term -> (leader's times, true times)
 
+    def branch(self, committed: Sequence[int]) -> Ages:
+        other = Ages(self._now_us, committed, self._timeout_ms)
+        other._known = self._known
+        return other
+
     def started(self, host: Host) -> None:
         self._known[host.id] = Known()
 

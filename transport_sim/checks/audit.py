@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from copy import copy
 from typing import Any
 
 from quorate.raft.changes import Change
@@ -40,9 +41,11 @@ class Audit:
         timeout_ms: int,
         longest_pause_ms: int,
     ) -> None:
+        self._checker = checker
         self._ages = Ages(now_us, checker.committed, timeout_ms)
         self._evidence = Evidence(now_us, hosts, checker)
         self._rules: dict[str, Rules] = {}
+        self._unconfigured: set[str] = set()  # the nodes that had no configuration before their last message
         self._reports: dict[str, Reports] = {}
         self._storage: dict[str, StorageRules | None] = {}
         self._requests = MembershipRequests(checker.memberships)
@@ -57,9 +60,20 @@ class Audit:
             FollowerHealth: self._health.reported,
         }
 
+    def branch(self, checker: Checker) -> Audit:
+        """Return the audit of another cluster on the same hosts, see `clusters.py`."""
+        other = copy(self)
+        other._ages = self._ages.branch(checker.committed)
+        other._evidence = self._evidence.branch(checker)
+        other._requests = MembershipRequests(checker.memberships)
+        other._owed = {}
+        return other
+
     def started(self, host: Host, snapshots: SnapshotScheduler | None) -> None:
         self._storage[host.id] = None if snapshots is None else StorageRules(host, snapshots)
         self._rules[host.id] = Rules(host.node)
+        if not host.node.configuration.members:
+            self._unconfigured.add(host.id)
         self._reports[host.id] = Reports(host)
         self._ages.started(host)
         self._evidence.started(host)
@@ -71,11 +85,18 @@ class Audit:
 
     def handle(self, host: Host, message: object, receive: Callable[[object], None]) -> None:
         """Pass a mailbox message to a node's `receive`, and check what the node does with it."""
+        if host.id in self._unconfigured and host.node.configuration.members:
+            self._follow_bootstrap(host)
         if type(message) is AppendAccepted or type(message) is SnapshotReceived:
             self._health.answers(host, message)
         self._rules[host.id].handle(message, receive)
         if type(message) in REPORTS and (storage := self._storage[host.id]):
             storage.reported(message)
+
+    def _follow_bootstrap(self, host: Host) -> None:
+        self._unconfigured.remove(host.id)
+        if self._checker.may_bootstrap and not host.node.log.configurations.newest_index:
+            self._rules[host.id].bootstrapped()
 
     def delivered(self, host: Host, message: Message) -> None:
         self._evidence.delivered(host, message)

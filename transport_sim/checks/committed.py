@@ -53,8 +53,10 @@ class CommittedLog:
         commands_at: the number of commands in each committed prefix.
     """
 
-    def __init__(self, configuration: Configuration, sessions: SessionModel, heritage: InheritedState) -> None:
-        self.known = Chains()
+    def __init__(
+        self, configuration: Configuration, sessions: SessionModel, heritage: InheritedState, known: Chains
+    ) -> None:
+        self.known = known
         self.chains = [0]
         self.terms = [0]
         self.memberships = MembershipHistory(0, Membership.read((heritage.first or configuration).encode()))
@@ -105,9 +107,9 @@ class Chains:
         self._before: dict[int, int] = {}  # chain -> chain of the same prefix without its last entry
         self._at: dict[tuple[int, int], int] = {}  # (index, term) -> chain, the same in every log
 
-    def ending_at(self, index: int, term: int) -> int:
-        """Return the id of the log prefix that ends with this entry; 0 if no log has held the entry."""
-        return self._at.get((index, term), 0)
+    def ends_with(self, chain: int, index: int, term: int) -> bool:
+        """Whether a log prefix ends with this entry."""
+        return chain == self._at.get((index, term), 0)
 
     def extend(self, chain: int, entry: Entry, host: Host) -> int:
         """Return the id of the log prefix `chain` with `entry` appended, and check the log matching property."""
@@ -117,8 +119,7 @@ class Chains:
 
     def add(self, chain: int, entry: Entry, owner: str) -> int:
         """Append `entry` to a full member's (not a witness's) log prefix, and return the new prefix's id."""
-        ids = self._ids
-        extended = ids.setdefault((chain, entry.term, entry.kind, entry.stamp_ms, entry.data), len(ids) + 1)
+        extended = self._id_of(chain, entry)
         self._before[extended] = chain
         if self._at.setdefault((entry.index, entry.term), extended) != extended:
             raise InvariantError(
@@ -145,9 +146,13 @@ class Chains:
             for index, (_, term, kind, stamp_ms, data) in enumerate(reversed(back), start=1)
         ]
 
+    def _id_of(self, chain: int, entry: Entry) -> int:
+        ids = self._ids
+        return ids.setdefault((chain, entry.term, entry.kind, entry.stamp_ms, entry.data), len(ids) + 1)
+
     def _witnessed(self, chain: int, entry: Entry, host: Host) -> int:
         """Append `entry` to a witness's log prefix, which lacks command data, and return the new prefix's id."""
-        extended = self.ending_at(entry.index, entry.term)
+        extended = self._at.get((entry.index, entry.term), 0)
         if entry.data or self._before.get(extended) != chain:
             raise InvariantError(
                 "M8", f"witness {host.id} has entry {entry.index} of term {entry.term}, which no leader has created"

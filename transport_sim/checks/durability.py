@@ -45,7 +45,8 @@ class Durability:
     """Tracks the contents of every disk in a cluster, to check that committed entries are durable.
 
     The collections passed in are shared with the checker and grow during the run. `inherited` is the number of entries
-    inherited from another cluster, whose members do not take part in this cluster (contract M9).
+    inherited from another cluster, whose members do not take part in this cluster (contract M9). `cluster` is this
+    cluster's id if the hosts may belong to others; their disks then do not count.
     """
 
     def __init__(
@@ -56,6 +57,7 @@ class Durability:
         states: Mapping[str, CheckerState],
         hosts: Mapping[str, Host],
         inherited: int,
+        cluster: int = 0,
     ) -> None:
         self._chains = chains
         self._committed = committed
@@ -63,6 +65,7 @@ class Durability:
         self._states = states
         self._hosts = hosts
         self._inherited = inherited
+        self._cluster = cluster
         self._elections: dict[int, Election] = {}  # by term
 
     # Leaders
@@ -264,7 +267,7 @@ class Durability:
         ends = {id: host.disk.end for id, host in self._hosts.items()}
         for id, host in self._hosts.items():
             known = self._states[id].disk_memberships
-            if known is None or self._holds(id, index):
+            if known is None or self._holds(id, index) or self._is_foreign(id):
                 continue
             configuration = known.newest
             voter_sets = configuration.voter_sets
@@ -287,12 +290,16 @@ class Durability:
                     f"under the configuration {configuration!r}",
                 )
 
+    def _is_foreign(self, id: str) -> bool:
+        known = self._states[id].disk_memberships
+        return bool(self._cluster) and known is not None and known.newest.cluster not in (0, self._cluster)
+
     def _would_count(self, configuration: Membership, voter: Host) -> bool:
         """Whether a candidate would count this member's vote.
 
         Members with wiped disks may bootstrap a second cluster (assumption 3).
         """
-        if not configuration.cluster and self._states[voter.id].lost_chain:
+        if (not configuration.cluster and self._states[voter.id].lost_chain) or self._is_foreign(voter.id):
             return False
         return configuration.counts(voter.id, voter.disk.incarnation)
 

@@ -37,6 +37,13 @@ class ElectionRules:
         self._refusing: set[str] = set()
         self._require(node.eligibility.promised_until_ms >= self._promised_ms, "E10", "forgets its lease promise")
 
+    def bootstrapped(self) -> None:
+        """From now on, the node asks the other initial members whether a cluster exists (M12)."""
+        node = self._node
+        self._started_ms = node.now
+        self._silent = set(node.configuration.members) - {node.id}
+        self._refusing.clear()
+
     # Contact with the leader
 
     def heard_leader(self, message: wire.Message) -> None:

@@ -57,6 +57,11 @@ class Evidence:
         self._runs: dict[str, _Run] = {}
         self._replies: dict[tuple[int, ...], int] = {}  # `confirmed_us` of the leader when it sent each read reply
 
+    def branch(self, checker: Checker) -> Evidence:
+        other = Evidence(self._now_us, self._hosts, checker)
+        other._runs = self._runs
+        return other
+
     def started(self, host: Host) -> None:
         self._runs[host.id] = _Run(host)
 

@@ -19,7 +19,7 @@ from quorate.transport_sim.world.checker_state import CheckerState, InvariantErr
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership, MembershipHistory
 
-from .committed import CommittedLog, InheritedState
+from .committed import NOTHING, Chains, CommittedLog, InheritedState
 from .durability import Durability, Election
 from .parts import (
     check_finishes_removal,
@@ -42,6 +42,8 @@ class Checker:
 
     Args:
         sessions: decides which committed commands must reach the state machine.
+        chains: gives the log prefixes their ids.
+        may_bootstrap: whether a node without a configuration may give itself the first one, as under `join="auto"`.
 
     Attributes:
         committed: the id of each committed log prefix, starting at index 0.
@@ -56,10 +58,12 @@ class Checker:
         election_timeout_ms: int,
         sessions: SessionModel,
         heritage: InheritedState,
+        chains: Chains | None = None,
+        may_bootstrap: bool = False,
     ) -> None:
         self.elections = 0
         self.installs = 0
-        self._log = CommittedLog(configuration, sessions, heritage)
+        self._log = CommittedLog(configuration, sessions, heritage, chains or Chains())
         self.committed = self._log.chains
         self.memberships = self._log.memberships
         self.inherited = heritage.entries
@@ -67,6 +71,7 @@ class Checker:
         self._commands_at = self._log.commands_at
         self._first = Membership.read(configuration.encode())
         self._election_timeout_ms = election_timeout_ms
+        self.may_bootstrap = may_bootstrap
         self._hosts: dict[str, Host] = {}
         self._states: dict[str, CheckerState] = {id: CheckerState() for id in ids}
         self._chains = self._log.known
@@ -75,7 +80,16 @@ class Checker:
         )
         self._leaders: dict[int, str] = {}
         self._leader_chains: dict[int, list[int]] = {}  # term -> chain of the leader's log
-        self._votes: dict[tuple[str, int], str] = {}  # (voter, term) -> the candidate that got the vote
+
+    def branch(self, configuration: Configuration, cluster: int, sessions: SessionModel) -> Checker:
+        """Return the checker of another cluster on the same hosts, see `clusters.py`."""
+        other = Checker(configuration, (), self._election_timeout_ms, sessions, NOTHING, self._chains, True)
+        other._hosts = self._hosts
+        other._states = self._states
+        other._durability = Durability(
+            self._chains, other.committed, other.memberships, self._states, self._hosts, 0, cluster
+        )
+        return other
 
     def chain_of(self, host: Host) -> int:
         """Return the prefix id (see `Chains`) of a node's whole log as of its last batch."""
@@ -114,6 +128,8 @@ class Checker:
         state.memberships = (
             MembershipHistory(0, Membership()) if state.disk_memberships is None else state.disk_memberships.copy()
         )
+        if self.may_bootstrap:
+            self._follow_bootstrap(host, state)
         self._follow_membership(host, state)
         state.base_index = node.log.base_index
         state.entries = [None] * host.disk.base[0] + list(host.disk.entries)
@@ -131,7 +147,15 @@ class Checker:
 
     def _initial_membership(self, host: Host) -> MembershipHistory | None:
         """Return the membership that a node with a new disk starts with; None if the node is joining."""
-        return None if host.joins else MembershipHistory(0, self._first)
+        return None if host.joins or self.may_bootstrap else MembershipHistory(0, self._first)
+
+    def _follow_bootstrap(self, host: Host, state: CheckerState) -> None:
+        """Learn the initial membership from a node whose own settings have given it one."""
+        node = host.node
+        if node.snapshots.newest is None and not state.memberships.at(0).members:
+            initial = node.log.configurations.at(0)
+            if initial.members:
+                state.memberships.rebase(Membership.read(initial.encode()))
 
     # Received messages
 
@@ -181,6 +205,8 @@ class Checker:
         """Check how a node's term, role, log and commit index changed in this batch."""
         node = host.node
         log = node.log
+        if self.may_bootstrap and not state.votes:
+            self._follow_bootstrap(host, state)
         if node.term != state.term or node.vote != state.vote:
             self._check_term(host, state)
         leads = node.term if isinstance(node.role, Leader) else None
@@ -272,10 +298,16 @@ class Checker:
             state.chain.append(self._chains.extend(state.chain[-1], entry, host))
             if entry.kind == CONFIGURATION:
                 state.memberships.append(entry)
-                if index > len(self.inherited):
+                if index > len(self.inherited) and not self._replaces_own_settings(host, state, entry):
                     check_step(host, state, index)
                     if state.leads == entry.term:
                         check_new_voters_answer(host, state, index, self._election_timeout_ms)
+
+    def _replaces_own_settings(self, host: Host, state: CheckerState, entry: Entry) -> bool:
+        """Whether a follower gets its first configuration entry, which starts from its leader's settings."""
+        return (
+            self.may_bootstrap and not host.node.leads(entry.term) and not state.memberships.index_before(entry.index)
+        )
 
     def _check_election(self, host: Host, state: CheckerState) -> None:
         term = host.node.term
@@ -356,7 +388,7 @@ class Checker:
     def disk_lost(self, host: Host) -> None:
         """Record that a node's disk was replaced, which erases its votes."""
         self._durability.lost(host, self._initial_membership(host))
-        self._votes = {key: vote for key, vote in self._votes.items() if key[0] != host.id}
+        self._states[host.id].candidates.clear()
 
     def check_electable_member_exists(self) -> None:
         self._durability.check_electable_member_exists()
@@ -379,9 +411,9 @@ class Checker:
                 raise InvariantError(
                     "E1", f"{host.id} requests votes in term {message.term} before its own vote is durable"
                 )
-            advertised = self._chains.ending_at(message.last_index, message.last_term)
-            if message.last_index >= len(chain) or chain[message.last_index] != advertised:
-                raise InvariantError("E1", f"{host.id} advertises entry {message.last_index}, which is not durable")
+            index = message.last_index
+            if index >= len(chain) or not self._chains.ends_with(chain[index], index, message.last_term):
+                raise InvariantError("E1", f"{host.id} advertises entry {index}, which is not durable")
         elif type(message) is AppendAccepted:
             leader_chain = self._leader_chains.get(message.term)
             index = message.match_index
@@ -407,7 +439,7 @@ class Checker:
             raise InvariantError(
                 "E1", f"{host.id} grants its vote in term {message.term} to {candidate} before the vote is durable"
             )
-        if self._votes.setdefault((host.id, message.term), candidate) != candidate:
+        if state.candidates.setdefault(message.term, candidate) != candidate:
             raise InvariantError("E1", f"{host.id} votes twice in term {message.term}")
 
     def _check_reported(self, host: Host, state: CheckerState) -> None:

@@ -57,6 +57,11 @@ class Rules:
             wire.SnapshotChunk: follower.on_snapshot_chunk,
         }
 
+    def bootstrapped(self) -> None:
+        """Note that the node has got its initial configuration between two batches."""
+        self._step.remember()
+        self._elections.bootstrapped()
+
     def handle(self, message: Any, receive: Callable[[object], None]) -> None:
         """Pass a mailbox message to the node's `receive`, and check what it does."""
         step, kind = self._step, type(message)

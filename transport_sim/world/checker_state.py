@@ -66,6 +66,7 @@ class CheckerState:
         self.role: object = None  # the node's role after the last batch
         self.down: str | None = None  # the peer reported dead, unless it has been heard from since
         self.granted: set[tuple[str, int, int]] = set()  # votes received: (voter, term, incarnation)
+        self.candidates: dict[int, str] = {}  # by term: the candidate that got this disk's vote
         self.led_since_ms = 0
         self.echoes: dict[str, int] = {}  # while leading: arrival time of each member's last heartbeat response
         self.reported: list[tuple[int, list[int]]] = []  # commit indexes reported in this batch, with chains

@@ -93,6 +93,8 @@ class Setting:
         application: the state machine under test.
         reserve_bytes: log space that every disk preallocates; more than the largest entry.
         may_move: whether hosts may restart at another address.
+        may_bootstrap: whether each member takes its initial configuration from its own settings.
+        may_split: whether those may make the hosts form several clusters.
     """
 
     ids: Sequence[str]
@@ -117,6 +119,8 @@ class Setting:
     may_move: bool = False
     compare_ms: int = 0
     boards: bool = False
+    may_bootstrap: bool = False
+    may_split: bool = False
 
     @property
     def storage_option(self) -> str:

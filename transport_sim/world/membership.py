@@ -132,6 +132,11 @@ class MembershipHistory:
         self._known.append((index, membership))
         self.newest_index, self.newest = index, membership
 
+    def rebase(self, membership: Membership) -> None:
+        """Replace the membership that precedes the log."""
+        self._known[0] = 0, membership
+        self.newest_index, self.newest = self._known[-1]
+
     def truncate(self, first: int) -> None:
         """Remove the memberships from entries at or after `first`."""
         while len(self._known) > 1 and self._known[-1][0] >= first:
