@@ -64,6 +64,9 @@ from .user_test import UserTest, checked_kinds, checked_run
 if TYPE_CHECKING:
     from quorate.transport_sim.workloads.embedded import EmbeddedMembers
 
+    from .service.service import Service
+    from .service.workload import Workload as ServiceWorkload
+
 __all__ = ["COUNTED", "Result", "Simulation", "SimulationFailed", "Violation"]
 
 _YOUNG_OBJECTS = 200_000  # between garbage collections; most of what a run keeps lives until its end
@@ -106,6 +109,8 @@ class Simulation:
             results and snapshots. This finds code that depends on set iteration order.
         store_workload: whether to also run the simulator's own store clients, locks and a mirror beside `machine`, and
             check the store against its model.
+        workloads: for Quorate's own development. They take the place of the usual clients and faults; see "Workloads"
+            in CONTRIBUTING.md.
 
     Raises:
         InvalidConfig: an argument is out of range.
@@ -130,6 +135,7 @@ class Simulation:
         sync: str | None = None,
         second_process: bool = True,
         store_workload: bool = False,
+        workloads: Sequence[type[ServiceWorkload]] = (),
     ) -> None:
         self.seed = seed
         checked_run(seed, nodes, seconds, climate, storage)
@@ -141,17 +147,62 @@ class Simulation:
         self._given = {"climate": climate, "storage": storage, "sync": sync}
         self._lost: str | None = None
         self._second_process = second_process
-        self._user_test = user_test = UserTest(machine, tuple(clients), invariant, at_end, store_workload)
+        self._user_test = UserTest(machine, tuple(clients), invariant, at_end, store_workload)
+        self._workloads = tuple(workloads)
+        self._hash_seeds: HashSeedCheck | None = None
+        self._meter = meter
+        self.deploys: Deploys | None = None
+        self.service: Service | None = None
         root = RandomSource(seed, DecisionLog(only))
+        if workloads:
+            self._build_service(root, nodes)
+        else:
+            self._build_run(root, nodes)
+        if trace is not None:
+            trace(self._header(only))
+            recorder = self.cluster.start_trace(trace)
+            if meter is not None:
+                meter.install_recorder(recorder)
+
+    def _use(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        if self._meter is not None:
+            self._meter.install(cluster)
+        self.scheduler = cluster.scheduler
+        self.network = cluster.network
+        self.checker = cluster.checker
+        self.faults = cluster.faults
+        self.hosts = cluster.hosts
+        self.leader = cluster.leader
+        self.config = cluster.setting.config
+
+    def _build_service(self, root: RandomSource, nodes: int) -> None:
+        from .service.service import Service, draw_plan  # imports most of the product
+
+        if self._user_test or self._given["climate"] or self._given["sync"]:
+            raise InvalidConfig("workloads", self._workloads, "empty if there is a machine, clients, a climate or sync")
+        plan = draw_plan(root.fork("plan"), nodes, self._workloads)
+        plan.storage = self._given["storage"] or plan.storage
+        self.service = Service(root, plan)
+        self._climate: str | None = None
+        self._use(self.service.cluster)
+
+    def _build_run(self, root: RandomSource, nodes: int) -> None:
+        """Draw a run without workloads, whose clients and faults schedule themselves."""
+        seed, seconds, user_test = self.seed, self._seconds, self._user_test
+        climate, storage, sync = self._given["climate"], self._given["storage"], self._given["sync"]
+        store_workload = user_test.store_workload
         rng = root.fork("run")
         focus = () if user_test else focus_of(seed)
         drawn = draw_climate(root.fork("climate"), focus)
         self._profile = profile = draw_profile(root.fork("mix"), climate or drawn, self._kinds, not user_test, focus)
+        self._climate = profile.climate
         oracle = Oracle(root.fork("store"), may_be_hostile=not user_test)
         application = user_test.application() if user_test else Application(oracle.versions(), sets_up=oracle.sets_up)
         if store_workload and not application.has_side_store:
             raise InvalidConfig("store_workload", True, "False, unless `machine` is a machine other than the store")
-        self._hash_seeds = HashSeedCheck(application, machine) if machine is not None and second_process else None
+        if user_test.machine is not None and self._second_process:
+            self._hash_seeds = HashSeedCheck(application, user_test.machine)
         self._upgrades: list[RollingRestart] = []
         setting = draw_setting(
             root.fork("setting"), nodes, self._kinds, profile, application, bool(user_test), sync, storage
@@ -164,17 +215,9 @@ class Simulation:
         if store_workload or is_typed:
             application.make_store = oracle.side_store
         self._versions = application.versions if user_test or is_typed else 1
-        self.cluster = cluster = Cluster(root, setting)
-        self._meter = meter
-        if meter is not None:
-            meter.install(cluster)
-        self.scheduler = cluster.scheduler
-        self.network = cluster.network
-        self.checker = cluster.checker
-        self.faults = cluster.faults
-        self.hosts = hosts = cluster.hosts
-        self.leader = cluster.leader
-        self.config = cluster.setting.config
+        cluster = Cluster(root, setting)
+        self._use(cluster)
+        hosts = cluster.hosts
         configuration = cluster.setting.configuration
         members = [host for host in hosts if host.id in configuration.members]
         if profile.past and not configuration.witnesses:
@@ -253,11 +296,6 @@ class Simulation:
             cluster.overheard = partial(deliver_malformed, cluster.host, set())
         cluster.role_changed = self._role_changed
         cluster.storage_failed = self._injector.storage_failed
-        if trace is not None:
-            trace(self._header(only))
-            recorder = cluster.start_trace(trace)
-            if meter is not None:
-                meter.install_recorder(recorder)
 
     def _embed_members(self) -> None:
         from quorate.transport_sim.workloads.embedded import EmbeddedMembers  # imports most of the product
@@ -280,11 +318,12 @@ class Simulation:
             "nodes": len(setting.configuration.voters),
             "faults": list(self._kinds),
             "seconds": float(self._seconds),
-            "climate": self._profile.climate,
+            "climate": self._climate,
             "sync": setting.policy.text,
             "storage": setting.storage,
             "only": None if only is None else sorted(only),
             **({"machine": self._user_test.machine_name} if self._user_test else {}),
+            **({"machine": self._workload_names} if self._workloads else {}),  # no trace can replay them either
             "members": [{"id": id, "part": parts.get(id, "spare")} for id in setting.ids],
             "election_timeout_ms": self.config.election_timeout_ms,
         }
@@ -298,11 +337,16 @@ class Simulation:
             "faults": self._kinds,
             "seconds": self._seconds,
             "only": None if self._only is None else tuple(self._only),
-            "climate": self._profile.climate,
+            "climate": self._climate,
             "sync": self._given["sync"],
             "user_test": self._user_test,
             "second_process": self._second_process,
+            "workloads": self._workloads,
         }
+
+    @property
+    def _workload_names(self) -> str:
+        return f"[{', '.join(workload.__name__ for workload in self._workloads)}]"
 
     @property
     def _ledgers(self) -> list[Ledger]:
@@ -321,13 +365,15 @@ class Simulation:
         """The command that repeats the run, or a Python expression if the run has a custom machine or sync policy."""
         nodes = len(self.cluster.setting.configuration.voters)
         kinds = format_kinds(self._kinds)
-        if not self._user_test and self._given["sync"] is None:
+        if not (self._user_test or self._workloads) and self._given["sync"] is None:
             command = f"quorate sim run --seed {self.seed} --nodes {nodes} --faults {kinds} --seconds {self._seconds!r}"
             return f"{command} --climate {self._profile.climate} --storage {self.cluster.setting.storage_option}"
         run = f"{self.seed}, {nodes}, {kinds!r}, {self._seconds!r}"
         given = "".join(f", {name}={value!r}" for name, value in self._given.items() if value is not None)
         if not self._second_process:
             given += ", second_process=False"
+        if self._workloads:
+            given += f", workloads={self._workload_names}"
         if self._only is not None:
             given += f", only={sorted(self._only)}"
         return f"Simulation({run}{self._user_test.shown() if self._user_test else ''}{given}).run()"
@@ -372,6 +418,9 @@ class Simulation:
 
     def close(self) -> None:
         """Stop every node."""
+        if self.service is not None:
+            self.cluster.close()
+            return
         for client in self.real_clients:
             client.stop()
         for process in self.processes:
@@ -418,22 +467,15 @@ class Simulation:
                 seen = {"promise": violation.invariant, "message": violation.message, "node": violation.node}
                 self.cluster.trace.record("violation", **seen)
             self.cluster.trace.record("end", events=self.scheduler.events, digest=digest)
+        checkers = [checks.checker for checks in self.cluster.checks.by_id.values()]
         return Result(
             seed=self.seed,
             events=self.scheduler.events,
-            elections=self.checker.elections,
-            commits=len(self.checker.committed) - 1,
-            session_retries=sum(client.retries for client in self.session_clients)
-            + sum(process.caller.retries for process in self.processes),
-            snapshots_installed=self.checker.installs,
-            membership_changes=self.operator.changes,
-            transfers=self.operator.transfers,
-            reads=self.readings.answered,
+            elections=sum(checker.elections for checker in checkers),
+            commits=max(len(checker.committed) for checker in checkers) - 1,
+            snapshots_installed=sum(checker.installs for checker in checkers),
             lease_reads=sum(host.lease_reads for host in self.hosts),
             witness_degraded=self.cluster.witness_degraded,
-            operations=0 if self.workload is None else len(self.workload.history.operations),
-            undecided_keys=0 if self.workload is None else self.workload.undecided,
-            model="" if self.workload is None else self.workload.model,
             faults=self.faults,
             situations=self.cluster.situations.reached,
             cost=dict(stopwatch.seconds if self._user_test else {} if self._meter is None else self._meter.seconds),
@@ -442,9 +484,27 @@ class Simulation:
             lost=self._lost,
             unchecked="" if self._hash_seeds is None else self._hash_seeds.problem,
             replay=self._replay,
+            **(self._count_requests() if self.service is None else {}),
         )
 
+    def _count_requests(self) -> dict[str, Any]:
+        """Return the fields of the `Result` that come from the clients and the operator."""
+        callers = [process.caller for process in self.processes]
+        return {
+            "session_retries": sum(client.retries for client in self.session_clients + callers),
+            "membership_changes": self.operator.changes,
+            "transfers": self.operator.transfers,
+            "reads": self.readings.answered,
+            "operations": 0 if self.workload is None else len(self.workload.history.operations),
+            "undecided_keys": 0 if self.workload is None else self.workload.undecided,
+            "model": "" if self.workload is None else self.workload.model,
+        }
+
     def _play(self) -> None:
+        if self.service is not None:
+            with self.service:
+                self.service.play(self._seconds, self._kinds)
+            return
         self.start()
         if self._user_test:
             self._begin_upgrades()

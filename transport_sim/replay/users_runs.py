@@ -31,14 +31,16 @@ class UsersRecipe(Recipe):
 
     Attributes:
         user_test: the machine, the clients and the conditions.
-        second_process: see `Simulation`.
+        second_process, workloads: see `Simulation`.
     """
 
     user_test: UserTest = UserTest()
     second_process: bool = True
+    workloads: tuple[Any, ...] = ()
 
     def simulation(self, trace: Callable[[Line], None] | None = None, **more: Any) -> Simulation:
-        return super().simulation(trace, second_process=self.second_process, **vars(self.user_test), **more)
+        more |= vars(self.user_test)
+        return super().simulation(trace, second_process=self.second_process, workloads=self.workloads, **more)
 
 
 @dataclass(frozen=True)
@@ -117,5 +119,7 @@ def _broken(result: Result) -> tuple[str, str | None] | None:
 
 def _describe(recipe: Recipe) -> tuple[str, list[str], str]:
     lines: list[Line] = []
-    result = recipe.simulation(lines.append).run()
-    return "" if result.violation is None else result.violation.message, story(lines), result.replay
+    simulation = recipe.simulation(lines.append)
+    result = simulation.run()
+    events = story(lines) if simulation.service is None else simulation.service.story
+    return "" if result.violation is None else result.violation.message, events, result.replay

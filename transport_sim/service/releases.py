@@ -1,0 +1,54 @@
+"""The state machine of a service, whose processes each bring their own release of it."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from quorate.raft.machines.side_store import new_store
+from quorate.transport_sim.world.agreement import Answer
+from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.machine import Machine, RecordingStore, SnapshotMachine
+
+
+class Releases(Application):
+    """Builds the machines of a service. No class can run every release's entries, so the checker's has none.
+
+    Attributes:
+        model: the checker's machine, which knows the committed commands and the version in force.
+        answers: by position, each command that a member has applied, and the first answer to it.
+    """
+
+    def __init__(self, first: type[Any] | None) -> None:
+        super().__init__(first)
+        self.follows_levels = True
+        self.model = SnapshotMachine()
+        self.answers: dict[int, tuple[bytes, int | Answer]] = {}
+
+    def machine(self, owner: str = "", *, agrees: bool = True, version: int = 1, make: Any = None) -> Machine:
+        if owner:
+            machine = super().machine(owner, agrees=False, version=1, make=make)
+            self._record_answers(machine)
+        else:
+            machine = self.model = SnapshotMachine()
+            machine.has_versions("", 1, 1, None)
+        machine.side = _UnrecordedStore(machine, new_store())
+        return machine
+
+    def _record_answers(self, machine: Machine) -> None:
+        apply = machine.apply
+
+        def record(command: bytes) -> int | Answer:
+            answer = apply(command)
+            self.answers.setdefault(len(machine.commands), (command, answer))
+            return answer
+
+        machine.apply = record  # type: ignore[method-assign]
+
+
+class _UnrecordedStore(RecordingStore):
+    """The store as the shipped recipes call it: their commands carry no sender, so they cannot be recorded."""
+
+    def apply(self, command: bytes) -> Any:
+        self._machine.check_is_whole("gets a command for its store")
+        self._machine.is_changed = True
+        return self.inner.apply(command)

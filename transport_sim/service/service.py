@@ -1,0 +1,240 @@
+"""A simulated service, and the step loop that drives all its workloads."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from contextlib import ExitStack
+from itertools import count
+from types import TracebackType
+
+from quorate.actors.log import MUTED
+from quorate.actors.runtime.loop import VIRTUAL_CLOCK
+from quorate.raft.config import Config
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.transport_sim.checks.machine_conditions import check_final_states
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.recovery import Recovery
+from quorate.transport_sim.workloads.ledger import Ledger
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.host import Host, Setting
+from quorate.transport_sim.world.network import NetworkConditions
+from quorate.transport_sim.world.rng import RandomSource
+
+from .launcher import Machines
+from .releases import Releases
+from .worker import Site, Worker
+from .workload import Plan, Workload
+
+SETTLE_SHARE = 0.2  # of the steps, before which the service recovers
+MAX_RACE_S = 0.005  # between putting work in flight and the step that disturbs it
+POLL_S = 0.05
+STORY_LINES = 60
+
+PIPES = ((150, 100), (600, 1000), (1 << 17, 100), (1 << 17, 5000))
+"""The buffer size in bytes and the usual delay in microseconds of the pipes between workers."""
+
+
+class AbandonedError(Exception):
+    """A workload has left the service in a state from which no member is meant to recover, so the run ends."""
+
+
+def draw_plan(rng: RandomSource, members: int, workloads: Sequence[type[Workload]]) -> Plan:
+    """Return the plan that these workloads agree on."""
+    plan = Plan(members, workloads=workloads)
+    for workload in workloads:
+        workload.prepare(plan, rng.fork(f" {workload.__name__}"))
+    return plan
+
+
+class Service(ExitStack):
+    """The hosts, their workers and the workloads. Time may pass only inside its `with` block.
+
+    `Simulation` calls `play`. A test may instead script the sites itself, under the same checks.
+
+    Attributes:
+        sites: the hosts, by id.
+        deployed: the ids of the hosts that should be running, which their workers get as `peers`.
+        release: the class of the state machine that a new host gets.
+        step_rng: the random source of the current step.
+        ledgers: their commands' outcomes are checked at the end.
+        is_ending: whether the programs should begin nothing new.
+        seen: counts what has happened, to show that the runs reach everything.
+        story: what has happened, one line each.
+    """
+
+    def __init__(self, rng: RandomSource, plan: Plan) -> None:
+        super().__init__()
+        self.plan = plan
+        self.rng = rng.fork("service ")
+        self.step_rng = rng.fork("start")
+        self.buffer_bytes, self.pipe_us = self.rng.pick(PIPES)
+        self.releases = Releases(plan.machine)
+        self.cluster = cluster = Cluster(rng, self._setting())
+        self.scheduler = cluster.scheduler
+        self.network = cluster.network
+        self.now_s = cluster.loop.now_s
+        self.timeout_s = cluster.timeout_us / 1e6
+        self.deployed = plan.ids[: plan.members]
+        self.release = plan.machine
+        self.machines = Machines(self)
+        self.sites = {host.id: Site(self, host) for host in cluster.hosts}
+        self.ledgers: list[Ledger] = []
+        self.is_ending = False
+        self.seen = cluster.situations.reached
+        self.story: list[str] = []
+        self.workloads: list[Workload] = []
+        cluster.turn_checks.append(self._after_batch)
+
+    def _setting(self) -> Setting:
+        plan = self.plan
+        return Setting(
+            ids=plan.ids,
+            configuration=Configuration(tuple(plan.ids[: plan.members])),
+            witnesses=(),
+            config=Config(**plan.config),
+            limits=SessionLimits(),
+            network_conditions=NetworkConditions(),
+            disk_speed=DiskSpeed(),
+            storage=plan.storage,
+            busy=plan.busy,
+            slow_restores=plan.slow_restores,
+            programs=plan.programs,
+            application=self.releases,
+            compare_ms=plan.compare_ms,
+            may_bootstrap=True,
+            may_split=plan.may_split,
+        )
+
+    def __enter__(self) -> Service:
+        self.callback(MUTED.reset, MUTED.set(True))
+        self.callback(VIRTUAL_CLOCK.reset, VIRTUAL_CLOCK.set(self.now_s))
+        self.workloads = [each(self) for each in self.plan.workloads]
+        self.push(self._end)
+        return self
+
+    # The step loop
+
+    def play(self, seconds: float, kinds: Collection[str]) -> None:
+        """Take steps of these kinds for about this long. Then let the service recover, and check it."""
+        try:
+            self._start()
+            until_s = self.now_s() + seconds
+            for number in count(1):
+                self._take_step(number, kinds)
+                if self.now_s() >= until_s:
+                    break
+            self._finish()
+        except AbandonedError:
+            self.log("the service is abandoned")
+
+    def _start(self) -> None:
+        if self.plan.is_deployed:
+            for site in self.deployed_sites:
+                site.deploy()
+        for workload in self.workloads:
+            workload.start()
+
+    def _take_step(self, number: int, kinds: Collection[str]) -> None:
+        rng = self.step_rng = self.cluster.rng.fork(f"step {number}")
+        steps = [step for workload in self.workloads for step in workload.steps()]
+        step = rng.pick(steps) if steps else None
+        settle_share = 1 - SETTLE_SHARE if number == 1 else SETTLE_SHARE
+        if rng.happens(settle_share) or self.plan.is_gentle:
+            self.settle()
+        self.pause()
+        for workload in self.workloads:
+            workload.before_step()
+        self.run(MAX_RACE_S * rng.unit())
+        if step is not None and step.kind in kinds and rng.strikes(step.take.__name__.strip("_")):
+            step.take()
+
+    def _finish(self) -> None:
+        self.step_rng = self.cluster.rng.fork("end")
+        self.pause()
+        self.cluster.rng.decision_log.allow_all()
+        if self.cluster.trace is not None:
+            self.cluster.trace.record("heal")
+        self.settle()
+        for workload in self.workloads:
+            workload.finish()
+        self.is_ending = True
+        self.run(self.timeout_s)
+        self.expect("H9", lambda: [reason for each in self.workloads if (reason := each.why_not_done())])
+        for workload in self.workloads:
+            workload.check()
+        if not self.plan.may_split:
+            self._check_recovery()
+        for workload in self.workloads:
+            workload.epilogue()
+
+    def _check_recovery(self) -> None:
+        self.heal()
+        recovery = Recovery(self.cluster, gone=self.sites.keys() - self.deployed)
+        recovery.elect()
+        recovery.commit()
+        recovery.answer()
+        recovery.converge()
+        recovery.check_outcomes(self.ledgers, [command for each in self.ledgers for command in each.proposed])
+        check_final_states(self.releases, recovery.settled)
+        if len({b"".join(host.machine.store.snapshot()) for host in recovery.settled}) > 1:
+            raise InvariantError("S5", "the members' stores differ after the same entries")
+
+    # For workloads and scripts
+
+    @property
+    def deployed_sites(self) -> list[Site]:
+        return [self.sites[id] for id in self.deployed]
+
+    @property
+    def workers(self) -> list[Worker]:
+        return [worker for site in self.sites.values() for worker in site.workers]
+
+    def run(self, seconds: float) -> None:
+        self.scheduler.run_until(self.scheduler.now_us + int(seconds * 1e6))
+
+    def pause(self) -> None:
+        """Let a random time pass."""
+        self.run(self.step_rng.pick(self.plan.pauses) * self.timeout_s * (0.5 + self.step_rng.unit()))
+
+    def expect(self, promise: str, why_not: Callable[[], object], seconds: float = 30) -> None:
+        """Run until a function returns no reason to wait."""
+        until_s = self.now_s() + seconds
+        while reason := why_not():
+            if self.now_s() > until_s:
+                raise InvariantError(promise, f"after {seconds:g} s, {reason}")
+            self.run(POLL_S)
+
+    def heal(self) -> None:
+        """Repair the network, and remove the traps."""
+        self.network.heal()
+        self.network.network_conditions = NetworkConditions()
+        for site in self.sites.values():
+            site.traps.clear()
+
+    def settle(self) -> None:
+        """Heal the faults, and run until every workload has recovered. Clusters that may split promise no recovery."""
+        if not self.plan.may_split:
+            self.heal()
+            self.expect("H11", lambda: [reason for each in self.workloads if (reason := each.why_unsettled())])
+
+    def log(self, text: str) -> None:
+        self.cluster.record(text)
+        self.story.append(f"{self.now_s():9.4f} {text}")
+
+    def _after_batch(self, host: Host) -> None:
+        site = self.sites[host.id]
+        if site.runtime is not None:
+            for workload in self.workloads:
+                workload.after_batch(site)
+
+    def _end(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        if error is not None:
+            error.add_note("\n".join(self.story[-STORY_LINES:]))
+        self.cluster.world.has_clients = False  # nothing may react to the members' end
+        for site in self.sites.values():
+            for worker in site.started:
+                worker.vanish()

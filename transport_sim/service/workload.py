@@ -1,0 +1,126 @@
+"""What a workload is. Each stands alone, and a run may have any number of them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from quorate.transport_sim.world.host import MODEL
+from quorate.transport_sim.world.rng import RandomSource
+
+if TYPE_CHECKING:
+    from .service import Service
+    from .worker import Site, Worker
+
+
+@dataclass
+class Plan:
+    """What a service is built from. Each workload adjusts it, in `Workload.prepare`.
+
+    Attributes:
+        members, spares: how many hosts are deployed at first, and how many may follow.
+        workloads: all workloads of the run.
+        max_workers: the most processes that a deploy starts on one host.
+        machine: the first release of the state machine; None for one that only records its commands.
+        join, remove_absent_after_ms: as in `Member`.
+        config: the fields of the nodes' `Config`.
+        storage, programs, compare_ms, busy, slow_restores: as in `Setting`.
+        pauses: the typical times between two steps, in election timeouts.
+        is_gentle: whether faults are so mild that no patient call may fail, and no lease be lost.
+        is_deployed: whether the service starts its members. Otherwise a workload does.
+        may_split: whether the members may form several clusters, each of which is then checked by itself.
+        drawn: by workload, what else its `prepare` has drawn.
+    """
+
+    members: int
+    spares: int = 0
+    workloads: Sequence[type[Workload]] = ()
+    max_workers: int = 1
+    machine: type[Any] | None = None
+    join: bool | str = False
+    remove_absent_after_ms: int = 0
+    config: dict[str, int] = field(default_factory=lambda: {"election_timeout_ms": 400, "heartbeat_interval_ms": 100})
+    storage: str = MODEL
+    programs: Mapping[str, int] = field(default_factory=dict)
+    compare_ms: int = 0
+    busy: float = 0.0
+    slow_restores: float = 0.0
+    pauses: Sequence[float] = (0, 0.02, 0.3, 1, 3)
+    is_gentle: bool = False
+    is_deployed: bool = True
+    may_split: bool = False
+    drawn: dict[type[Workload], Any] = field(default_factory=dict)
+
+    @property
+    def ids(self) -> list[str]:
+        return [f"n{number}" for number in range(1, self.members + self.spares + 1)]
+
+
+class Step(NamedTuple):
+    """A fault or an operation that the step loop may pick. It may let time pass.
+
+    Attributes:
+        kind: the kind of fault, one of `faults.KINDS`. A run without that kind leaves the step out.
+        take: the function. Its name is that of the decision, see `DecisionLog`.
+    """
+
+    kind: str
+    take: Callable[[], object]
+
+
+class Workload:
+    """Programs for the workers, steps for the step loop, and the checks of both. Subclasses override what they need.
+
+    A step draws from `service.step_rng`, and a program from `worker.rng`, so that leaving out one step changes no other
+    step's draws. A program that asks `rng.acts` before each request lets shrinking leave that request out too.
+
+    The methods are listed in the order in which a run first calls them.
+
+    Attributes:
+        has_harsh_steps: whether its steps rule out a gentle run, see `Plan`.
+    """
+
+    has_harsh_steps = False
+
+    @classmethod
+    def prepare(cls, plan: Plan, rng: RandomSource) -> None:
+        """Adjust the plan, before the service exists."""
+
+    def __init__(self, service: Service) -> None:
+        self.service = service
+
+    def start(self) -> None:
+        """Do what precedes the first step. Time may pass."""
+
+    def begin(self, worker: Worker) -> None:
+        """Add tasks or jobs to a worker whose `start` has returned."""
+
+    def after_batch(self, site: Site) -> None:
+        """Look at a node, before its workers do."""
+
+    def steps(self) -> Sequence[Step]:
+        """Return the steps that may come next. One that is listed twice is twice as likely."""
+        return ()
+
+    def before_step(self) -> None:
+        """Put work in flight."""
+
+    def excuses(self, worker: Worker, error: BaseException) -> bool:
+        """Whether a worker's member is right to fail with this error. Unless a workload says so, it is a violation."""
+        return False
+
+    def why_unsettled(self) -> object:
+        """Return what has yet to recover from the steps so far, if anything; see `Service.settle`."""
+
+    def finish(self) -> None:
+        """Do what follows the last step, while the programs still work. Time may pass."""
+
+    def why_not_done(self) -> object:
+        """Return what has yet to happen now that the programs begin nothing new, if anything."""
+
+    def check(self) -> None:
+        """Check the final state."""
+
+    def epilogue(self) -> None:
+        """Do what the cluster need not survive."""
