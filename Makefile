@@ -56,11 +56,12 @@ ONE_ELECTION := --nodes 3 --max-terms 1 --max-timeouts 1 --max-heartbeats 0 --ma
 nightly: test-extended bench-memory ## Run test-extended, bench-memory and fresh seeds (NIGHTLY_SEEDS=20000 for a long night)
 	$(MAKE) test ARGS=--random-order
 	QUORATE_SEEDS=1000 $(BIN)/python -m pytest tests/transport_sim/test_many_seeds.py tests/typed/test_random_runs.py
-	$(BIN)/python -m tests.deploys.cases 1000 $(NIGHTLY_SEEDS)
-	$(BIN)/python -m tests.lives.cases 1000 $(NIGHTLY_SEEDS)
-	$(BIN)/python -m tests.workers.cases 1000 $(NIGHTLY_SEEDS)
-	$(BIN)/python -m tests.workers.schedules 1000 $(NIGHTLY_SEEDS)
-	$(BIN)/python -m tests.workers.queues 1000 $(NIGHTLY_SEEDS)
+	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) deploys
+	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) lives
+	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers calls jobs leases
+	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers schedules
+	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers queues
+	$(BIN)/python -m tests.workloads 1000 $$(($(NIGHTLY_SEEDS) / 10)) workers calls jobs leases schedules queues deploys lives
 	QUORATE_FUZZ_SECONDS=60 $(BIN)/python -m pytest tests/typed/test_examples_fuzzed.py
 	QUORATE_EXAMPLES=20 $(BIN)/python -m pytest tests/raft/test_state_machine.py tests/transport_sim/test_any_schedule.py
 	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 5

@@ -26,11 +26,11 @@ class Editor:
     """Draws designs and edits. Each method that takes a design returns an `Edit`, or None if it does not apply."""
 
     def __init__(self, rng):
-        self._rng = rng
+        self.rng = rng
         self._ids = count(1)
 
     def first_design(self):
-        rng = self._rng
+        rng = self.rng
         fields = tuple(self._part("field") for _ in range(rng.between(1, 3)))
         design = Design(fields, (self._part("column", is_required=True), self._part("column")), ())
         for _ in range(rng.between(1, 3)):
@@ -43,14 +43,14 @@ class Editor:
         safe = [self.declare_rename, self.refactor, self.raise_version]
         others = [self.rename, self.remove, self.retype, self.change_default, self.require_argument, self.rename_alarm]
         while True:
-            method = self._rng.pick([*additions * 2, *safe * 2, *others, self.change_factor, *[self.retire] * 4])
+            method = self.rng.pick([*additions * 2, *safe * 2, *others, self.change_factor, *[self.retire] * 4])
             if edit := method(design):
                 return method.__name__, edit
 
     # Additions and refactorings
 
     def add_command(self, design):
-        rng, id = self._rng, next(self._ids)
+        rng, id = self.rng, next(self._ids)
         arguments = tuple(self._part("argument", rng.happens(0.5)) for _ in range(rng.between(1, 2)))
         result = rng.pick(design.fields).id
         steps = tuple(self._step(target, rng.pick(arguments)) for target in (result, rng.pick(list(design.stored))))
@@ -59,16 +59,16 @@ class Editor:
 
     def add_field(self, design):
         """Add a field or a column, which an existing command may write before it is in force."""
-        where = self._rng.pick(("fields", "columns"))
-        part, command = self._part(where[:-1]), self._rng.pick(design.commands)
+        where = self.rng.pick(("fields", "columns"))
+        part, command = self._part(where[:-1]), self.rng.pick(design.commands)
         design = replace(design, **{where: (*getattr(design, where), part)})
-        step = self._step(part.id, self._rng.pick(command.arguments))
+        step = self._step(part.id, self.rng.pick(command.arguments))
         return Edit(
-            SAFE, design.with_command(command, steps=(*command.steps, step)) if self._rng.happens(0.6) else design
+            SAFE, design.with_command(command, steps=(*command.steps, step)) if self.rng.happens(0.6) else design
         )
 
     def add_argument(self, design, is_required=False):
-        part, command = self._part("argument", is_required), self._rng.pick(design.commands)
+        part, command = self._part("argument", is_required), self.rng.pick(design.commands)
         steps = (*command.steps, self._step(command.result, part))
         design = design.with_command(command, arguments=(*command.arguments, part), steps=steps)
         return Edit(UNDECLARED if is_required else SAFE, design, part.name)
@@ -82,7 +82,7 @@ class Editor:
 
     def refactor(self, design):
         """Reorder everything, rename the record, and write the bodies differently."""
-        shuffle = self._rng.shuffle
+        shuffle = self.rng.shuffle
         commands = [replace(each, arguments=tuple(shuffle(each.arguments))) for each in design.commands]
         parts = {name: tuple(shuffle(getattr(design, name))) for name in ("fields", "columns", "colours")}
         parts |= {"commands": tuple(shuffle(commands)), "row": f"Row{next(self._ids)}"}
@@ -99,7 +99,7 @@ class Editor:
         return edit and Edit(DECLARED, replace(edit.design, oldest=design.version), edit.subject)
 
     def remove(self, design):
-        if self._rng.happens(0.2):
+        if self.rng.happens(0.2):
             return len(design.colours) > 1 and Edit(UNDECLARED, replace(design, colours=design.colours[1:]), "Colour")
         part, _ = self._pick(design, commands=True)
         if isinstance(part, Command):
@@ -139,7 +139,7 @@ class Editor:
         return Edit(BEHAVIOUR, replace(design, alarm=f"ring{next(self._ids)}"), "alarm")
 
     def change_factor(self, design):
-        command = self._rng.pick(design.commands)
+        command = self.rng.pick(design.commands)
         steps = [each for each in command.steps if each.target == command.result]
         if not steps:
             return None
@@ -165,17 +165,17 @@ class Editor:
 
     def _pick(self, design, commands):
         """Return a random part, and a function that returns the design with another part in its place."""
-        where = self._rng.pick(("fields", "columns", "arguments", "commands")[: 3 + commands])
+        where = self.rng.pick(("fields", "columns", "arguments", "commands")[: 3 + commands])
         if where == "arguments":
-            command = self._rng.pick(design.commands)
-            old = self._rng.pick(command.arguments)
+            command = self.rng.pick(design.commands)
+            old = self.rng.pick(command.arguments)
             return old, lambda new: design.with_command(command, arguments=swapped(command.arguments, old, new))
-        old = self._rng.pick(getattr(design, where))
+        old = self.rng.pick(getattr(design, where))
         return old, lambda new: replace(design, **{where: swapped(getattr(design, where), old, new)})
 
     def _part(self, prefix, is_required=False):
         id = next(self._ids)
-        return Part(id, f"{prefix}{id}", f"{prefix}{id}", None if is_required else self._rng.between(0, 3))
+        return Part(id, f"{prefix}{id}", f"{prefix}{id}", None if is_required else self.rng.between(0, 3))
 
     def _step(self, target, argument):
-        return Step(target, argument.id, self._rng.between(1, 9))
+        return Step(target, argument.id, self.rng.between(1, 9))

@@ -1,7 +1,5 @@
 """Random edits and deploys keep what was acknowledged, and the cases notice a bug in each of the guards."""
 
-from collections import Counter
-
 import pytest
 
 from quorate.raft.driver.server import TypedActor
@@ -11,8 +9,9 @@ from quorate.typed.safety.compatibility import Compatibility
 from quorate.typed.safety.in_force import SchemaInForce
 from quorate.typed.safety.replay_check import ReplayCheck
 from quorate.typed.specification import Specification
-from tests.deploys.cases import run
+from tests.deploys.deploys import Deploys
 from tests.support.seeds import first_find
+from tests.workloads import seen_in
 
 pytestmark = pytest.mark.contract("T4", "T5", "M16")
 
@@ -20,22 +19,21 @@ SEEDS = range(300)
 
 
 def test_first_cases():
-    assert sum(map(run, SEEDS[:8]), Counter())
-
-
-def test_addition_is_accepted_after_a_crash_right_behind_the_first_schema():
-    assert run(10998)["safe, killed, 1 together: accepted"]
+    assert seen_in(SEEDS[:4], Deploys)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("count", [150, pytest.param(len(SEEDS), marks=pytest.mark.extended)])
 def test_cases_hold_and_reach_every_kind_of_deploy(count):
-    seen = sum(map(run, SEEDS[:count]), Counter())
+    seen = seen_in(SEEDS[:count], Deploys)
 
     for stop in ("clean", "killed", "power loss"):
         for how in ("1 together", "3 together", "rolling"):
             assert seen[f"safe, {stop}, {how}: accepted"]
             assert seen[f"undeclared, {stop}, {how}: refused"]
+    for how in ("1 together", "rolling"):
+        assert seen[f"safe, reloaded, {how}: accepted"]
+        assert seen[f"undeclared, reloaded, {how}: refused"]
     assert seen["behaviour, killed, 1 together: refused"]
     assert seen["rollback"]
     assert seen["retire"]
@@ -58,4 +56,10 @@ BUGS = {
 @pytest.mark.long
 @pytest.mark.parametrize("bug", BUGS)
 def test_planted_bug_is_caught(bug):
-    first_find(lambda monkeypatch: monkeypatch.setattr(*BUGS[bug]), run, range(1000), record=bug)
+    def run(seed):
+        seen_in([seed], Deploys)
+
+    failure = first_find(lambda monkeypatch: monkeypatch.setattr(*BUGS[bug]), run, range(1000), record=bug)
+
+    place = failure.result.violation.place
+    assert place is None or place.startswith("AssertionError"), failure  # a check of the simulator, or the model

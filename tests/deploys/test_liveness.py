@@ -1,5 +1,7 @@
 """Scripted deploys that must take effect."""
 
+from dataclasses import replace
+
 import pytest
 
 from quorate import Simulation
@@ -8,7 +10,9 @@ from quorate.transport_sim.recovery import Recovery
 from quorate.transport_sim.workloads.bank import Extended, First, Migrated
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.checker_state import InvariantError
-from tests.deploys.cases import Releases
+from quorate.transport_sim.world.machine import SnapshotMachine
+from tests.deploys.designs import Design, Part
+from tests.deploys.releases import Releases
 from tests.support.scenario import Scenario
 
 IDS = ("n1", "n2", "n3")
@@ -51,6 +55,32 @@ def test_member_that_skipped_a_call_reports_its_class_once_the_first_schema_arri
             cluster.run_until(lambda: not cluster.host("n2").replay.why_not_ready())
         cluster.run_until(lambda: is_settled(cluster), what="the schema that all members have")
         assert cluster.host("n3").take_last_snapshot()
+
+
+@pytest.mark.contract("T4", "T5")
+def test_addition_is_accepted_after_a_crash_right_behind_the_first_schema():
+    key = Part(1, "key", "key", None)
+    before = Design((), (key,), ())
+    names = before.compiled()
+    releases = Releases(names["Ledger"])
+    with Scenario(1, machine=releases, programs={"n1": 5}) as cluster:
+        host = cluster.host("n1")
+        host.failing_snapshots = 1.0
+        cluster.elect("n1")
+        cluster.run(2_000)  # the feature level rises
+        insert = names["Ledger"]._typed.calls["insert"].encode((names["Row"](key=1),), {})
+        cluster.expect_success(cluster.propose(payload=insert))
+        cluster.run(2_000)
+        cluster.upgrade("n1")
+        cluster.run_until(lambda: schema_of(cluster, "n1").is_settled)
+        host.replay.flush()
+
+        cluster.kill("n1")
+        releases.classes["n1"] = replace(before, columns=(key, Part(2, "added", "added", 3))).compiled()["Ledger"]
+        host.failing_snapshots, host.accepted = 0.0, ()
+        cluster.restart("n1")
+
+        cluster.run_until(host.replay.is_verified)
 
 
 @pytest.mark.contract("T5")

@@ -3,7 +3,7 @@
 import pytest
 
 from quorate.actors.errors import ReplayDiffers
-from tests.deploys.cases import Releases
+from tests.deploys.releases import Releases
 from tests.support.logs import captured_log
 from tests.support.scenario import Scenario
 

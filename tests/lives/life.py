@@ -1,166 +1,112 @@
-"""A simulated service whose members run the shipped membership logic, and which may fall into several clusters.
-
-The simulator's usual checks follow one log, so a life has its own, which tell clusters apart by their ids.
-"""
+"""The life of a service whose members may fall into several clusters: what can happen in it, and its checks."""
 
 import json
-from collections import Counter
 from functools import partial
-from types import SimpleNamespace
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.storage.ownership import JOINING, ORIGIN
 from quorate.daemon.options import AUTO
 from quorate.raft.changes import REMOVED
-from quorate.raft.config import Config
 from quorate.raft.driver.actor import Tick
 from quorate.raft.entries import CONFIGURATION
 from quorate.raft.errors import ProposalRefused, QuorateError
 from quorate.raft.machines.session_commands import plain
-from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.members.tenure import Tenures
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import HeartbeatEcho
-from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.delays import DiskSpeed
-from quorate.transport_sim.world.host import Setting
-from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.places import initial_address
-from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_zmq.wire.frame import PEER, Header
 from tests.lives.old_member import SimMember
 
 NAMES = tuple(f"n{number}" for number in range(1, 10))
-E = 1000
+E = 1000  # the election timeout
 
 
-class Unchecked:
-    """Takes the place of the checks that assume one log."""
-
-    def handle(self, host, message, receive):
-        receive(message)
-
-    def change(self, host, request, reply):
-        return reply
-
-    read = transfer = change
-
-    def __getattr__(self, name):
-        return lambda *_: None
-
-
-class Life:
+class Life(Workload):
     """Hosts that a script starts, stops and wipes. Each leader is offered a write twice per election timeout.
 
     Attributes:
-        members: the latest run of each host.
+        settings: the peers and the `join` of each host's latest start.
         born_us: when each cluster committed its id, oldest first.
         acknowledged: the writes that each cluster has acknowledged.
-        files, first: each host's small files, and the initial configuration in its directory, or None.
-        seen: counts what has happened.
+        files: each host's small files.
     """
 
-    def __init__(self, seed=0, remove_absent_after_ms=0, storage="model", **config):
-        self.rng = RandomSource(seed)
-        setting = Setting(
-            ids=NAMES,
-            configuration=Configuration(NAMES),
-            witnesses=(),
-            config=Config(election_timeout_ms=E, heartbeat_interval_ms=E // 4, **config),
-            limits=SessionLimits(),
-            network_conditions=NetworkConditions(),
-            disk_speed=DiskSpeed(),
-            storage=storage,
-        )
-        self.cluster = cluster = Cluster(self.rng, setting)
-        self.scheduler, self.network, self.host = cluster.scheduler, cluster.network, cluster.host
-        world = cluster.world
-        world.checker = world.levels = world.audit = world.coverage = Unchecked()
-        world.turn_ended = self._after_batch
-        cluster.overheard = self._overhear
-        self.members, self.settings, self.born_us, self.acknowledged = {}, {}, {}, {}
-        self.story, self.seen = [], Counter()
-        self._remove_absent_after_ms = remove_absent_after_ms
-        self.files = {id: {} for id in NAMES}
-        self.first = {}
-        self._transports, self._tenures, self._leaders, self._logs = {}, {}, {}, {}
+    @classmethod
+    def prepare(cls, plan, rng):
+        plan.spares = len(NAMES) - plan.members
+        plan.config |= {"election_timeout_ms": E, "heartbeat_interval_ms": E // 4}
+        plan.may_split = len(plan.workloads) == 1  # the other workloads follow one log
+        plan.is_deployed = not plan.may_split
+
+    def __init__(self, service):
+        super().__init__(service)
+        self.scheduler, self.network, self.host = service.scheduler, service.network, service.cluster.host
+        self.seen, self.log, self.files = service.seen, service.log, service.machines.files
+        self.born_us, self.acknowledged = {}, {}
+        self.settings = {id: (tuple(service.deployed), AUTO) for id in service.deployed if service.plan.is_deployed}
+        self._remove_absent_after_ms = service.plan.remove_absent_after_ms
+        self._tenures = {}  # by node
         self._holders = {}  # by host: the peers that have had a cluster's data ever since it started
         self._answered_ms = {}  # by (leader, follower): when the last heartbeat response arrived
         self._have_asked_to_leave = set()
         self._sizes = {}  # by cluster: the fewest voters that it has had, except by removals for absence
         self._committed = {}  # by cluster: the highest commit index, and the configuration as of that entry
         self._writes = 0
+        service.cluster.overheard = self._overhear
+        service.machines.on_change = self._check_change
         self._tick()
 
     # What a script does
 
-    def start(self, id, peers, join=AUTO):
+    def start_member(self, id, peers, join=AUTO):
         """Start or restart a member with these settings."""
         self.stop(id)
         self.log(f"{id} starts with peers {' '.join(peers)} and join={join}")
         has_decided = repr(tuple(sorted(peers))) in self.files[id].get(JOINING, "")  # in an earlier run
-        host, self.settings[id] = self.host(id), (tuple(peers), join)
-        first = self.first.setdefault(id, None if join else Configuration(tuple(peers)))
-        host.joins, self.cluster.world.configuration = first is None or join == AUTO, first
+        site = self.service.sites[id]
+        site.peers, site.join = self.settings[id] = tuple(peers), join
         self._holders[id] = {peer for peer in peers if peer != id and self.has_data(peer) and not has_decided}
-        self.members.pop(id, None)
-        host.start()
-
-    def _embed(self, host):
-        id, (peers, join) = host.id, self.settings[host.id]
-        self._tenures[id] = Tenures(host.node)
-        self.members[id] = SimMember(
-            self.cluster,
-            host,
-            SimpleNamespace(ask=self._change),
-            self.files[id],
-            self._transports,
-            join=join,
-            peers={peer: initial_address(peer) for peer in peers},
-            remove_absent_after_ms=self._remove_absent_after_ms,
-        )
+        site.deploy()
 
     def restart(self, *ids):
         for id in ids:
-            self.start(id, *self.settings[id])
+            self.start_member(id, *self.settings[id])
 
     def stop(self, *ids):
         for id in ids:
-            if self.host(id).actor is not None:
-                self.log(f"{id} crashes")
-                self.host(id).crash()
-                self.members[id].close()
+            if self.service.sites[id].workers:
+                self.service.sites[id].lose_power()
 
     def wipe(self, *ids):
         self.stop(*ids)
         for id in ids:
-            self.log(f"{id} loses its disk")
-            self.host(id).lose_disk()
-            self.files[id] = {}
-            self.first.pop(id, None)
+            self.service.sites[id].lose_disk()
             for holders in self._holders.values():
                 holders.discard(id)
 
     def leave(self, id):
-        """Call `leave`, and stop the member if that succeeds; return a list that gets the error or None."""
-        member, outcome = self.members[id], []
+        """Call `leave`, which closes the member if it succeeds; return a list that gets the error or None."""
+        worker, node, outcome = self.service.sites[id].holder, self.node(id), []
 
         async def leave():
-            node = member.host.node
             try:
-                await member.membership.joining.leave(Deadline(10))
+                await worker.process.leave(Deadline(10))
             except QuorateError as error:
                 outcome.append(error)
                 return
             outcome.append(None)
             self._check_has_left(id, node)
-            self.scheduler.after(0, self.stop, id)
 
         self.log(f"{id} leaves")
         self._have_asked_to_leave.add(id)
-        member.loop.spawn(leave)
+        worker.loop.spawn(leave)
         return outcome
+
+    def excuses(self, worker, error):
+        return worker.site.host.id in self._have_asked_to_leave and worker.process.failure is None
 
     def run(self, milliseconds):
         self.scheduler.run_until(self.scheduler.now_us + int(milliseconds * 1000))
@@ -173,12 +119,6 @@ class Life:
             self.run(E / 4)
         reasons = {id: self.why_not_ready(id) for id in self.running}
         raise InvariantError(promise, f"not within {timeouts} election timeouts: {what}; {reasons}")
-
-    def log(self, text):
-        self.story.append(f"{self.scheduler.now_us / 1e6:9.3f} {text}")
-
-    def close(self):
-        self.stop(*NAMES)
 
     # State
 
@@ -197,7 +137,8 @@ class Life:
         return bool(disk.base[0]) or any(entry.kind == CONFIGURATION for entry in disk.entries)
 
     def why_not_ready(self, id):
-        return self.members[id].state.why_not_ready()
+        runtime = self.service.sites[id].runtime
+        return "it is down" if runtime is None else runtime.state.why_not_ready()
 
     def are_ready(self, *ids):
         return not any(map(self.why_not_ready, ids))
@@ -222,7 +163,7 @@ class Life:
             for other in node.configuration.members:  # as the probes of a peer that never answers do
                 if other in self.running and (id, other) not in self.network.cut:
                     self._meet(other, id, node.identity.cluster)
-            if node.leading is not None:
+            if node.leading is not None and not self.service.is_ending:
                 self._writes += 1
                 command = b"write %d" % self._writes
                 self.host(id).propose(plain(command), partial(self._written, node, command, node.yield_reason))
@@ -238,7 +179,7 @@ class Life:
     def _meet(self, receiver, sender, cluster):
         if cluster and self.host(receiver).actor is not None and cluster != self.cluster_of(receiver):
             header = Header(PEER, cluster, 0, sender, receiver, initial_address(sender))
-            self._transports[receiver]._parts.membership.receive(header, None)
+            self.service.sites[receiver].runtime.membership.receive(header, None)
 
     # Checks
 
@@ -249,15 +190,15 @@ class Life:
             self.acknowledged.setdefault(node.identity.cluster, []).append(command)
         self.seen["writes refused by a cluster that yields"] += type(error) is ProposalRefused
 
-    def _after_batch(self, host):
+    def after_batch(self, site):
+        host = site.host
         id, node = host.id, host.node
-        if id not in self.members:
-            self._embed(host)
-        self.members[id].after_batch()
         cluster = node.identity.cluster
-        if self._tenures[id].update(node.now, True):
+        if node not in self._tenures:
+            self._tenures[node] = Tenures(node)
+        if self.service.plan.may_split and self._tenures[node].update(node.now, True):  # else workers may have jobs
             host.tell(Tick())
-        if self._is_bootstrapping(id) and self._holders[id]:
+        if self._is_bootstrapping(id) and self._holders.get(id):
             raise InvariantError("M18", f"{id} may bootstrap a cluster, although {sorted(self._holders[id])} has one")
         if not cluster:
             return
@@ -268,12 +209,6 @@ class Life:
         index = node.log.commit_index
         if index > self._committed.get(cluster, (0,))[0]:
             self._committed[cluster] = index, node.log.configurations.at(index)
-        if node.leading is not None and self._leaders.setdefault((cluster, node.term), id) != id:
-            raise InvariantError("S1", f"{id} is the second leader of term {node.term}")
-        commands, longest = host.machine.commands, self._logs.setdefault(cluster, [])
-        if host.has_machine and commands[: len(longest)] != longest[: len(commands)]:
-            raise InvariantError("S5", f"{id} has applied other commands than the rest of its cluster")
-        longest += commands[len(longest) :] if host.has_machine else []
         if node.yield_reason:
             self._check_yields(id, cluster)
 
@@ -285,13 +220,12 @@ class Life:
     def _check_yields(self, id, cluster):
         if cluster == next(iter(self.born_us)):
             raise InvariantError("M19", f"{id} yields, although its cluster is the oldest")
-        if not self.why_not_ready(id) or self._tenures[id].current is not None:
+        if not self.why_not_ready(id) or self._tenures[self.node(id)].current is not None:
             raise InvariantError("M19", f"{id} is ready or has a tenure, although its cluster yields")
 
-    def _change(self, host, changes, reply):
+    def _check_change(self, host, changes):
         if changes[0].part == REMOVED and host.node.leading is not None:
             self._check_removal(host.node, changes[0].member)
-        host.change(changes, reply)
 
     def _check_removal(self, leader, id):
         cluster, voters = leader.identity.cluster, leader.configuration.voters

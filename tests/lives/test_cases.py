@@ -1,22 +1,21 @@
 """Random lives of a service."""
 
-from collections import Counter
-
 import pytest
 
-from tests.lives import cases
+from tests.lives.lives import Lives
+from tests.workloads import seen_in
 
 
 @pytest.mark.contract("M18", "M19", "M20")
 @pytest.mark.parametrize("seed", range(8))
 def test_life(seed):
-    cases.run(seed)
+    seen_in([seed], Lives)
 
 
 @pytest.mark.long
 @pytest.mark.contract("M18", "M19", "M20")
 def test_many_lives_pass_and_reach_every_kind_of_event():
-    seen = sum(map(cases.run, range(8, 68)), Counter())
+    seen = seen_in(range(8, 68), Lives)
 
     assert {
         "clusters that yield as a minority",

@@ -5,14 +5,15 @@ import json
 
 import pytest
 
-from quorate.actors.log import MUTED
 from quorate.actors.storage.ownership import ORIGIN
 from quorate.daemon.membership.yielding import HOLD_TIMEOUTS
 from quorate.raft.changes import REMOVED, Change
 from quorate.raft.errors import InvalidChange, LastVoter, OutcomeUnknown
 from quorate.raft.features import FEATURE_LEVEL
-from tests.lives.cases import YIELD_TIMEOUTS
+from quorate.transport_sim.service.service import Service, draw_plan
+from quorate.transport_sim.world.rng import RandomSource
 from tests.lives.life import E, Life
+from tests.lives.lives import YIELD_TIMEOUTS
 
 THREE = ("n1", "n2", "n3")
 FIVE = (*THREE, "n4", "n5")
@@ -20,18 +21,18 @@ FIVE = (*THREE, "n4", "n5")
 
 @pytest.fixture
 def life(request):
-    muted, life = MUTED.set(True), Life(**getattr(request, "param", {}))
-    yield life
-    life.close()
-    MUTED.reset(muted)
+    plan = draw_plan(RandomSource(0), 1, [Life])
+    plan.remove_absent_after_ms = getattr(request, "param", 0)
+    with Service(RandomSource(0), plan) as service:
+        yield service.workloads[0]
 
 
-removing = pytest.mark.parametrize("life", [{"remove_absent_after_ms": 3 * E}], indirect=True, ids=[""])
+removing = pytest.mark.parametrize("life", [3 * E], indirect=True, ids=[""])
 
 
 def start(life, ids, peers=None, join="auto"):
     for id in ids:
-        life.start(id, peers or ids, join)
+        life.start_member(id, peers or ids, join)
     life.expect("M18", "all are ready", lambda: life.are_ready(*ids))
     life.run(2 * E)
 
@@ -53,8 +54,8 @@ def remove(life, id, at):
 
 @pytest.mark.contract("M18")
 def test_members_never_bootstrap_on_silence(life):
-    life.start("n1", THREE)
-    life.start("n2", THREE)
+    life.start_member("n1", THREE)
+    life.start_member("n2", THREE)
     life.run(30 * E)
 
     assert not life.born_us
@@ -66,7 +67,7 @@ def test_members_never_bootstrap_on_silence(life):
 @pytest.mark.contract("M18")
 def test_members_with_overlapping_lists_bootstrap_nothing(life):
     for id, peers in {"n1": THREE, "n2": THREE, "n3": FIVE, "n4": FIVE[2:], "n5": FIVE[2:]}.items():
-        life.start(id, peers)
+        life.start_member(id, peers)
     life.run(10 * E)
 
     assert not life.born_us
@@ -76,7 +77,7 @@ def test_members_with_overlapping_lists_bootstrap_nothing(life):
 @pytest.mark.contract("M18")
 def test_members_that_restart_before_the_first_commit_finish_the_bootstrap(life):
     for id in THREE:
-        life.start(id, THREE)
+        life.start_member(id, THREE)
     life.network.filter = lambda sender, receiver, message: not message.from_leader
     life.expect("M18", "the first leader has stored its configuration", lambda: any(map(life.has_data, THREE)))
     life.stop(*THREE)
@@ -90,8 +91,8 @@ def test_members_that_restart_before_the_first_commit_finish_the_bootstrap(life)
 def test_new_replicas_wait_for_the_old_one_and_join_it(life):
     start(life, ["n1"])
     life.stop("n1")
-    life.start("n2", THREE)
-    life.start("n3", THREE)
+    life.start_member("n2", THREE)
+    life.start_member("n3", THREE)
     life.run(10 * E)
 
     start(life, ["n1"], THREE)
@@ -153,7 +154,7 @@ def test_members_bootstrap_again_once_the_last_one_with_data_is_wiped_too(life):
 @pytest.mark.contract("M18")
 def test_answers_from_before_a_restart_do_not_count_unless_an_election_has_begun(life):
     for id in THREE:
-        life.start(id, THREE)
+        life.start_member(id, THREE)
     life.run(0.4 * E)
     assert all(life.node(id).configuration.members and not life.node(id).term for id in THREE)
     life.stop(*THREE)
@@ -170,7 +171,7 @@ def test_answers_from_before_a_restart_do_not_count_unless_an_election_has_begun
 @pytest.mark.parametrize("join", [False, "auto"])
 def test_no_member_of_a_new_cluster_is_ready_below_the_highest_level(life, join):
     for id in THREE:
-        life.start(id, THREE, join)
+        life.start_member(id, THREE, join)
     levels = {}
 
     def note():
@@ -193,7 +194,7 @@ def grow_beside_the_first(life, wait_ms=0):
     life.stop("n1")
     start(life, ["n2", "n3"], THREE, join=False)
     life.run(wait_ms)
-    life.start("n1", THREE, False)
+    life.start_member("n1", THREE, False)
     life.run(YIELD_TIMEOUTS * E)
 
 
@@ -219,7 +220,10 @@ def test_first_entries_of_an_accidental_cluster_do_not_stop_the_member_with_the_
     life.run(3 * E)
     commands = list(life.host("n2").machine.commands)
 
-    start(life, ["n1", "n3"], THREE, join=False)
+    for id in ("n1", "n3"):
+        life.start_member(id, THREE, False)
+    life.expect("M18", "they have a cluster", lambda: life.cluster_of("n1") and life.cluster_of("n3"))
+    life.run(2 * E)
 
     assert life.cluster_of("n1") != life.cluster_of("n2")
     assert life.host("n2").machine.commands == commands
@@ -250,13 +254,13 @@ def test_voter_that_learns_the_cluster_id_from_a_peer_can_decide_to_yield(life):
     life.stop("n1")
     life.network.filter = lambda _, receiver, sent: not (receiver == "n2" and getattr(sent, "commit", 0))
     for id in ("n3", "n4", "n2"):
-        life.start(id, FIVE, False)
+        life.start_member(id, FIVE, False)
         life.run(E)
     life.expect("M12", "n2 knows its cluster", lambda: life.cluster_of("n2"))
     assert life.node("n2").log.commit_index == 0
 
     life.stop("n3", "n4")
-    life.start("n1", FIVE, False)
+    life.start_member("n1", FIVE, False)
     life.run(YIELD_TIMEOUTS * E)
 
     assert yielding(life) == ["n2"]
@@ -278,7 +282,7 @@ def test_member_that_joined_an_accidental_cluster_later_yields_too(life):
     start(life, ["n2", "n3"], THREE, join=False)
     start(life, ["n4"], ["n2", "n3", "n4"])
 
-    life.start("n1", THREE, False)
+    life.start_member("n1", THREE, False)
     life.run(YIELD_TIMEOUTS * E)
 
     assert yielding(life) == ["n2", "n3", "n4"]
@@ -324,7 +328,7 @@ def test_member_that_missed_the_remedy_does_not_stop_the_cluster_again(life, is_
     start(life, ["n1"], join=False)
     life.stop("n1")
     start(life, FIVE[1:], FIVE, join=False)
-    life.start("n1", FIVE, False)
+    life.start_member("n1", FIVE, False)
     life.run(YIELD_TIMEOUTS * E)
     away = next(id for id in FIVE[1:] if life.origin(id)["reason"] and life.node(id).leading is None)
     others = [id for id in FIVE[1:] if id != away]
@@ -342,16 +346,20 @@ def test_member_that_missed_the_remedy_does_not_stop_the_cluster_again(life, is_
 
 def saved(life, id):
     """Return a function that puts back a stopped host's directory as it is now."""
-    disk = life.host(id).disk
-    names = "term", "vote", "cluster", "base", "entries", "snapshots", "incarnation"
-    content, files, first = {name: getattr(disk, name) for name in names}, life.files[id], life.first[id]
-    content, files = copy.deepcopy(content), dict(files)
+    disk, first = life.host(id).disk, life.service.machines.first
+    record = life.service.cluster.checks.of(life.host(id)).checker._states[id]
+    parts = [(disk, name) for name in ("term", "vote", "cluster", "base", "entries", "snapshots", "incarnation")]
+    parts += [(record, f"disk_{name}") for name in ("term", "vote", "chain", "memberships")]
+    parts += [(record, name) for name in ("synced_index", "installed_index", "candidates")]
+    content = copy.deepcopy([getattr(*part) for part in parts])
+    files, configuration = dict(life.files[id]), first[id]
 
     def put_back():
         life.stop(id)
-        for name in names:
-            setattr(disk, name, copy.deepcopy(content[name]))
-        life.files[id], life.first[id] = dict(files), first
+        record.lost_chain = record.disk_chain
+        for part, value in zip(parts, copy.deepcopy(content), strict=True):
+            setattr(*part, value)
+        life.files[id], first[id] = dict(files), configuration
 
     return put_back
 
@@ -366,7 +374,7 @@ def test_cluster_with_the_history_does_not_yield_to_a_younger_one_that_took_its_
     mount_volume = saved(life, "n1")
     life.wipe("n1")
     for id in THREE:
-        life.start(id, THREE, False)
+        life.start_member(id, THREE, False)
     life.scheduler.run_until(life.scheduler.now_us + 10_000 * E, lambda: life.host("n2").disk.cluster)
     if "crash" in trouble:
         assert not life.origin("n2")["cluster"]
@@ -496,7 +504,7 @@ def test_brief_dip_in_the_number_of_voters_is_not_the_new_size(life, monkeypatch
 @removing
 @pytest.mark.contract("M20")
 def test_initial_member_that_adds_itself_is_no_replacement(life):
-    life.start("n5", FIVE, True)
+    life.start_member("n5", FIVE, True)
     start(life, FIVE[:4], FIVE, join=False)
     life.expect("M20", "n5 votes", lambda: life.are_ready("n5"))
     life.host(life.leader(life.cluster_of("n1")).id).transfer("n5", lambda *_: None)

@@ -1,7 +1,4 @@
-"""Producers and workers of the shipped `AsyncQueue`, under the faults of `cases` and with cancellations (Q1 to Q3).
-
-python -m tests.workers.queues 1000 2000    run 2,000 seeds from 1000 on
-"""
+"""Producers and workers of the shipped `AsyncQueue`, which are also cancelled at any wait (Q1 to Q3)."""
 
 import types
 from asyncio import CancelledError
@@ -14,11 +11,9 @@ from unittest.mock import patch
 
 from quorate import AsyncQueue, JobLost, NoEffect, QuorateError
 from quorate.queues import stored
+from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.world.checker_state import InvariantError
-from tests.lives.cases import main
-from tests.workers import cases
-from tests.workers.workloads import Workload
 
 
 @types.coroutine
@@ -66,13 +61,16 @@ class Queues(Workload):
         for _ in range(self._rng.pick((1, 1, 2))):
             worker.loop.spawn(partial(self._consume, worker, queue))
 
-    def before_fault(self):
+    def before_step(self):
         for worker, queue in self._queues.items():
             if worker.is_open:
                 worker.loop.spawn(partial(self._produce_one, worker, queue))
         for worker, _ in self._running.values():
-            if worker.is_open and not self.service.is_gentle and self._rng.happens(0.5):
+            if worker.is_open and not self.service.plan.is_gentle and self._freezes():
                 worker.freeze()
+
+    def _freezes(self):
+        return self.service.step_rng.strikes("freeze", 0.5)
 
     def why_not_done(self):
         if (leader := self.service.cluster.leader()) is None or any(each.is_alive for each in self._putting):
@@ -100,9 +98,11 @@ class Queues(Workload):
     async def _produce(self, worker, queue):
         while worker.is_open and not self.service.is_ending:
             await self._produce_one(worker, queue)
-            await worker.loop.sleep(0.4 * self._rng.unit() * len(self.service.workers))
+            await worker.loop.sleep(0.4 * worker.rng.unit() * len(self.service.workers))
 
     async def _produce_one(self, worker, queue):
+        if not worker.rng.acts("command"):
+            return
         self._putting.append(worker)
         await self._call("put", self._put(queue, next(self._numbers)))
         self._putting.remove(worker)
@@ -162,9 +162,3 @@ class Queues(Workload):
     def _identify(self, number, id):
         if self._ids.setdefault(number, id) != id:
             raise InvariantError("Q1", f"job {number} was added twice")
-
-
-run = partial(cases.run, kinds=(Queues,))
-
-if __name__ == "__main__":
-    main(run)

@@ -1,18 +1,13 @@
-"""A schedule in every worker, on hosts whose wall clocks differ and jump (contract H13).
-
-python -m tests.workers.schedules 1000 2000    run 2,000 seeds from 1000 on
-"""
+"""A schedule in every worker, on hosts whose wall clocks differ and jump (contract H13)."""
 
 from dataclasses import dataclass
 from functools import partial
 
 from quorate.member.schedule import GRACE_S, POLICIES, Schedule
 from quorate.member.timetables import Every
+from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.world.checker_state import InvariantError
-from tests.lives.cases import main
-from tests.workers import cases
-from tests.workers.workloads import Workload
 
 START_MS = 1_800_000_000_000
 
@@ -29,7 +24,7 @@ class Run:
 class Schedules(Workload):
     def __init__(self, service):
         super().__init__(service)
-        self._rng = rng = service.rng.fork("schedules")
+        rng = service.rng.fork("schedules")
         self._missed, self._interval_ms = rng.pick(POLICIES), rng.pick((250, 700))
         self._offsets_ms = {site: rng.pick((0, 0, -300, 300)) for site in service.sites.values()}
         self._runs, self._ending_ms = [], None
@@ -43,12 +38,14 @@ class Schedules(Workload):
         )
         worker.jobs.add(schedule)
 
-    def before_fault(self):
-        if self._rng.happens(0.15):
-            self._offsets_ms[self._rng.pick(list(self._offsets_ms))] += self._rng.pick((-600, 1500))
+    def before_step(self):
+        rng = self.service.step_rng.fork(" schedules")
+        site, jump_ms = rng.pick(list(self._offsets_ms)), rng.pick((-600, 1500))
+        if rng.strikes("clock-jump", 0.15):
+            self._offsets_ms[site] += jump_ms
             self._jumped_s = self.service.now_s()
-        if self._rng.happens(0.5):  # so that the fault strikes around a claim or a record
-            site = self._runs[-1].worker.site if self._runs else self._rng.pick(list(self._offsets_ms))
+        if rng.happens(0.5):  # so that the fault strikes around a claim or a record
+            site = self._runs[-1].worker.site if self._runs else site
             self.service.run(-self._wall_ms(site) % self._interval_ms / 1000)
 
     def why_not_done(self):
@@ -107,7 +104,7 @@ class Schedules(Workload):
         first_ms = {"all": 0, "one": latest_ms, "none": free_ms + -free_ms % interval_ms}[self._missed]
         first_ms = max(first_ms, before.at_ms + interval_ms)
         is_prompt = (
-            self.service.is_gentle
+            self.service.plan.is_gentle
             and self.service.buffer_bytes > 10_000
             and 0 < free_ms - latest_ms < interval_ms - 400
         )
@@ -116,10 +113,4 @@ class Schedules(Workload):
 
     def _may_be_unrecorded(self, run):
         has_waited = self.service.now_s() >= run.finished_s + GRACE_S - 1
-        return has_waited and (not run.worker.is_open or not self.service.is_gentle)
-
-
-run = partial(cases.run, kinds=[Schedules])
-
-if __name__ == "__main__":
-    main(run)
+        return has_waited and (not run.worker.is_open or not self.service.plan.is_gentle)

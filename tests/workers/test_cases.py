@@ -1,26 +1,28 @@
 """Random runs of workers that share members."""
 
-from collections import Counter
-
 import pytest
 
-from tests.workers import cases
+from tests.workers.programs import Calls, Jobs, Leases
+from tests.workers.workers import TAKEOVER_STEPS, Workers
+from tests.workloads import seen_in, simulation
 
 pytestmark = pytest.mark.contract("H3", "H4", "H6", "H7", "H8", "H9", "H10", "H11", "H12")
 
+ALL = Workers, Calls, Jobs, Leases
+
 
 def test_seed_repeats_its_run():
-    assert cases.run(13) == cases.run(13)
+    assert simulation(13, *ALL).run().check() == simulation(13, *ALL).run()
 
 
 @pytest.mark.long
 def test_many_cases_pass_and_reach_every_kind_of_event():
-    seen = sum(map(cases.run, range(120)), Counter())
+    seen = seen_in(range(120), *ALL)
 
     assert {
-        *(f"a worker meets a fault at: {step}" for step in cases.TAKEOVER_STEPS),
+        *(f"a worker meets a fault at: {step}" for step in TAKEOVER_STEPS),
         "a worker has a disk failure",
-        "a worker is refused",
+        *(f"a worker is refused with {part}Differs" for part in ("Schema", "Replay", "Machine")),
         "a worker runs a job as a guest",
         "backlogs lost",
         "disks lost at a takeover",

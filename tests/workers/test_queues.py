@@ -1,7 +1,6 @@
 """A work queue in simulated processes: what it costs, scripted faults, and random runs."""
 
 from asyncio import CancelledError
-from collections import Counter
 from contextlib import suppress
 from functools import partial
 from itertools import count
@@ -9,14 +8,17 @@ from itertools import count
 import pytest
 
 from quorate import AsyncQueue, QueueEmpty
+from quorate.transport_sim.service.service import Service
+from quorate.transport_sim.service.workload import Plan
+from quorate.transport_sim.world.rng import RandomSource
 from tests.workers import queues
-from tests.workers.service import Journal, Service
+from tests.workers.workers import Workers
+from tests.workloads import seen_in, simulation
 
 
 @pytest.fixture
-def service(monkeypatch):
-    monkeypatch.setattr(Journal, "comparable", False)  # comparing the replicas takes log entries too
-    with Service(0, 1, ()) as service:
+def service():
+    with Service(RandomSource(0), Plan(1)) as service:
         service.buffer_bytes, service.pipe_us = 1 << 17, 100
         queues.seed_queues(service)
         yield service
@@ -143,12 +145,12 @@ def test_job_that_kills_its_workers_becomes_a_dead_letter(service):
 
 @pytest.mark.long
 def test_seed_repeats_its_run():
-    assert queues.run(3) == queues.run(3)
+    assert simulation(3, Workers, queues.Queues).run().check() == simulation(3, Workers, queues.Queues).run()
 
 
 @pytest.mark.contract("Q1", "Q2", "Q3")
 @pytest.mark.long
 def test_every_job_ends_done_or_dead_under_all_faults():
-    seen = sum(map(queues.run, range(40)), Counter())
+    seen = seen_in(range(40), Workers, queues.Queues)
 
     assert {"dead letters", "put raises QueueFull", "put raises OutcomeUnknown", "take raises JobLost"} <= set(seen)

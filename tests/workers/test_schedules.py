@@ -1,15 +1,15 @@
 """Random runs of a schedule."""
 
-from collections import Counter
-
 import pytest
 
-from tests.workers import schedules
+from tests.workers.schedules import Schedules
+from tests.workers.workers import Workers
+from tests.workloads import seen_in
 
 
 @pytest.mark.contract("H13")
 @pytest.mark.long
 def test_ticks_run_as_their_policy_says_under_all_faults():
-    seen = sum(map(schedules.run, range(80)), Counter())
+    seen = seen_in(range(80), Workers, Schedules)
 
     assert {"ticks skipped", "ticks that run again"} <= set(seen)

@@ -4,8 +4,19 @@ import pytest
 
 from quorate.actors.client.deadline import Deadline
 from quorate.daemon.options import AUTO
-from tests.workers.ports import BREAKING
-from tests.workers.service import Service
+from quorate.transport_sim.service.service import Service
+from quorate.transport_sim.service.workload import Plan
+from quorate.transport_sim.world.rng import RandomSource
+from tests.workers.releases import Breaking, First, Second
+
+
+def scripted(members, **plan):
+    return Service(RandomSource(0), Plan(members, **plan))
+
+
+def start(site, release):
+    site.release = release
+    return site.start()
 
 
 def until_ready(service):
@@ -26,7 +37,7 @@ def result(worker, coroutine, seconds=10):
 @pytest.mark.contract("H4", "H10")
 @pytest.mark.parametrize("is_frozen", [False, True], ids=["takes over", "attaches"])
 def test_worker_fails_instead_of_mixing_the_states_of_two_clusters(is_frozen):
-    with Service(0, 1, (), AUTO) as service:
+    with scripted(1, join=AUTO, may_split=True) as service:
         site = service.sites["n1"]
         owner, old = site.start(), site.start()
         until_ready(service)
@@ -47,14 +58,16 @@ def test_worker_fails_instead_of_mixing_the_states_of_two_clusters(is_frozen):
 
 @pytest.mark.contract("H11")
 def test_refused_rollback_spares_the_old_workers_with_that_code():
-    with Service(0, 1, ()) as service:
+    with scripted(1, machine=First) as service:
         site = service.sites["n1"]
-        old = site.start(b"a")
+        old = start(site, First)
         until_ready(service)
-        new = site.start(BREAKING)
+        new = start(site, Breaking)
         until_ready(service)
+        service.expect("M15", lambda: site.host.machine.in_force != 2 and "the version has not risen")
 
-        site.start(b"a")
+        start(site, First).may_fail = True
+        service.run(5)
         until_ready(service)
 
         assert site.workers == [old, new]
@@ -63,7 +76,7 @@ def test_refused_rollback_spares_the_old_workers_with_that_code():
 
 @pytest.mark.contract("H10")
 def test_watch_that_another_member_serves_survives_a_takeover_there():
-    with Service(0, 3, ()) as service:
+    with scripted(3) as service:
         for site in [*service.sites.values()] * 2:
             site.start()
         until_ready(service)
@@ -89,9 +102,9 @@ def test_watch_that_another_member_serves_survives_a_takeover_there():
 
 @pytest.mark.contract("H11")
 def test_outdated_worker_takes_over_after_a_second_and_accepts_no_changes():
-    with Service(0, 1, ()) as service:
+    with scripted(1, machine=First) as service:
         site = service.sites["n1"]
-        old, new = site.start(b"a"), site.start(b"b")
+        old, new = start(site, First), start(site, Second)
         until_ready(service)
         assert (site.holder, site.accepts_changes) == (new, True)
 
@@ -106,7 +119,7 @@ def test_outdated_worker_takes_over_after_a_second_and_accepts_no_changes():
 @pytest.mark.contract("H10")
 @pytest.mark.parametrize("caller", [0, 1], ids=["owner", "attached"])
 def test_member_that_leaves_closes_in_all_its_workers(caller):
-    with Service(0, 3, (), AUTO) as service:
+    with scripted(3, join=AUTO) as service:
         service.buffer_bytes = 1 << 17
         for site in [*service.sites.values()] * 3:
             site.start()

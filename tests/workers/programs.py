@@ -10,32 +10,12 @@ from quorate.client.core import Call
 from quorate.member.sharing.copies import Copy
 from quorate.raft.errors import OutcomeUnknown, QuorateError
 from quorate.raft.machines import kv_commands
+from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.world.checker_state import InvariantError
-from tests.workers.service import TIMEOUT_S
 
 PATIENT_S = 10.0
 TTL_S = 4.0
-
-
-class Workload:
-    def __init__(self, service):
-        self.service = service
-
-    def begin(self, worker):
-        """Add tasks or jobs to a worker whose `start` has returned."""
-
-    def before_fault(self):
-        """Put work in flight."""
-
-    def after_batch(self, site):
-        """Look at a node, before its workers do."""
-
-    def why_not_done(self):
-        """Return what has yet to happen now that the faults have ended, if anything."""
-
-    def check(self):
-        """Check the final state."""
 
 
 class Calls(Workload):
@@ -44,6 +24,7 @@ class Calls(Workload):
     def __init__(self, service):
         super().__init__(service)
         self._log, self._refused, self._readers = [], set(), set()
+        self._equal_copies = set()
         self._sent = self._returned = 0  # the latter is the greatest position that any call has returned
         self._pending, self._least, self._last_read = Counter(), Counter(), {}  # by worker
 
@@ -54,7 +35,7 @@ class Calls(Workload):
             self._readers.add(worker)
             worker.loop.spawn(partial(self._poll, worker))
 
-    def before_fault(self):
+    def before_step(self):
         for worker in self._pending:
             worker.loop.call_later(worker.rng.unit() * 0.005, partial(self._start_calls, worker))
 
@@ -73,10 +54,13 @@ class Calls(Workload):
             if worker in self._readers and self._last_read.get(worker) != len(self._log):
                 return f"the local reads of {worker} lag"
             owner, copy = worker.site.holder, worker.process.attachment._copy
-            if (copy is not None) != (worker in self._readers and worker is not owner and worker.code == owner.code):
+            needs_copy = worker in self._readers and worker is not owner and worker.release == owner.release
+            if (copy is not None) != needs_copy:
                 return f"the copy of {worker} is {copy}"
-            if copy and b"".join(copy._sessions.snapshot()) != b"".join(worker.site.host.sessions.snapshot()):
-                return f"the copy of {worker} differs from the owner's state"
+            if copy and copy not in self._equal_copies:  # once is enough, since other workloads may never stop writing
+                if b"".join(copy._sessions.snapshot()) != b"".join(worker.site.host.sessions.snapshot()):
+                    return f"the copy of {worker} differs from the owner's state"
+                self._equal_copies.add(copy)
         return None
 
     def check(self):
@@ -89,14 +73,14 @@ class Calls(Workload):
             await worker.loop.sleep(worker.rng.long_tailed(0, 200_000 * len(self.service.workers)) / 1e6)
 
     def _start_calls(self, worker):
-        if worker.is_open and self._pending[worker] < 4:
+        if worker.is_open and self._pending[worker] < 4 and worker.rng.acts("command"):
             worker.process.core.start([self._new_call(worker) for _ in range(worker.rng.pick((1, 1, 3)))])
 
     def _new_call(self, worker):
         self._sent += 1
         self._pending[worker] += 1
         timeout, is_read = worker.rng.pick((0.1, 1, PATIENT_S, PATIENT_S)), worker.rng.happens(0.25)
-        call = Call(worker.process.core, b"%d" % self._sent, timeout, is_read)
+        call = Call(worker.process.core, None if is_read else b"%d" % self._sent, timeout, is_read)
         # Deferred, because a core turns an exception of its caller into an outcome.
         finish = partial(self._finish, worker, call, self._returned)
         call.finish = lambda *outcome: worker.loop.call_next(partial(finish, *outcome))
@@ -105,10 +89,10 @@ class Calls(Workload):
     def _finish(self, worker, call, returned, error, position):
         self._pending[worker] -= 1
         if error is not None:
-            must_succeed = self.service.is_gentle and worker.is_open and call.timeout == PATIENT_S
+            must_succeed = self.service.plan.is_gentle and worker.is_open and call.timeout == PATIENT_S
             if must_succeed or not isinstance(error, QuorateError):
                 raise InvariantError("H10", f"a call of {worker} raises {error!r}") from error
-            if not isinstance(error, OutcomeUnknown | TookEffect):
+            if not (call.is_read or isinstance(error, OutcomeUnknown | TookEffect)):
                 self._refused.add(call.request)
             return
         if not returned <= position <= len(self._log):
@@ -135,7 +119,7 @@ class Calls(Workload):
                 self._read_at_once(worker)
             else:
                 bounds = self._bounds(worker)
-                self._check_read(worker, "at the owner", await process.read_at_owner(b"", Deadline(2)), bounds)
+                self._check_read(worker, "at the owner", await process.read_at_owner(None, Deadline(2)), bounds)
 
     def _read_at_once(self, worker):
         with suppress(QuorateError):
@@ -187,8 +171,9 @@ class Jobs(Workload):
         if (leader := self.service.cluster.leader()) is None:
             return "there is no leader"
         site = self.service.sites[leader.id]
-        able = [each for each in site.workers if each in self._willing and each.code == site.holder.code]
-        first = [[each] for each in able if each.joined_ms == min(other.joined_ms for other in able)]
+        able = [each for each in site.workers if each.jobs.is_willing and each.release == site.holder.release]
+        oldest = [each for each in able if each.joined_ms == min(other.joined_ms for other in able)]
+        first = [[each] if each in self._willing else [] for each in oldest]  # it may have only other workloads' jobs
         running = [each for each in self._running if each.is_alive]
         return None if running in (first or [[]]) else f"jobs run in {running} instead of {first}"
 
@@ -200,7 +185,7 @@ class Jobs(Workload):
             raise JobFailed
         self._running[worker] = lead, self.service.now_s(), worker.site.launches
         await worker.jobs.wait(lead.lost.is_set)
-        await worker.loop.sleep(worker.rng.pick((0, 0.5, 3)) * TIMEOUT_S)
+        await worker.loop.sleep(worker.rng.pick((0, 0.5, 3)) * self.service.timeout_s)
         del self._running[worker]
 
     def _check_start(self, worker, token):
@@ -239,7 +224,7 @@ class Leases(Workload):
 
     def check(self):
         for worker, (lease, launches) in self._leases.items():
-            if not worker.is_alive or (lease.lost and not self.service.is_gentle):
+            if not worker.is_alive or (lease.lost and not self.service.plan.is_gentle):
                 continue
             store = self.service.cluster.leader().machine.store
             if lease.lost or store.read(kv_commands.get(worker.name.encode())).value is None:
@@ -259,7 +244,7 @@ class Leases(Workload):
             await anext(watch)
             self.service.seen["watches that fire"] += 1
         except QuorateError:
-            if self.service.is_gentle and worker.is_open:
+            if self.service.plan.is_gentle and worker.is_open:
                 raise
         self._watching.discard(worker)
 
@@ -267,6 +252,3 @@ class Leases(Workload):
         while not self.service.is_ending:
             await worker.loop.sleep(0.2)
         await worker.calls.put(key, b"", PATIENT_S)
-
-
-ALL = Calls, Jobs, Leases

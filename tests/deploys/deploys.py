@@ -1,0 +1,387 @@
+"""A random typed machine, random edits and random deploys, checked against a model (contract T4, T5, M16)."""
+
+from contextlib import suppress
+from dataclasses import replace
+
+from quorate import MemberFailed, NeedsVersion, QuorateError, UnknownCommand
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import ReplayDiffers, SchemaDiffers
+from quorate.raft.errors import ProposalRefused, StateDiffers
+from quorate.raft.machines.session_commands import plain
+from quorate.raft.machines.state_digest import EVERY_MS
+from quorate.transport_sim.service.service import AbandonedError
+from quorate.transport_sim.service.workload import Step, Workload
+from quorate.transport_sim.workloads.ledger import Ledger
+from quorate.transport_sim.world.checker_state import InvariantError
+from tests.deploys.designs import ALARM_MS
+from tests.deploys.edits import BEHAVIOUR, DECLARED, SAFE, UNDECLARED, Edit, Editor
+from tests.deploys.model import Call, Model, by_id
+
+CLEAN, KILLED, POWER_LOSS, RELOADED = "clean", "killed", "power loss", "reloaded"
+PROMPT_S = 5
+WAIT_TIMEOUTS = 60
+
+
+class Deploys(Workload):
+    """Each step deploys one edit, or rolls the last one back."""
+
+    has_harsh_steps = True
+
+    @classmethod
+    def prepare(cls, plan, rng):
+        editor = Editor(rng)
+        design = editor.first_design()
+        names = design.compiled()
+        plan.drawn[cls] = editor, design, names
+        plan.machine = names["Ledger"]
+        plan.compare_ms = EVERY_MS
+        plan.config |= {"snapshot_entries": rng.pick((7, 10_000)), "snapshot_tail_entries": rng.pick((0, 1000))}
+        if rng.happens(0.2) and len(plan.workloads) == 1:  # the others need the features of this release
+            plan.programs = dict.fromkeys(plan.ids, 5)
+
+    def __init__(self, service):
+        super().__init__(service)
+        self.editor, self.design, names = service.plan.drawn[type(self)]
+        self.designs = {self.design: names}  # those that members run now
+        self.previous = None  # the design to which a rollback may return
+        self.model = Model(self.design)
+        self.is_old = bool(service.plan.programs)
+        self.has_schema = False
+        self.is_deploying = False
+        self.refusals = {}
+        self.unanswered = []
+        self.seen = service.seen
+        self.host = service.cluster.host
+        self.leader = service.cluster.leader
+        self.ledger = Ledger("deploys")
+        service.ledgers.append(self.ledger)
+
+    @property
+    def rng(self):
+        return self.service.step_rng
+
+    @property
+    def ids(self):
+        return self.service.deployed
+
+    def start(self):
+        self._wait(lambda: all(map(self._is_ready, self.ids)))
+        self._work()
+        if self.is_old:
+            self._upgrade_quorate()
+        self._wait(lambda: all(self._schema(id).is_settled for id in self.ids))
+        self.has_schema = True
+
+    def steps(self):
+        return [Step("rolling-restart", self._deploy)] * (1 if len(self.service.workloads) == 1 else 4)
+
+    def _deploy(self):
+        self.service.settle()
+        before = self.design
+        self.editor.rng = self.rng
+        if self.rng.happens(0.5) and self.previous is not None:
+            name, edit = "rollback", self._rollback(self.previous)
+        else:
+            name, edit = self.editor.edit(before)
+        self.is_deploying = True
+        is_deployed = self._deploy_edit(name, edit)
+        self.is_deploying = False
+        if self.refusals:
+            raise AbandonedError
+        may_return = is_deployed and edit.kind == SAFE and before.version == edit.design.version
+        self.previous = before if may_return else None
+        if self.previous is None or self.rng.happens(0.5):
+            self._work()
+        if self.rng.happens(0.5):
+            self.check()
+
+    def excuses(self, worker, error):
+        if not self.is_deploying or not isinstance(error, SchemaDiffers | ReplayDiffers | StateDiffers | MemberFailed):
+            return False
+        if not isinstance(error, MemberFailed):  # otherwise the worker has only heard of it
+            self.service.log(f"{worker} stops: {error}")
+            self.refusals[worker.site.host.id] = error
+        return True
+
+    def epilogue(self):
+        # The programs of other workloads would not survive it.
+        if len(self.ids) > 1 and len(self.service.workloads) == 1 and self.rng.happens(0.2):
+            self.is_deploying = True
+            self._diverge()
+
+    # Calls
+
+    def _work(self):
+        for _ in range(self.rng.between(1, 6)):
+            self._call()
+
+    def _call(self, waits=True):
+        """Make a random call with the class of any member, as the client does."""
+        rng = self.rng
+        design, names = rng.pick(list(self.designs.items()))
+
+        def value(part):
+            return part.default if part.default is not None and rng.happens(0.5) else rng.between(4, 9)
+
+        fixed = ("insert", "paint", "remind") if self.has_schema else ("insert", "paint")  # typed alarms need level 6
+        command = rng.pick((*design.commands, *design.commands, *fixed))
+        if command == "paint":
+            values = rng.pick(design.colours)
+            keywords = {"colour": names["Colour"][values]}
+        else:
+            parts = design.columns if isinstance(command, str) else command.arguments
+            values = {part.id: value(part) for part in parts}
+            keywords = {part.name: values[part.id] for part in parts}
+            if isinstance(command, str):
+                keywords = {"row": names[design.row](**keywords)}
+        declared = names["Ledger"]._typed.calls[getattr(command, "name", command)]
+        call = Call(getattr(command, "id", command), values, tuple(self.designs))
+        error = self._send(declared.encode((), keywords), call, declared, design, waits)
+        if error is None:
+            return
+        with suppress(NeedsVersion, UnknownCommand):
+            error = self._send(declared.older_form((), keywords, error), call, declared, design, waits)
+        if error is not None:
+            self.seen[type(error).__name__] += 1
+            assert len(self.designs) > 1, f"all members have the class, and yet: {error}"
+
+    def _send(self, request, call, declared, design, waits):
+        """Propose a request; return the error if it is refused."""
+        if self._wait(lambda: self.leader() is not None):
+            return None
+        command = self.ledger.new_command(request)
+        self.unanswered.append((command, call, declared, design))
+        workers = [each for each in self.service.workers if each.is_open and not each.process.why_not_ready()]
+        # A worker retries, so that a call that nobody waits for could overtake a later one.
+        outcome = self._call_from(self.rng.pick(workers), command) if waits and workers else self._propose(command)
+        if not waits or self._wait(lambda: outcome):
+            return None
+        return self._resolve() if outcome == [None] else None
+
+    def _propose(self, command):
+        """Propose a command to the leader; return a list that gets the error or None."""
+        outcome = []
+
+        def reply(error, result):
+            outcome.append(error)
+            if error is None:
+                self.ledger._acknowledge(command, getattr(result.value, "position", result.value))
+            elif isinstance(error, ProposalRefused):
+                self.ledger.refused.append(command)
+
+        self.leader().propose(plain(command), reply)
+        return outcome
+
+    def _call_from(self, worker, command):
+        """Like `_propose`, through a worker's session."""
+        outcome = []
+
+        async def call():
+            try:
+                position, _ = await worker.process.core.propose(command, Deadline(10))
+            except QuorateError as error:
+                outcome.append(error)
+            else:
+                self.ledger._acknowledge(command, position)
+                outcome.append(None)
+
+        worker.loop.spawn(call)
+        return outcome
+
+    def _resolve(self):
+        """Pass the calls that were applied to the model; return the last one's refusal. A later call has succeeded."""
+        unanswered, self.unanswered, error = self.unanswered, [], None
+        for _, (command, answer) in sorted(self.service.releases.answers.items()):
+            for sent, call, declared, design in unanswered:
+                if command == sent:
+                    try:
+                        result, error = declared.answer(answer.value), None
+                    except (NeedsVersion, UnknownCommand) as refusal:
+                        error = refusal
+                        continue
+                    result = by_id(design.columns, result) if call.command == "insert" else result
+                    assert result == self.model.apply(call), f"wrong answer to {command}"
+        return error
+
+    def _flush(self):
+        """Settle every call; return whether a member has stopped instead."""
+        while self.unanswered and not self._wait(lambda: self.leader() is not None):
+            outcome = self._propose(self.ledger.new_command())
+            if not self._wait(outcome.__len__) and outcome == [None]:
+                self._resolve()
+        return bool(self.refusals)
+
+    def check(self):
+        self._flush()
+        self.service.run(ALARM_MS / 1000 + self.service.timeout_s)
+        self._wait(self._have_all_applied)
+        for id in self.ids:
+            assert self._is_ready(id), self._why_not_ready(id)
+            self.model.check(self.design, self.host(id).machine.inner)
+
+    # Deploys
+
+    def _upgrade_quorate(self):
+        for id in self.ids:
+            self._stop(id, self.rng.pick((CLEAN, KILLED, POWER_LOSS)))
+            self.host(id).upgrade()
+            self.service.sites[id].deploy()
+            self._work()
+
+    def _rollback(self, previous):
+        return Edit(UNDECLARED if self.model.touched & (self.design.ids - previous.ids) else SAFE, previous)
+
+    def _deploy_edit(self, name, edit):
+        """Deploy an edit, and the previous release again if it is refused; return whether it was accepted."""
+        rng, before = self.rng, self.design
+        is_rolling = len(self.ids) > 1 and edit.kind != BEHAVIOUR and rng.happens(0.6)
+        stops = [CLEAN, KILLED] if edit.kind == BEHAVIOUR else [CLEAN, KILLED, POWER_LOSS]
+        stop = rng.pick(stops + [RELOADED] * (is_rolling or len(self.ids) == 1))
+        # The model cannot tell whether a call that races with a change of the fields comes before or after it.
+        # Nor can it tell apart two arguments of one name.
+        may_race = before.stored.keys() == edit.design.stored.keys() and name not in ("retype", "change_default")
+        is_busy = edit.kind != BEHAVIOUR and may_race and rng.happens(0.5)
+        has_alarms = any(self.host(id).machine.inner.alarms for id in self.ids)
+        self.service.log(f"{name} {edit.subject} ({edit.kind}): {stop}, {is_rolling=}, {is_busy=}")
+        self.model.touched -= edit.design.ids - before.ids
+        if edit.kind in (BEHAVIOUR, DECLARED):
+            self.service.run(self.service.timeout_s)  # all members apply what was acknowledged
+        self._roll_out(edit, stop, is_rolling, is_busy)
+        how = "rolling" if is_rolling else f"{len(self.ids)} together"
+        self.seen.update([name, f"{edit.kind}, {stop}, {how}: {'refused' if self.refusals else 'accepted'}"])
+        if not self.refusals:
+            return True
+        self.service.run(rng.pick((0, 2)))
+        for id in self.ids:  # first, since their other workers may still be refused
+            self._stop(id, CLEAN)
+        is_used = name == "rollback" and self.model.touched & (before.ids - edit.design.ids)
+        is_quiet = stop in (CLEAN, RELOADED) and not is_busy
+        for error in self.refusals.values():
+            assert isinstance(error, SchemaDiffers | ReplayDiffers), error
+            # Entries from before the first schema are guarded by their results alone, and those name the command.
+            is_early = self.is_old and isinstance(error, ReplayDiffers) and edit.kind != BEHAVIOUR
+            assert ("the result of" if is_early else edit.subject) in str(error), error
+            assert edit.kind != SAFE or is_used or (name == "rollback" and self.unanswered), error
+            assert (
+                not is_quiet
+                or edit.kind == UNDECLARED
+                or (name == "rename_alarm" and has_alarms)
+                or edit.subject == "Colour"
+            ), error
+        refused, self.refusals = self.refusals, {}
+        self._roll_out(Edit(SAFE, before), CLEAN, False, False)
+        # A member that has accepted a new method for its pending alarms has used it, and cannot go back.
+        has_used = name == "rename_alarm" and refused.keys().isdisjoint(self.refusals)
+        assert has_used or not self.refusals, f"the previous release does not start: {self.refusals}"
+        return False
+
+    def _roll_out(self, edit, stop, is_rolling, is_busy):
+        design, names = edit.design, edit.design.compiled()
+        for group in [[id] for id in self.rng.shuffle(self.ids)] if is_rolling else [self.ids]:
+            if is_busy or (edit.kind == SAFE and design.ids > self.design.ids and self.rng.happens(0.3)):
+                self._call(waits=False)
+                self.service.run(self.rng.pick((0, 0.001, 0.005)))
+            for id in group:
+                self._stop(id, stop)
+            self.designs[design] = names
+            for id in group:
+                self._start(id, names["Ledger"])
+            if is_busy:
+                self._work()
+            if self._wait(lambda group=group: all(map(self._is_ready, group))) or self._flush():
+                return
+            self.model.drop(design, edit.kind == DECLARED)
+            if any(self.service.sites[id].release is not names["Ledger"] for id in self.ids):
+                self._work()
+        if is_rolling or design.version > self.design.version:  # otherwise all is in force when the members are ready
+            self._wait(lambda: all(self._is_in_force(id, design) for id in self.ids))
+        if not self._flush():
+            self.design, self.designs = design, {design: names}
+            self.service.release = names["Ledger"]
+            self.model.activate(design)
+
+    def _stop(self, id, how):
+        site = self.service.sites[id]
+        if how == POWER_LOSS:
+            site.lose_power()
+        elif how != RELOADED:
+            self._end(site.workers, how)
+
+    def _end(self, workers, how):
+        for worker in workers:
+            (worker.kill if how == KILLED else worker.close)()
+        self.service.run(0)
+        self._run_until(lambda: not any(worker.is_alive for worker in workers))
+
+    def _start(self, id, release):
+        """Start the new workers. If old ones still run, close them once they have handed over."""
+        site = self.service.sites[id]
+        old, site.release = site.workers, release
+        new = site.deploy()
+        if old:
+            self._wait(lambda: site.holder in new)
+            self._end([worker for worker in old if worker.is_alive], CLEAN)
+
+    def _wait(self, condition):
+        """Run until a condition holds; return whether a member has stopped instead."""
+        self._run_until(lambda: self.refusals or condition())
+        return bool(self.refusals)
+
+    def _run_until(self, condition):
+        cluster = self.service.cluster
+        until_us = cluster.scheduler.now_us + WAIT_TIMEOUTS * cluster.timeout_us
+        if not (condition() or cluster.scheduler.run_until(until_us, condition)):
+            reasons = [worker.process.why_not_ready() for worker in self.service.workers]
+            raise InvariantError("T4", f"a deploy stalls for {WAIT_TIMEOUTS} election timeouts: {reasons}")
+
+    def _schema(self, id):
+        return self.host(id).replay.typed.schema
+
+    def _is_in_force(self, id, design):
+        return self._schema(id).is_settled and self.host(id).machine.in_force == design.version
+
+    def _is_ready(self, id):
+        """Whether a member is ready, and has applied all that is committed."""
+        leader, owner = self.leader(), self.service.sites[id].holder
+        if leader is None or owner is None or self.host(id).actor is None:
+            return False
+        log = self.host(id).node.log
+        if log.term_at(log.applied_index) != leader.node.term:
+            return False
+        return log.applied_index >= leader.node.log.commit_index and not self._why_not_ready(id)
+
+    def _have_all_applied(self):
+        leader = self.leader()
+        return leader and all(self.host(id).node.log.applied_index == leader.node.log.last_index for id in self.ids)
+
+    def _why_not_ready(self, id):
+        return self.host(id).replay.why_not_ready()
+
+    # Nondeterminism
+
+    def _diverge(self):
+        """Deploy a command that depends on its host: the members that differ must notice."""
+        rng, service = self.rng, self.service
+        in_result, hosts = (
+            rng.happens(0.7),
+            dict(zip(self.ids, rng.shuffle(rng.pick(([0, 0, 1], [0, 1, 2]))), strict=True)),
+        )
+        design = replace(self.design, roll="return HOST" if in_result else "self.rung += HOST; return 0")
+        for id in self.ids:
+            self._stop(id, CLEAN)
+        for id, value in hosts.items():
+            self._start(id, design.compiled(HOST=value)["Ledger"])
+        service.run(3 * PROMPT_S)  # the comparisons that follow a start are over
+        assert not self.refusals, self.refusals
+        self._propose(self.ledger.new_command(service.sites["n1"].release._typed.calls["roll"].encode((), {})))
+        service.run(PROMPT_S if in_result else PROMPT_S + EVERY_MS / 1000)
+        subject = "the results of roll" if in_result else "the field rung"
+        if 2 in hosts.values():
+            assert not self.refusals, self.refusals
+            assert {id for id in hosts if subject in self._why_not_ready(id)} == hosts.keys() - {self.leader().id}
+            outcome = self._propose(self.ledger.new_command())
+            self._wait(lambda: outcome)
+            assert outcome == [None], outcome
+        else:
+            assert [hosts[id] for id, error in self.refusals.items() if subject in str(error)] == [1], self.refusals
+        self.seen[f"divergence in {subject}, with{'out' * (2 in hosts.values())} a majority"] += 1

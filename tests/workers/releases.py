@@ -1,0 +1,56 @@
+"""The releases of a typed machine that the workers reload, and those that their members must refuse."""
+
+from quorate import Machine, command
+
+
+class First(Machine):
+    name = "Tally"
+    count: int
+
+    @command
+    def add(self) -> int:
+        self.count += 1
+        return self.count
+
+
+class Second(First):
+    @command
+    def add(self) -> int:
+        self.count = 1 + self.count
+        return self.count
+
+
+class Third(First):
+    @command
+    def add(self) -> int:
+        self.count -= -1
+        return self.count
+
+
+class Breaking(First):
+    """Once its version is in force, T4 refuses every other release."""
+
+    version = 2
+
+
+class Retyped(Machine):
+    """T4 refuses it wherever there is a schema."""
+
+    name = "Tally"
+    count: str
+
+    @command
+    def add(self) -> int:
+        return 0
+
+
+def rewriting(number, is_noted):
+    """Return a release that changes one earlier result, while a member has a note of it. T5 refuses that replay."""
+
+    class Rewriting(First):
+        @command
+        def add(self) -> int:
+            self.count += 1
+            return -1 if self.count == number and is_noted() else self.count
+
+    return Rewriting

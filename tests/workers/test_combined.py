@@ -1,0 +1,69 @@
+"""Several workloads in one run, as a service meets them."""
+
+import pytest
+
+from quorate import Simulation
+from quorate.daemon.options import AUTO
+from quorate.member.sharing.copies import Copy
+from quorate.raft.errors import InvalidConfig
+from quorate.transport_sim.replay.users_runs import shrink
+from tests.deploys.deploys import Deploys
+from tests.lives.lives import Lives
+from tests.workers.programs import Calls, Jobs
+from tests.workers.queues import Queues
+from tests.workers.workers import Workers
+from tests.workloads import WORKLOADS, seen_in, simulation
+
+
+@pytest.mark.long
+@pytest.mark.contract("T4", "H10", "H11", "M18", "Q1", "Q2", "Q3")
+def test_one_seed_runs_a_typed_machine_with_workers_auto_join_a_queue_and_a_deploy():
+    def has_everything(run):
+        service = run.service
+        if service.plan.join != AUTO:
+            return False
+        result = run.run().check()
+        is_deployed = any(what.endswith("reloaded, rolling: accepted") for what in result.situations)
+        is_shared = any(len(site.started) > 2 for site in service.sites.values())
+        # Only the checker counts commits.
+        return is_deployed and is_shared and result.situations["jobs done"] and result.commits > 100
+
+    runs = (Simulation(seed, 3, seconds=3, workloads=[Workers, Queues, Deploys]) for seed in range(40))
+
+    assert any(map(has_everything, runs))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(6))
+def test_all_workloads_together(seed):
+    seen_in([seed], *WORKLOADS.values())
+
+
+@pytest.mark.long
+def test_members_come_and_go_under_busy_workers():
+    seen = seen_in(range(8), Workers, Calls, Jobs, Lives)
+
+    assert {"leaves", "voter-promoted", "a worker is killed", "local reads of a copy"} <= set(seen)
+
+
+@pytest.mark.long
+def test_failing_seed_shrinks_to_a_few_steps(monkeypatch):
+    monkeypatch.setattr(Copy, "advance", lambda self: False)  # a copy never applies an entry
+    seed = next(seed for seed in range(40) if simulation(seed, Workers, Calls).run().violation)
+
+    small = shrink(simulation(seed, Workers, Calls), seconds=600, jobs=1)
+
+    assert small.shrunk.decisions_after <= 5 < small.shrunk.decisions_before
+    assert any("launches the member" in line for line in small.story)
+    assert eval(small.replay).violation.invariant == small.shrunk.promise
+
+
+def test_run_leaves_out_the_steps_of_other_kinds():
+    result = Simulation(1, 1, "crash", 8, workloads=[Workers]).run().check()
+
+    assert {name for name, times in result.faults.items() if times} - {"busy", "slow-restore", "lost-write"} == {"kill"}
+
+
+def test_workloads_exclude_a_users_clients():
+    with pytest.raises(InvalidConfig, match="workloads"):
+        Simulation(1, clients=[lambda client: iter(())], workloads=[Workers])

@@ -1,0 +1,53 @@
+"""Runs workloads of the simulator, alone or combined.
+
+python -m tests.workloads 1000 200 workers queues   run 200 seeds from 1000 on
+python -m tests.workloads 1042 1 lives              run one seed; if it fails, shrink it and print its story
+"""
+
+import sys
+from collections import Counter
+
+from quorate import Simulation
+from quorate.transport_sim.replay.users_runs import shrink
+from quorate.transport_sim.world.rng import RandomSource
+from tests.deploys.deploys import Deploys
+from tests.lives.lives import Lives
+from tests.workers.programs import Calls, Jobs, Leases
+from tests.workers.queues import Queues
+from tests.workers.schedules import Schedules
+from tests.workers.workers import Workers
+
+WORKLOADS = {each.__name__.lower(): each for each in (Workers, Calls, Jobs, Leases, Schedules, Queues, Deploys, Lives)}
+
+
+def simulation(seed, *workloads):
+    """Return a run of these workloads, whose seed also picks its size."""
+    rng = RandomSource(seed).fork("size")
+    if workloads == (Lives,):
+        return Simulation(seed, rng.pick((1, 1, 3, 3, 3, 5)), seconds=rng.between(1, 40), workloads=workloads)
+    nodes = rng.pick((1, 3, 3) if Deploys in workloads or Lives in workloads else (1, 1, 3))
+    return Simulation(seed, nodes, seconds=rng.between(1, 5), workloads=workloads)
+
+
+def seen_in(seeds, *workloads):
+    """Run these seeds, which must pass, and return what has happened in them."""
+    return sum((simulation(seed, *workloads).run().check().situations for seed in seeds), Counter())
+
+
+def main(first, count, *names):
+    workloads = [WORKLOADS[name] for name in names]
+    seen, failed = Counter(), 0
+    for seed in range(int(first), int(first) + int(count)):
+        result = simulation(seed, *workloads).run()
+        seen += result.situations
+        if result.violation is not None:
+            failed += 1
+            print(f"seed {seed}: {result.violation.invariant}: {result.violation.message}"[:400], flush=True)
+            if int(count) == 1:
+                print(shrink(simulation(seed, *workloads)))
+    print(*[f"{times:6} {what}" for what, times in sorted(seen.items())], f"{failed} of {count} failed", sep="\n")
+    return bool(failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
