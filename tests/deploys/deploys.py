@@ -13,6 +13,7 @@ from quorate.transport_sim.service.service import AbandonedError
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.typed.snapshots import UnreadableField
 from tests.deploys.designs import ALARM_MS
 from tests.deploys.edits import BEHAVIOUR, DECLARED, SAFE, UNDECLARED, Edit, Editor
 from tests.deploys.model import Call, Model, by_id
@@ -96,6 +97,8 @@ class Deploys(Workload):
             self.check()
 
     def excuses(self, worker, error):
+        if isinstance(error.__cause__, UnreadableField):  # the snapshot is older than the first schema
+            error = SchemaDiffers("Ledger", [str(error.__cause__)])
         if not self.is_deploying or not isinstance(error, SchemaDiffers | ReplayDiffers | StateDiffers | MemberFailed):
             return False
         if not isinstance(error, MemberFailed):  # otherwise the worker has only heard of it

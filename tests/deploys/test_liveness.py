@@ -10,7 +10,6 @@ from quorate.transport_sim.recovery import Recovery
 from quorate.transport_sim.workloads.bank import Extended, First, Migrated
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.machine import SnapshotMachine
 from tests.deploys.designs import Design, Part
 from tests.deploys.releases import Releases
 from tests.support.scenario import Scenario

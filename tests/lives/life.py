@@ -18,7 +18,6 @@ from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.places import initial_address
 from quorate.transport_zmq.wire.frame import PEER, Header
-from tests.lives.old_member import SimMember
 
 NAMES = tuple(f"n{number}" for number in range(1, 10))
 E = 1000  # the election timeout
@@ -31,7 +30,6 @@ class Life(Workload):
         settings: the peers and the `join` of each host's latest start.
         born_us: when each cluster committed its id, oldest first.
         acknowledged: the writes that each cluster has acknowledged.
-        files: each host's small files.
     """
 
     @classmethod
@@ -44,7 +42,7 @@ class Life(Workload):
     def __init__(self, service):
         super().__init__(service)
         self.scheduler, self.network, self.host = service.scheduler, service.network, service.cluster.host
-        self.seen, self.log, self.files = service.seen, service.log, service.machines.files
+        self.seen, self.log, self.sites = service.seen, service.log, service.sites
         self.born_us, self.acknowledged = {}, {}
         self.settings = {id: (tuple(service.deployed), AUTO) for id in service.deployed if service.plan.is_deployed}
         self._remove_absent_after_ms = service.plan.remove_absent_after_ms
@@ -56,7 +54,6 @@ class Life(Workload):
         self._committed = {}  # by cluster: the highest commit index, and the configuration as of that entry
         self._writes = 0
         service.cluster.overheard = self._overhear
-        service.machines.on_change = self._check_change
         self._tick()
 
     # What a script does
@@ -65,8 +62,8 @@ class Life(Workload):
         """Start or restart a member with these settings."""
         self.stop(id)
         self.log(f"{id} starts with peers {' '.join(peers)} and join={join}")
-        has_decided = repr(tuple(sorted(peers))) in self.files[id].get(JOINING, "")  # in an earlier run
-        site = self.service.sites[id]
+        has_decided = repr(tuple(sorted(peers))) in self.sites[id].files.get(JOINING, "")  # in an earlier run
+        site = self.sites[id]
         site.peers, site.join = self.settings[id] = tuple(peers), join
         self._holders[id] = {peer for peer in peers if peer != id and self.has_data(peer) and not has_decided}
         site.deploy()
@@ -77,19 +74,19 @@ class Life(Workload):
 
     def stop(self, *ids):
         for id in ids:
-            if self.service.sites[id].workers:
-                self.service.sites[id].lose_power()
+            if self.sites[id].workers:
+                self.sites[id].lose_power()
 
     def wipe(self, *ids):
         self.stop(*ids)
         for id in ids:
-            self.service.sites[id].lose_disk()
+            self.sites[id].lose_disk()
             for holders in self._holders.values():
                 holders.discard(id)
 
     def leave(self, id):
         """Call `leave`, which closes the member if it succeeds; return a list that gets the error or None."""
-        worker, node, outcome = self.service.sites[id].holder, self.node(id), []
+        worker, node, outcome = self.sites[id].holder, self.node(id), []
 
         async def leave():
             try:
@@ -137,7 +134,7 @@ class Life(Workload):
         return bool(disk.base[0]) or any(entry.kind == CONFIGURATION for entry in disk.entries)
 
     def why_not_ready(self, id):
-        runtime = self.service.sites[id].runtime
+        runtime = self.sites[id].runtime
         return "it is down" if runtime is None else runtime.state.why_not_ready()
 
     def are_ready(self, *ids):
@@ -153,7 +150,12 @@ class Life(Workload):
 
     def origin(self, id):
         """Return what a member has stored about its cluster's bootstrap."""
-        return json.loads(self.files[id].get(ORIGIN, "{}"))
+        return json.loads(self.sites[id].files.get(ORIGIN, "{}"))
+
+    def origin_s(self, id, name):
+        """Return a time in a member's `origin` as virtual time, without the error of its wall clock; or None."""
+        wall_s = self.origin(id).get(name)
+        return None if wall_s is None else wall_s - self.host(id).wall.wall_ms() / 1000 + self.service.now_s()
 
     # The network and the writers
 
@@ -179,7 +181,7 @@ class Life(Workload):
     def _meet(self, receiver, sender, cluster):
         if cluster and self.host(receiver).actor is not None and cluster != self.cluster_of(receiver):
             header = Header(PEER, cluster, 0, sender, receiver, initial_address(sender))
-            self.service.sites[receiver].runtime.membership.receive(header, None)
+            self.sites[receiver].runtime.membership.receive(header, None)
 
     # Checks
 
@@ -223,7 +225,7 @@ class Life(Workload):
         if not self.why_not_ready(id) or self._tenures[self.node(id)].current is not None:
             raise InvariantError("M19", f"{id} is ready or has a tenure, although its cluster yields")
 
-    def _check_change(self, host, changes):
+    def before_change(self, host, changes):
         if changes[0].part == REMOVED and host.node.leading is not None:
             self._check_removal(host.node, changes[0].member)
 

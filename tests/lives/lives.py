@@ -264,11 +264,11 @@ class Lives(Life):
     def _accidents(self):
         found = set()
         for id in self.running:
-            own, voted_s = self.node(id).configuration, self.origin(id).get("voted_s")
+            own, voted_s = self.node(id).configuration, self.origin_s(id, "voted_s")
             if voted_s is None or self.node(id).role.leader is None:
                 continue
             for other in self.running:
-                theirs, known_s = self.node(other).configuration, self.origin(other).get("known_s")
+                theirs, known_s = self.node(other).configuration, self.origin_s(other, "known_s")
                 if theirs.cluster == own.cluster or known_s is None or known_s > voted_s - 0.1:
                     continue
                 is_young = self.scheduler.now_us / 1e6 < voted_s + YOUNG_S

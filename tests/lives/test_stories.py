@@ -10,6 +10,7 @@ from quorate.daemon.membership.yielding import HOLD_TIMEOUTS
 from quorate.raft.changes import REMOVED, Change
 from quorate.raft.errors import InvalidChange, LastVoter, OutcomeUnknown
 from quorate.raft.features import FEATURE_LEVEL
+from quorate.raft.messages import VoteRequest
 from quorate.transport_sim.service.service import Service, draw_plan
 from quorate.transport_sim.world.rng import RandomSource
 from tests.lives.life import E, Life
@@ -59,7 +60,7 @@ def test_members_never_bootstrap_on_silence(life):
     life.run(30 * E)
 
     assert not life.born_us
-    assert life.why_not_ready("n1").endswith("n3 has not answered")
+    assert "only when all peers answer that they are empty: n3 " in life.why_not_ready("n1")
     start(life, ["n3"], THREE)
     assert (len(life.born_us), voters(life, "n1")) == (1, THREE)
 
@@ -252,7 +253,13 @@ def test_restarted_member_without_a_leader_keeps_removed_members_from_bootstrapp
 def test_voter_that_learns_the_cluster_id_from_a_peer_can_decide_to_yield(life):
     start(life, ["n1"], join=False)
     life.stop("n1")
-    life.network.filter = lambda _, receiver, sent: not (receiver == "n2" and getattr(sent, "commit", 0))
+
+    def arrives(sender, receiver, message):  # n2 neither leads, nor hears of a commit
+        return not (
+            type(message) is VoteRequest if sender == "n2" else receiver == "n2" and getattr(message, "commit", 0)
+        )
+
+    life.network.filter = arrives
     for id in ("n3", "n4", "n2"):
         life.start_member(id, FIVE, False)
         life.run(E)
@@ -346,20 +353,22 @@ def test_member_that_missed_the_remedy_does_not_stop_the_cluster_again(life, is_
 
 def saved(life, id):
     """Return a function that puts back a stopped host's directory as it is now."""
-    disk, first = life.host(id).disk, life.service.machines.first
+    disk, machines = life.host(id).disk, life.service.machines
     record = life.service.cluster.checks.of(life.host(id)).checker._states[id]
     parts = [(disk, name) for name in ("term", "vote", "cluster", "base", "entries", "snapshots", "incarnation")]
     parts += [(record, f"disk_{name}") for name in ("term", "vote", "chain", "memberships")]
     parts += [(record, name) for name in ("synced_index", "installed_index", "candidates")]
     content = copy.deepcopy([getattr(*part) for part in parts])
-    files, configuration = dict(life.files[id]), first[id]
+    directory = machines.directory(life.host(id))
+    files = dict(directory.files)
 
     def put_back():
         life.stop(id)
         record.lost_chain = record.disk_chain
         for part, value in zip(parts, copy.deepcopy(content), strict=True):
             setattr(*part, value)
-        life.files[id], first[id] = dict(files), configuration
+        directory.files = dict(files)
+        machines._directories[id] = directory
 
     return put_back
 
@@ -370,7 +379,7 @@ def test_cluster_with_the_history_does_not_yield_to_a_younger_one_that_took_its_
     start(life, ["n1"], join=False)
     life.stop("n1")
     if "clock" in trouble:
-        life.files["n1"][ORIGIN] = json.dumps(life.origin("n1") | {"voted_s": 1e6})
+        life.sites["n1"].files[ORIGIN] = json.dumps(life.origin("n1") | {"voted_s": 1e10})
     mount_volume = saved(life, "n1")
     life.wipe("n1")
     for id in THREE:

@@ -133,6 +133,7 @@ class Calls(Workload):
 
     def _bounds(self, worker):
         """Return the least that a local read may show: by what the worker has seen, and by its `staleness_s`."""
+        worker.site.look()
         staleness_s = worker.process.staleness_s
         claimed = (
             0 if staleness_s is None else worker.site.claims.get(worker.clock.now_ms() - round(1000 * staleness_s))
@@ -190,6 +191,7 @@ class Jobs(Workload):
 
     def _check_start(self, worker, token):
         site = worker.site
+        site.look()
         if token not in site.tenures or self._users.setdefault(token, worker) is not worker:
             raise InvariantError("H8", f"{worker} gets the token {token}, which is another's")
         for used, user in self._users.items():

@@ -104,16 +104,17 @@ def test_watch_that_another_member_serves_survives_a_takeover_there():
 def test_outdated_worker_takes_over_after_a_second_and_accepts_no_changes():
     with scripted(1, machine=First) as service:
         site = service.sites["n1"]
+        site.accept_changes = ("results",)
         old, new = start(site, First), start(site, Second)
         until_ready(service)
-        assert (site.holder, site.accepts_changes) == (new, True)
+        assert (site.holder, site.runtime.settings.accept_changes) == (new, ("results",))
 
         new.kill()
         service.run(0.99)
         assert site.holder is None
         service.run(0.3)
 
-        assert (site.holder, site.accepts_changes) == (old, False)
+        assert (site.holder, site.runtime.settings.accept_changes) == (old, ())
 
 
 @pytest.mark.contract("H10")

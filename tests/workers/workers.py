@@ -9,6 +9,7 @@ from quorate.actors.errors import ReplayDiffers, SchemaDiffers
 from quorate.daemon.options import AUTO
 from quorate.member.sharing import copies
 from quorate.raft.errors import MachineDiffers, QuorateError
+from quorate.raft.machines.session_commands import plain
 from quorate.transport_sim.service.worker import Worker
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
@@ -153,7 +154,8 @@ class Workers(Workload):
         for worker in doomed:
             worker.may_fail = True
         site.holder.log("has a disk failure")
-        service.machines.fail_disk(site)
+        site.host.disk.fails = True
+        service.cluster.leader().propose(plain(self._ledger.new_command()), lambda *_: None)  # for it to write
         service.run(service.timeout_s)
         if service.buffer_bytes > 10_000 and (spared := [each for each in doomed if each.is_open]):
             raise InvariantError("H10", f"the member has failed, but not in {spared}")

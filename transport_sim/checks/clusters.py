@@ -60,7 +60,7 @@ class ChecksByCluster:
         first = self.by_id[0]
         checker = first.checker.branch(initial, id, self._new_sessions())
         audit = first.audit.branch(checker)
-        return Checks(checker, Levels(self._hosts), Removals(checker), TenureChecker(checker), audit)
+        return Checks(checker, Levels(self._hosts), Removals(checker), first.tenures.branch(checker), audit)
 
 
 class _Router:

@@ -46,6 +46,12 @@ class TenureChecker:
         self._checker = checker
         self._members: dict[str, _Member] = {}
 
+    def branch(self, checker: Checker) -> TenureChecker:
+        """Return the checker of another cluster on the same hosts, see `clusters.py`."""
+        other = TenureChecker(checker)
+        other._members = self._members
+        return other
+
     def holds(self, host: Host) -> bool:
         """Whether a host has a tenure now, as a thread of its program would see it."""
         member = self._members.get(host.id)

@@ -101,6 +101,7 @@ class SimPipe:
 
     def send(self, *messages: Message) -> None:
         if self._worker.is_alive and not self._is_closed:
+            self._worker.site.look()
             self._backlog += msgpack.packb(messages)
             self._write()
             for kind, *_ in messages:
@@ -162,15 +163,17 @@ class SimRendezvous:
         if self._site.holder is not None or not self._worker.is_alive:
             return False
         self._site.holder = self._worker
+        self._site.launches += 1
+        self._worker.log("launches the member")
         self._worker.note_joined()
         self._worker.reach("lock")
         return True
 
     def listen(self, accept: Callable[[Pipe], object]) -> None:
-        runtime = self._site.runtime
+        launches = self._site.launches
 
         def begin() -> None:
-            if self._site.runtime is runtime:
+            if self._site.holder is self._worker and self._site.launches == launches:
                 self._accept = accept
                 self._worker.reach("listen")
 
@@ -178,6 +181,7 @@ class SimRendezvous:
 
     def unlock(self) -> None:
         if self._site.holder is self._worker:
+            self._site.host.disk.crash(loses_power=False)  # a launch that has failed may have opened it
             self._site.holder = None
             self._accept = None
             while self._unaccepted:
@@ -196,6 +200,9 @@ class SimRendezvous:
         self._worker.note_joined()
         self._worker.reach("connect")
         return near
+
+    def close(self) -> None:
+        self._worker.loop.call_next(self._worker.on_over)
 
     def _accept_next(self) -> None:
         if self._unaccepted and self._accept is not None:

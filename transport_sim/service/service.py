@@ -6,23 +6,28 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import ExitStack
 from itertools import count
 from types import TracebackType
+from typing import cast
 
 from quorate.actors.log import MUTED
 from quorate.actors.runtime.loop import VIRTUAL_CLOCK
+from quorate.raft.changes import Change
 from quorate.raft.config import Config
+from quorate.raft.errors import StateDiffers
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.membership import Configuration
 from quorate.transport_sim.checks.machine_conditions import check_final_states
 from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.faults.operator import Operator
 from quorate.transport_sim.recovery import Recovery
 from quorate.transport_sim.workloads.ledger import Ledger
+from quorate.transport_sim.workloads.member_ports import SimMachines
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.delays import DiskSpeed
-from quorate.transport_sim.world.host import Host, Setting
+from quorate.transport_sim.world.host import Host, Reply, Setting
 from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.rng import RandomSource
+from quorate.typed.snapshots import UnreadableField
 
-from .launcher import Machines
 from .releases import Releases
 from .worker import Site, Worker
 from .workload import Plan, Workload
@@ -78,7 +83,7 @@ class Service(ExitStack):
         self.timeout_s = cluster.timeout_us / 1e6
         self.deployed = plan.ids[: plan.members]
         self.release = plan.machine
-        self.machines = Machines(self)
+        self.machines = SimMachines(cluster, cast(Operator, self))  # of which they need only `ask`
         self.sites = {host.id: Site(self, host) for host in cluster.hosts}
         self.ledgers: list[Ledger] = []
         self.is_ending = False
@@ -86,6 +91,8 @@ class Service(ExitStack):
         self.story: list[str] = []
         self.workloads: list[Workload] = []
         cluster.turn_checks.append(self._after_batch)
+        cluster.world.may_refuse = lambda host, error: True  # until its worker fails, see `Workload.excuses`
+        cluster.world.broke = self._on_failure
 
     def _setting(self) -> Setting:
         plan = self.plan
@@ -223,8 +230,22 @@ class Service(ExitStack):
         self.cluster.record(text)
         self.story.append(f"{self.now_s():9.4f} {text}")
 
+    # Callbacks
+
+    def ask(self, host: Host, changes: list[Change], reply: Reply) -> None:
+        """Pass on a member's request to change the membership."""
+        for workload in self.workloads:
+            workload.before_change(host, changes)
+        host.change(changes, reply)
+
+    def _on_failure(self, id: str, error: Exception) -> None:
+        if not (isinstance(error, StateDiffers) or isinstance(error.__cause__, UnreadableField)):
+            self.cluster.report_failure(id, error)
+        self.cluster.checker.stopped(self.cluster.host(id))
+
     def _after_batch(self, host: Host) -> None:
         site = self.sites[host.id]
+        site.look()
         if site.runtime is not None:
             for workload in self.workloads:
                 workload.after_batch(site)

@@ -1,25 +1,30 @@
-"""A host of a service, and its worker processes, which share a member through the shipped `Process`."""
+"""A host of a service, and its worker processes, which share a member through the shipped `Lifecycle`."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING, cast
 
+from quorate.actors.runtime.loop import Loop
 from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
-from quorate.member.sharing.process import Process
+from quorate.member.changes import Changes
+from quorate.member.lifecycle import Lifecycle, ProcessPorts
+from quorate.member.sharing.protocol import Launcher
 from quorate.raft.errors import QuorateError
 from quorate.raft.members.tenure import Tenure
+from quorate.runtime.member import MemberRuntime
 from quorate.transport_sim.workloads.member_ports import SimJobs
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
 
-from .launcher import Launcher
 from .ports import SimPipe, SimRendezvous, WorkerLoop
 
 if TYPE_CHECKING:
     from .service import Service
 
+STOP_TIMEOUT_MS = 2000
 READY_POLL_S = 0.03
 WAITING_SHARE = 0.7  # of the workers, whose programs begin only once the member is ready
 
@@ -28,11 +33,11 @@ class Site:
     """A host and its data directory.
 
     Attributes:
-        release, options, peers, join: what the next worker starts with. Other `options` stand for other settings.
+        release, peers, join, accept_changes: what the next worker starts with.
+        options: a number that stands for its other settings.
         started: all workers that it has ever had.
         holder, runtime: the worker that has the directory's lock, and the member that it runs.
         launches, power_losses: how often a worker has tried to launch the member, and the host has lost power.
-        accepts_changes: whether the last one was allowed to accept changes of the machine.
         traps: by step, what happens to the next worker that reaches it.
         claims: by each `current_ms` of its nodes, how many commands the node had then.
         tenures: those of its nodes, by token.
@@ -46,16 +51,22 @@ class Site:
         self.options = 0
         self.peers = tuple(service.deployed)
         self.join = service.plan.join
+        self.accept_changes: tuple[str, ...] = ()
         self.started: list[Worker] = []
         self.holder: Worker | None = None
-        self.runtime: Any = None
+        self.runtime: MemberRuntime | None = None
         self.launches = 0
         self.power_losses = 0
-        self.accepts_changes = False
         self.traps: dict[str, Callable[[Worker], None]] = {}
         self.claims: dict[int | None, int] = {}
         self.tenures: dict[int, Tenure] = {}
         self.loses_disk = False
+        host.repairs = False  # a worker whose member fails exits, and the workloads judge that
+
+    @property
+    def files(self) -> dict[str, str]:
+        """The small files in the data directory."""
+        return self.service.machines.directory(self.host).files
 
     @property
     def workers(self) -> list[Worker]:
@@ -66,6 +77,7 @@ class Site:
         self.service.run(0.001)  # editions are ordered by the millisecond
         worker = Worker(self)
         self.started.append(worker)
+        worker.start()
         self.service.run(0)
         return worker
 
@@ -75,24 +87,35 @@ class Site:
         others = sum(rng.acts("worker") for _ in range(1, rng.between(1, self.service.plan.max_workers)))
         return [self.start() for _ in range(1 + others)]
 
+    def look(self) -> None:
+        """Update `claims` and `tenures`. Both can change between batches, so call this before they leave the owner."""
+        if self.runtime is None:
+            return
+        self.claims.setdefault(self.runtime.node.current_ms, len(self.host.machine.commands))
+        if tenure := self.service.cluster.tenures.current(self.host):
+            self.tenures[tenure.token] = tenure
+
     def lose_power(self) -> None:
         """End all workers at once. Data that was not synced is lost, and no peer is notified."""
         self.service.log(f"{self.host.id} loses power")
         self.power_losses += 1
-        self.service.machines.stop(self, loses_power=True)
-        for worker in self.workers:
+        workers = self.workers
+        for worker in workers:
+            worker.is_alive = False
+        self._stop_node(loses_power=True)
+        for worker in workers:
             worker.vanish()
 
     def lose_disk(self) -> None:
         """Replace the data directory with an empty one. The member must be down."""
         self.service.log(f"{self.host.id} loses its disk")
-        self.service.machines.lose_disk(self)
+        self.host.lose_disk()
 
     def free(self) -> None:
         """Release the ports and the files of a member that has stopped, or whose owner has ended."""
         if self.runtime is None:
             return
-        self.service.machines.stop(self)
+        self._stop_node(loses_power=False)
         if self.loses_disk:
             self.loses_disk = False
             self.service.seen["disks lost at a takeover"] += 1
@@ -100,12 +123,19 @@ class Site:
         for other in self.service.cluster.hosts:
             other.report_peer_down(self.host.id)
 
+    def _stop_node(self, loses_power: bool) -> None:
+        self.look()
+        self.runtime = None
+        self.host.kill_node(loses_power)
+        self.host.pause(0)
+
 
 class Worker:
-    """A process with a `Member`. It takes the steps of `Lifecycle`, and exits when its member is over.
+    """A process with a member, as `AsyncMember` runs it. It exits when its member is over.
 
     Attributes:
-        release, options, peers, join: see `Site`.
+        release, options: see `Site`.
+        process, clock, calls: exist once `start` has succeeded.
         calls: the calls of an `AsyncMember`, including the store's. Recipes accept it as their client.
         jobs: takes leader-only jobs.
         joined_ms: when it first locked the directory, or connected to an owner.
@@ -118,8 +148,6 @@ class Worker:
         self.service = service = site.service
         self.release = site.release
         self.options = site.options
-        self.peers = site.peers
-        self.join = site.join
         self.name = f"{site.host.id}.{len(site.started)}"
         self.rng = service.rng.fork(self.name)
         self.is_alive = True
@@ -130,18 +158,23 @@ class Worker:
         self.joined_ms: int | None = None
         self.thaws_s = -1.0
         self.loop = WorkerLoop(self)
-        launcher = Launcher(self)
-        self.settings = launcher.settings
-        self.clock = launcher.clock
-        self.jobs = SimJobs(self)
         self.rendezvous = SimRendezvous(self)
-        machine = launcher.new_machine()
-        edition = launcher.edition(machine)
-        self.process = Process(self.settings, edition, machine, self.jobs, launcher, self.rendezvous)
-        self.calls = AsyncKeyValueCalls(Dispatcher(self.process.core, launcher.loop), launcher.loop)
-        release = "no machine" if self.release is None else self.release.__name__
-        service.log(f"{self} starts with {release} and options {self.options}")
-        self.loop.spawn(self._run)
+        settings = service.machines.settings(
+            site.host,
+            partial(service.releases.machine, site.host.id, make=self.release),
+            peers={id: service.cluster.host(id).address for id in site.peers},
+            join=site.join,
+            accept_changes=site.accept_changes,
+            remove_absent_after_ms=service.plan.remove_absent_after_ms,
+            stop_timeout_ms=STOP_TIMEOUT_MS + self.options,
+        )
+        self.jobs = SimJobs(settings, self.loop)
+        ports = ProcessPorts(
+            of_member=lambda _: service.machines.ports(site.host, self.loop, self.release),
+            rendezvous=lambda _: self.rendezvous,
+            at_exit=[],
+        )
+        self.lifecycle = Lifecycle(settings, None, self.jobs, Changes(), lambda: None, ports)
 
     def __repr__(self) -> str:
         return self.name
@@ -159,13 +192,31 @@ class Worker:
         self.service.seen[f"a worker {what}"] += 1
 
     def note_joined(self) -> None:
-        self.joined_ms = self.joined_ms or self.clock.now_ms()
+        self.joined_ms = self.joined_ms or self.site.host.now_ms
 
     def reach(self, step: str) -> None:
         """Spring the trap that is set for this step, if any."""
         if self.is_alive and (fault := self.site.traps.pop(step, None)):
             self.log(f"meets a fault at: {step}")
             fault(self)
+
+    def start(self) -> None:
+        release = "no machine" if self.release is None else self.release.__name__
+        self.service.log(f"{self} starts with {release} and options {self.options}")
+        try:
+            self.lifecycle.start()
+        except QuorateError as error:
+            self._fail(error)
+            return
+        self.process = process = self.lifecycle.started()
+        self.clock = process.launcher.clock
+        if process.owner is not None:
+            self.site.runtime = process.owner.runtime
+        process.launcher = _WatchedLauncher(self, process.launcher)
+        loop = cast(Loop, self.loop)  # it lacks only the descriptors
+        self.calls = AsyncKeyValueCalls(Dispatcher(process.core, loop), loop)
+        self.jobs.begin()
+        self.loop.spawn(self._work)
 
     def kill(self) -> None:
         self.log("is killed")
@@ -178,7 +229,7 @@ class Worker:
         async def close() -> None:
             await self.jobs.stop()
             self.process.core.close()
-            self.process.end()
+            await self.lifecycle.end()
 
         self.log("closes")
         self.is_closing = True
@@ -192,22 +243,20 @@ class Worker:
             self.rendezvous.unlock()
         while self.pipes:
             self.pipes.pop().close()
-        self.process.core.close()
+        self.jobs.stop_at_exit(0)  # cancelling the tasks runs their `finally`, which must not ask for a tenure
+        if self.lifecycle.process is not None:
+            self.process.core.close()
         self.loop.close()
 
-    async def _run(self) -> None:
-        try:
-            self.process.join()
-        except QuorateError as error:
-            self._fail(error)
-            return
-        self.loop.spawn(self._work)
-        await self.process.run()
+    def on_over(self) -> None:
+        """Exit, now that the process has no part in the member any more."""
+        failure = self.process.failure
         if self.is_closing:
             self._exit()
+        elif failure is None:
+            self._fail(RuntimeError("its member is over"))
         else:
-            failure = self.process.failure
-            self._fail(failure.__cause__ or failure if failure else RuntimeError("its member is over"))
+            self._fail(failure.__cause__ or failure)
 
     def _fail(self, error: BaseException) -> None:
         self.log("fails")
@@ -238,3 +287,31 @@ class Worker:
     def _thaw(self) -> None:
         self.is_frozen = False
         self.loop.thaw()
+
+
+class _WatchedLauncher:
+    """Passes the calls of a `Process` on to the shipped launcher, and tells the worker which step it has reached."""
+
+    def __init__(self, worker: Worker, launcher: Launcher) -> None:
+        self.loop = launcher.loop
+        self.clock = launcher.clock
+        self.new_state = launcher.new_state
+        self._worker = worker
+        self._launcher = launcher
+
+    def launch(self, on_down: Callable[[], object], may_accept_changes: bool, is_takeover: bool) -> MemberRuntime:
+        runtime = self._worker.site.runtime = self._launcher.launch(on_down, may_accept_changes, is_takeover)
+        return runtime
+
+    async def shut_down(self, runtime: MemberRuntime, timeout_s: float | None) -> None:
+        self._worker.reach("shut down")
+        if self._worker.is_alive:
+            await self._launcher.shut_down(runtime, timeout_s)
+
+    def release(self, runtime: MemberRuntime) -> None:
+        worker = self._worker
+        self._launcher.release(runtime)
+        if worker.site.runtime is runtime:
+            worker.log("releases the member")
+            worker.site.free()
+            worker.reach("release")

@@ -6,7 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from quorate.transport_sim.world.host import MODEL
+from quorate.raft.changes import Change
+from quorate.transport_sim.world.host import MODEL, Host
 from quorate.transport_sim.world.rng import RandomSource
 
 if TYPE_CHECKING:
@@ -98,6 +99,9 @@ class Workload:
 
     def after_batch(self, site: Site) -> None:
         """Look at a node, before its workers do."""
+
+    def before_change(self, host: Host, changes: Sequence[Change]) -> None:
+        """Look at a change of the membership that a member asks its node for."""
 
     def steps(self) -> Sequence[Step]:
         """Return the steps that may come next. One that is listed twice is twice as likely."""
