@@ -135,8 +135,8 @@ def quorate_member() -> Generator[Callable[[Any], Any], None, None]:
 def simulation(request: pytest.FixtureRequest) -> Callable[..., list[Result]]:
     """Run a state machine and its clients under the seeds and faults that the marker `simulation` sets.
 
-    Call it with the arguments `machine`, `clients`, `invariant` and `at_end` of `transport_sim.Simulation`; it returns
-    the results of all runs. The test fails at the first run that violates the contract or one of your conditions.
+    Call it with the arguments `machine`, `clients`, `while_leader`, `invariant` and `at_end` of `Simulation`; it
+    returns the results of all runs. The test fails at the first run that violates the contract or a condition.
     """
     item = request.node
     settings = _settings(item)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import gc
 import re
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Generator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -59,7 +59,7 @@ from .neighbour import draw_neighbour
 from .recovery import MAX_RECOVERY_S, Recovery
 from .result import COUNTED, Result, SimulationFailed, Violation
 from .setting import draw_setting, set_power_loss
-from .user_test import UserTest, checked_kinds, checked_run
+from .user_test import UserTest, checked_jobs, checked_kinds, checked_run
 
 if TYPE_CHECKING:
     from quorate.transport_sim.workloads.embedded import EmbeddedMembers
@@ -109,6 +109,8 @@ class Simulation:
             results and snapshots. This finds code that depends on set iteration order.
         store_workload: whether to also run the simulator's own store clients, locks and a mirror beside `machine`, and
             check the store against its model.
+        while_leader: leader-only jobs, as generator functions that each take a `requests.SimClient` and a `Lead`. With
+            them, every host runs an embedded member, which starts the jobs as `Member.while_leader` does.
         workloads: for Quorate's own development. They take the place of the usual clients and faults; see "Workloads"
             in CONTRIBUTING.md.
 
@@ -135,6 +137,7 @@ class Simulation:
         sync: str | None = None,
         second_process: bool = True,
         store_workload: bool = False,
+        while_leader: Sequence[Callable[..., Generator[Any, Any, Any]]] = (),
         workloads: Sequence[type[ServiceWorkload]] = (),
     ) -> None:
         self.seed = seed
@@ -147,7 +150,8 @@ class Simulation:
         self._given = {"climate": climate, "storage": storage, "sync": sync}
         self._lost: str | None = None
         self._second_process = second_process
-        self._user_test = UserTest(machine, tuple(clients), invariant, at_end, store_workload)
+        jobs = checked_jobs(while_leader, sync)
+        self._user_test = UserTest(machine, tuple(clients), invariant, at_end, store_workload, jobs)
         self._workloads = tuple(workloads)
         self._hash_seeds: HashSeedCheck | None = None
         self._meter = meter
@@ -257,9 +261,10 @@ class Simulation:
             self.real_clients += self.lock_users.clients
         if self.workload is not None and root.fork("mirror").happens(mirroring.SHARE):
             self.real_clients.append(mirroring.MirrorClient(cluster, oracle))
-        self.processes = start_processes([bank.teller] if is_typed else user_test.clients, cluster)
+        shared: dict[Any, Any] = {}
+        self.processes = start_processes([bank.teller] if is_typed else user_test.clients, cluster, shared)
         if self.workload is not None:
-            self.processes += start_processes(self.workload.clients, cluster, application.has_side_store)
+            self.processes += start_processes(self.workload.clients, cluster, {}, application.has_side_store)
         pause_us = rng.pick(pauses_us)
         self.readings = readings = Readings(self._acknowledged_commands, record)
         self.reader = HostileClient("r", scheduler, root.fork("reader"), hosts, pause_us, record, readings=readings)
@@ -285,8 +290,9 @@ class Simulation:
                 profile.focus,
             )
         self.embedded: EmbeddedMembers | None = None
-        if not (user_test or setting.boards or hosts[0].disk.forgets) and root.fork("embedded").happens(EMBEDDED_SHARE):
-            self._embed_members()
+        may_embed = not (user_test or setting.boards or hosts[0].disk.forgets)
+        if user_test.while_leader or (may_embed and root.fork("embedded").happens(EMBEDDED_SHARE)):
+            self._embed_members(shared)
         self._lasting: Lasting | None = None
         if profile.lasting and not hosts[0].disk.forgets:
             self._lasting = Lasting(cluster, root.fork("lasting"), self._hold, profile.focus)
@@ -297,10 +303,13 @@ class Simulation:
         cluster.role_changed = self._role_changed
         cluster.storage_failed = self._injector.storage_failed
 
-    def _embed_members(self) -> None:
+    def _embed_members(self, shared: dict[Any, Any]) -> None:
         from quorate.transport_sim.workloads.embedded import EmbeddedMembers  # imports most of the product
+        from quorate.transport_sim.workloads.leader_jobs import LeaderJobs
 
         self.embedded = EmbeddedMembers(self.cluster, self.operator, self._replacement, self._acknowledged_commands)
+        for job in self._user_test.while_leader:
+            LeaderJobs(self.embedded, self.processes, shared).add(job)
         # A wiped host gets its first release back, and older releases cannot join by themselves.
         if {"membership", "crash", "bit-rot"} <= set(self._kinds) and not self.cluster.programs.differ:
             self._replacement.wipe_regularly(self._injector)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
+from quorate.actors.storage.policy import NEVER
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.kv import KeyValue
 from quorate.transport_sim.faults.fault_profile import CLIMATES
@@ -28,9 +30,10 @@ class UserTest:
     invariant: Callable[[Any], object] | None = None
     at_end: Callable[[Any], object] | None = None
     store_workload: bool = False
+    while_leader: tuple[Callable[..., Any], ...] = ()
 
     def __bool__(self) -> bool:
-        return self.machine is not None or bool(self.clients)
+        return self.machine is not None or bool(self.clients or self.while_leader)
 
     def application(self) -> Application:
         """Return the application that the cluster runs.
@@ -84,6 +87,8 @@ class UserTest:
             for name in ("invariant", "at_end")
             if getattr(self, name) is not None
         ]
+        if self.while_leader:
+            conditions.append(f", while_leader=[{', '.join(map(_name, self.while_leader))}]")
         if self.store_workload:
             conditions.append(", store_workload=True")
         return f"{made}, clients=[{', '.join(names)}]{''.join(conditions)}"
@@ -95,6 +100,27 @@ def _name(machine: Callable[[], Any]) -> str:
 
 def _qualified_name(machine: Callable[[], Any]) -> str:
     return f"{getattr(machine, '__module__', '')}.{_name(machine)}"
+
+
+def checked_jobs(jobs: Any, sync: str | None) -> tuple[Callable[..., Any], ...]:
+    """Validate the `while_leader` argument.
+
+    Raises:
+        InvalidConfig: it is not a list of generator functions with two arguments, or the disks never sync.
+    """
+    if not isinstance(jobs, (list, tuple)) or not all(map(_is_job, jobs)):
+        raise InvalidConfig("while_leader", jobs, "a list of generator functions that each take a client and a lead")
+    if jobs and sync == NEVER.text:
+        raise InvalidConfig("sync", sync, "'always' or an interval, if there are `while_leader` jobs")
+    return tuple(jobs)
+
+
+def _is_job(function: Any) -> bool:
+    try:
+        inspect.signature(function).bind(None, None)
+    except TypeError:
+        return False
+    return inspect.isgeneratorfunction(function)
 
 
 def checked_kinds(faults: Sequence[str] | str) -> tuple[str, ...]:

@@ -62,7 +62,7 @@ def test_restored_cluster_reuses_no_revision_token_or_lease_id(seed):
         simulation.advance(1)
 
     cluster = restored(simulation.cluster, RandomSource(seed), backup, content, ["a", "b", "c"])
-    start_processes([new.hold, new.hold], cluster)
+    start_processes([new.hold, new.hold], cluster, {})
     simulation.advance(2)
     cluster.leader().crash()
     simulation.advance(2)

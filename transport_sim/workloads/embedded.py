@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -34,6 +34,7 @@ class EmbeddedMembers(Ledger):
     Attributes:
         written: returns the position of the last command that any client has had acknowledged.
         programs: the latest program of each host.
+        jobs: further leader-only jobs of every program.
         is_stopped: whether the programs have stopped making calls.
     """
 
@@ -45,6 +46,7 @@ class EmbeddedMembers(Ledger):
         self.cluster, self.operator, self.replacement = cluster, operator, replacement
         self.programs: dict[str, Program] = {}
         self.machines = SimMachines(cluster, operator)
+        self.jobs: list[Callable[[Program, Lead], Awaitable[None]]] = []
         self.is_stopped = False
         cluster.tenures.has_jobs = True
         for host in cluster.hosts:
@@ -108,7 +110,7 @@ class Program:
         machines.directory(host).create(None if host.joins else cluster.world.configuration, host.is_witness)
         joins_by_itself = self._incarnation in members.replacement.joiners
         self.settings = replace(machines.settings(host, join=joins_by_itself), accept_changes=host.accepted)
-        self._jobs = SimJobs(self.settings, self.loop, self._job)
+        self._jobs = SimJobs(self.settings, self.loop, self._job, *(partial(job, self) for job in members.jobs))
         ports = ProcessPorts(lambda _: machines.ports(host, self.loop, agrees=agrees), lambda _: _Alone(), at_exit=[])
         self.lifecycle = Lifecycle(self.settings, None, self._jobs, Changes(), lambda: None, ports)
         self._local = local_reads(LocalState(self.lifecycle.running), Machine)

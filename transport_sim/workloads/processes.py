@@ -258,14 +258,15 @@ class Process:
         return InvariantError("client", f"{self.name}: {kind}{error}{cause}{self._last_restart}")
 
 
-def start_processes(functions: Sequence[ClientProcess], cluster: Cluster, for_store: bool = False) -> list[Process]:
+def start_processes(
+    functions: Sequence[ClientProcess], cluster: Cluster, shared: dict[Any, Any], for_store: bool = False
+) -> list[Process]:
     """Start one process per function; each is named after its function, plus a number.
 
     Raises:
         InvalidConfig: an argument is not a generator function.
     """
     processes = []
-    shared: dict[Any, Any] = {}
     for number, function in enumerate(functions, 1):
         if not callable(function):
             raise InvalidConfig("clients", function, EXPECTED)
