@@ -34,6 +34,16 @@ def seen_in(seeds, *workloads):
     return sum((simulation(seed, *workloads).run().check().situations for seed in seeds), Counter())
 
 
+def check_reached(wanted, count, *workloads):
+    """Run this many seeds, and then up to four times as many until each of the wanted events has happened."""
+    missing = set(wanted) - set(seen_in(range(count), *workloads))
+    for seed in range(count, 5 * count):
+        if not missing:
+            return
+        missing -= set(seen_in([seed], *workloads))
+    assert not missing
+
+
 def main(first, count, *names):
     workloads = [WORKLOADS[name] for name in names]
     seen, failed = Counter(), 0

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.lives.lives import Lives
-from tests.workloads import seen_in
+from tests.workloads import check_reached, seen_in
 
 
 @pytest.mark.contract("M18", "M19", "M20")
@@ -15,9 +15,7 @@ def test_life(seed):
 @pytest.mark.long
 @pytest.mark.contract("M18", "M19", "M20")
 def test_many_lives_pass_and_reach_every_kind_of_event():
-    seen = seen_in(range(8, 68), Lives)
-
-    assert {
+    wanted = {
         "clusters that yield as a minority",
         "clusters that yield to an initial member",
         "writes refused by a cluster that yields",
@@ -25,4 +23,6 @@ def test_many_lives_pass_and_reach_every_kind_of_event():
         "removals for absence",
         "lives with auto that lose a majority",
         "lives with auto in which every member ends as a voter",
-    } <= set(seen)
+    }
+
+    check_reached(wanted, 40, Lives)

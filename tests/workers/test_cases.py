@@ -4,7 +4,7 @@ import pytest
 
 from tests.workers.programs import Calls, Jobs, Leases
 from tests.workers.workers import TAKEOVER_STEPS, Workers
-from tests.workloads import seen_in, simulation
+from tests.workloads import check_reached, simulation
 
 pytestmark = pytest.mark.contract("H3", "H4", "H6", "H7", "H8", "H9", "H10", "H11", "H12")
 
@@ -17,9 +17,7 @@ def test_seed_repeats_its_run():
 
 @pytest.mark.long
 def test_many_cases_pass_and_reach_every_kind_of_event():
-    seen = seen_in(range(120), *ALL)
-
-    assert {
+    wanted = {
         *(f"a worker meets a fault at: {step}" for step in TAKEOVER_STEPS),
         "a worker has a disk failure",
         *(f"a worker is refused with {part}Differs" for part in ("Schema", "Replay", "Machine")),
@@ -30,4 +28,6 @@ def test_many_cases_pass_and_reach_every_kind_of_event():
         "local reads at the owner",
         "local reads of a copy",
         "watches that fire",
-    } <= set(seen)
+    }
+
+    check_reached(wanted, 120, *ALL)

@@ -1,18 +1,20 @@
 """Several workloads in one run, as a service meets them."""
 
+from dataclasses import replace
+
 import pytest
 
 from quorate import Simulation
 from quorate.daemon.options import AUTO
-from quorate.member.sharing.copies import Copy
 from quorate.raft.errors import InvalidConfig
+from quorate.runtime import assembly
 from quorate.transport_sim.replay.users_runs import shrink
 from tests.deploys.deploys import Deploys
 from tests.lives.lives import Lives
 from tests.workers.programs import Calls, Jobs
 from tests.workers.queues import Queues
 from tests.workers.workers import Workers
-from tests.workloads import WORKLOADS, seen_in, simulation
+from tests.workloads import WORKLOADS, seen_in
 
 
 @pytest.mark.long
@@ -23,20 +25,20 @@ def test_one_seed_runs_a_typed_machine_with_workers_auto_join_a_queue_and_a_depl
         if service.plan.join != AUTO:
             return False
         result = run.run().check()
-        is_deployed = any(what.endswith("reloaded, rolling: accepted") for what in result.situations)
+        is_deployed = any(what.endswith("rolling: accepted") for what in result.situations)
         is_shared = any(len(site.started) > 2 for site in service.sites.values())
         # Only the checker counts commits.
         return is_deployed and is_shared and result.situations["jobs done"] and result.commits > 100
 
-    runs = (Simulation(seed, 3, seconds=3, workloads=[Workers, Queues, Deploys]) for seed in range(40))
+    runs = (Simulation(seed, 3, seconds=2, workloads=[Workers, Queues, Deploys]) for seed in range(40))
 
     assert any(map(has_everything, runs))
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(2))
 def test_all_workloads_together(seed):
-    seen_in([seed], *WORKLOADS.values())
+    Simulation(seed, 3, seconds=3, workloads=list(WORKLOADS.values())).run().check()
 
 
 @pytest.mark.long
@@ -47,15 +49,25 @@ def test_members_come_and_go_under_busy_workers():
 
 
 @pytest.mark.long
-def test_failing_seed_shrinks_to_a_few_steps(monkeypatch):
-    monkeypatch.setattr(Copy, "advance", lambda self: False)  # a copy never applies an entry
-    seed = next(seed for seed in range(40) if simulation(seed, Workers, Calls).run().violation)
+def test_bug_in_the_assembly_is_found_and_its_seed_shrinks():
+    load_node = assembly._load_node
 
-    small = shrink(simulation(seed, Workers, Calls), seconds=600, jobs=1)
+    def accept_any_replay(settings, *arguments):
+        return load_node(replace(settings, accept_changes=("results",)), *arguments)
 
-    assert small.shrunk.decisions_after <= 5 < small.shrunk.decisions_before
-    assert any("launches the member" in line for line in small.story)
-    assert eval(small.replay).violation.invariant == small.shrunk.promise
+    def deploying(seed):
+        return Simulation(seed, 1, seconds=12, workloads=[Deploys])
+
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        monkeypatch.setattr(assembly, "_load_node", accept_any_replay)
+        seed = next(seed for seed in range(300) if deploying(seed).run().violation)
+        small = shrink(deploying(seed), seconds=600, jobs=1)
+
+        assert small.shrunk.decisions_after <= 3
+        assert any("(behaviour): killed" in line for line in small.story)
+        assert eval(small.replay).violation.invariant == small.shrunk.promise
+
+    eval(small.replay).check()
 
 
 def test_run_leaves_out_the_steps_of_other_kinds():

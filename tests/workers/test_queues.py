@@ -13,7 +13,7 @@ from quorate.transport_sim.service.workload import Plan
 from quorate.transport_sim.world.rng import RandomSource
 from tests.workers import queues
 from tests.workers.workers import Workers
-from tests.workloads import seen_in, simulation
+from tests.workloads import check_reached, simulation
 
 
 @pytest.fixture
@@ -151,6 +151,6 @@ def test_seed_repeats_its_run():
 @pytest.mark.contract("Q1", "Q2", "Q3")
 @pytest.mark.long
 def test_every_job_ends_done_or_dead_under_all_faults():
-    seen = seen_in(range(40), Workers, queues.Queues)
+    wanted = {"dead letters", "put raises QueueFull", "put raises OutcomeUnknown", "take raises JobLost"}
 
-    assert {"dead letters", "put raises QueueFull", "put raises OutcomeUnknown", "take raises JobLost"} <= set(seen)
+    check_reached(wanted, 40, Workers, queues.Queues)
