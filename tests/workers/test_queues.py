@@ -8,8 +8,8 @@ from itertools import count
 import pytest
 
 from quorate import AsyncQueue, QueueEmpty
+from quorate.transport_sim.service.environment import Plan
 from quorate.transport_sim.service.service import Service
-from quorate.transport_sim.service.workload import Plan
 from quorate.transport_sim.world.rng import RandomSource
 from tests.workers import queues
 from tests.workers.workers import Workers

@@ -4,8 +4,8 @@ import pytest
 
 from quorate.actors.client.deadline import Deadline
 from quorate.daemon.options import AUTO
+from quorate.transport_sim.service.environment import Plan
 from quorate.transport_sim.service.service import Service
-from quorate.transport_sim.service.workload import Plan
 from quorate.transport_sim.world.rng import RandomSource
 from tests.workers.releases import Breaking, First, Second
 

@@ -1,7 +1,7 @@
-"""What the operating system gives a simulated worker: a loop, pipes and a directory's lock.
+"""What the operating system gives a simulated worker: a loop and pipes.
 
 Each port tells its worker which step it has reached, so that a fault can strike there. The rest of that callback still
-runs in a killed worker, but it can no longer send or take the lock.
+runs in a killed worker, but it can no longer send.
 """
 
 from __future__ import annotations
@@ -9,19 +9,33 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 import msgpack
 
 from quorate.actors.runtime.loop import Stop
-from quorate.member.sharing.protocol import Message, Pipe, Receiver
+from quorate.member.sharing.protocol import Message, Receiver
 from quorate.transport_sim.world.loop import SimLoop
+from quorate.transport_sim.world.rng import RandomSource
 
-if TYPE_CHECKING:
-    from .worker import Worker
+from .environment import Environment
 
 T = TypeVar("T")
 Pending = list[Callable[[], None]]  # a call, until it is cancelled
+
+
+class Worker(Protocol):
+    """What the ports need of their process; see `worker.Worker`."""
+
+    service: Environment
+    rng: RandomSource
+    loop: WorkerLoop
+    pipes: list[SimPipe]
+    is_alive: bool
+    is_frozen: bool
+
+    def reach(self, step: str) -> None: ...
+    def look(self) -> None: ...
 
 
 class WorkerLoop(SimLoop):
@@ -101,7 +115,7 @@ class SimPipe:
 
     def send(self, *messages: Message) -> None:
         if self._worker.is_alive and not self._is_closed:
-            self._worker.site.look()
+            self._worker.look()
             self._backlog += msgpack.packb(messages)
             self._write()
             for kind, *_ in messages:
@@ -148,62 +162,3 @@ class SimPipe:
             receiver = self._receiver
             self.close()
             receiver.closed()
-
-
-class SimRendezvous:
-    """Implements `protocol.Rendezvous`."""
-
-    def __init__(self, worker: Worker) -> None:
-        self._worker = worker
-        self._site = worker.site
-        self._accept: Callable[[Pipe], object] | None = None
-        self._unaccepted: deque[SimPipe] = deque()
-
-    def lock(self) -> bool:
-        if self._site.holder is not None or not self._worker.is_alive:
-            return False
-        self._site.holder = self._worker
-        self._site.launches += 1
-        self._worker.log("launches the member")
-        self._worker.note_joined()
-        self._worker.reach("lock")
-        return True
-
-    def listen(self, accept: Callable[[Pipe], object]) -> None:
-        launches = self._site.launches
-
-        def begin() -> None:
-            if self._site.holder is self._worker and self._site.launches == launches:
-                self._accept = accept
-                self._worker.reach("listen")
-
-        self._worker.loop.call_later(self._worker.rng.pick((0, 0.02)), begin)  # a real launch takes time
-
-    def unlock(self) -> None:
-        if self._site.holder is self._worker:
-            self._site.host.disk.crash(loses_power=False)  # a launch that has failed may have opened it
-            self._site.holder = None
-            self._accept = None
-            while self._unaccepted:
-                self._unaccepted.pop().close()
-            self._worker.reach("unlock")
-
-    def connect(self) -> SimPipe | None:
-        holder = self._site.holder
-        if holder is None or holder.rendezvous._accept is None:
-            return None
-        near, far = SimPipe(self._worker), SimPipe(holder)
-        near.peer = far
-        far.peer = near
-        holder.rendezvous._unaccepted.append(far)
-        holder.loop.call_later(0.0002, holder.rendezvous._accept_next)
-        self._worker.note_joined()
-        self._worker.reach("connect")
-        return near
-
-    def close(self) -> None:
-        self._worker.loop.call_next(self._worker.on_over)
-
-    def _accept_next(self) -> None:
-        if self._unaccepted and self._accept is not None:
-            self._accept(self._unaccepted.popleft())

@@ -11,34 +11,25 @@ from typing import cast
 from quorate.actors.log import MUTED
 from quorate.actors.runtime.loop import VIRTUAL_CLOCK
 from quorate.raft.changes import Change
-from quorate.raft.config import Config
 from quorate.raft.errors import StateDiffers
-from quorate.raft.machines.session_table import SessionLimits
-from quorate.raft.membership import Configuration
 from quorate.transport_sim.checks.machine_conditions import check_final_states
-from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.faults.operator import Operator
 from quorate.transport_sim.recovery import Recovery
 from quorate.transport_sim.workloads.ledger import Ledger
-from quorate.transport_sim.workloads.member_ports import SimMachines
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.delays import DiskSpeed
-from quorate.transport_sim.world.host import Host, Reply, Setting
+from quorate.transport_sim.world.host import Host, Reply
 from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.rng import RandomSource
 from quorate.typed.snapshots import UnreadableField
 
-from .releases import Releases
+from .environment import Environment, Plan
 from .worker import Site, Worker
-from .workload import Plan, Workload
+from .workload import Workload
 
 SETTLE_SHARE = 0.2  # of the steps, before which the service recovers
 MAX_RACE_S = 0.005  # between putting work in flight and the step that disturbs it
 POLL_S = 0.05
 STORY_LINES = 60
-
-PIPES = ((150, 100), (600, 1000), (1 << 17, 100), (1 << 17, 5000))
-"""The buffer size in bytes and the usual delay in microseconds of the pipes between workers."""
 
 
 class AbandonedError(Exception):
@@ -53,66 +44,28 @@ def draw_plan(rng: RandomSource, members: int, workloads: Sequence[type[Workload
     return plan
 
 
-class Service(ExitStack):
+class Service(Environment, ExitStack):
     """The hosts, their workers and the workloads. Time may pass only inside its `with` block.
 
     `Simulation` calls `play`. A test may instead script the sites itself, under the same checks.
 
     Attributes:
         sites: the hosts, by id.
-        deployed: the ids of the hosts that should be running, which their workers get as `peers`.
-        release: the class of the state machine that a new host gets.
-        step_rng: the random source of the current step.
         ledgers: their commands' outcomes are checked at the end.
         is_ending: whether the programs should begin nothing new.
-        seen: counts what has happened, to show that the runs reach everything.
-        story: what has happened, one line each.
     """
 
     def __init__(self, rng: RandomSource, plan: Plan) -> None:
-        super().__init__()
-        self.plan = plan
-        self.rng = rng.fork("service ")
-        self.step_rng = rng.fork("start")
-        self.buffer_bytes, self.pipe_us = self.rng.pick(PIPES)
-        self.releases = Releases(plan.machine)
-        self.cluster = cluster = Cluster(rng, self._setting())
-        self.scheduler = cluster.scheduler
-        self.network = cluster.network
-        self.now_s = cluster.loop.now_s
-        self.timeout_s = cluster.timeout_us / 1e6
-        self.deployed = plan.ids[: plan.members]
-        self.release = plan.machine
-        self.machines = SimMachines(cluster, cast(Operator, self))  # of which they need only `ask`
-        self.sites = {host.id: Site(self, host) for host in cluster.hosts}
+        ExitStack.__init__(self)
+        Environment.__init__(self, rng, plan, cast(Operator, self))  # of which members need only `ask`
+        cluster = self.cluster
+        self.sites = {host.id: Site(self, host, self._begin, self._excuses) for host in cluster.hosts}
         self.ledgers: list[Ledger] = []
         self.is_ending = False
-        self.seen = cluster.situations.reached
-        self.story: list[str] = []
         self.workloads: list[Workload] = []
         cluster.turn_checks.append(self._after_batch)
         cluster.world.may_refuse = lambda host, error: True  # until its worker fails, see `Workload.excuses`
         cluster.world.broke = self._on_failure
-
-    def _setting(self) -> Setting:
-        plan = self.plan
-        return Setting(
-            ids=plan.ids,
-            configuration=Configuration(tuple(plan.ids[: plan.members])),
-            witnesses=(),
-            config=Config(**plan.config),
-            limits=SessionLimits(),
-            network_conditions=NetworkConditions(),
-            disk_speed=DiskSpeed(),
-            storage=plan.storage,
-            busy=plan.busy,
-            slow_restores=plan.slow_restores,
-            programs=plan.programs,
-            application=self.releases,
-            compare_ms=plan.compare_ms,
-            may_bootstrap=True,
-            may_split=plan.may_split,
-        )
 
     def __enter__(self) -> Service:
         self.callback(MUTED.reset, MUTED.set(True))
@@ -198,9 +151,6 @@ class Service(ExitStack):
     def workers(self) -> list[Worker]:
         return [worker for site in self.sites.values() for worker in site.workers]
 
-    def run(self, seconds: float) -> None:
-        self.scheduler.run_until(self.scheduler.now_us + int(seconds * 1e6))
-
     def pause(self) -> None:
         """Let a random time pass."""
         self.run(self.step_rng.pick(self.plan.pauses) * self.timeout_s * (0.5 + self.step_rng.unit()))
@@ -226,10 +176,6 @@ class Service(ExitStack):
             self.heal()
             self.expect("H11", lambda: [reason for each in self.workloads if (reason := each.why_unsettled())])
 
-    def log(self, text: str) -> None:
-        self.cluster.record(text)
-        self.story.append(f"{self.now_s():9.4f} {text}")
-
     # Callbacks
 
     def ask(self, host: Host, changes: list[Change], reply: Reply) -> None:
@@ -237,6 +183,13 @@ class Service(ExitStack):
         for workload in self.workloads:
             workload.before_change(host, changes)
         host.change(changes, reply)
+
+    def _begin(self, worker: Worker) -> None:
+        for workload in self.workloads:
+            workload.begin(worker)
+
+    def _excuses(self, worker: Worker, error: BaseException) -> bool:
+        return any(workload.excuses(worker, error) for workload in self.workloads)
 
     def _on_failure(self, id: str, error: Exception) -> None:
         if not (isinstance(error, StateDiffers) or isinstance(error.__cause__, UnreadableField)):

@@ -2,27 +2,27 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from quorate.actors.runtime.loop import Loop
 from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.member.changes import Changes
 from quorate.member.lifecycle import Lifecycle, ProcessPorts
-from quorate.member.sharing.protocol import Launcher
+from quorate.member.sharing.protocol import Launcher, Pipe
 from quorate.raft.errors import QuorateError
 from quorate.raft.members.tenure import Tenure
 from quorate.runtime.member import MemberRuntime
 from quorate.transport_sim.workloads.member_ports import SimJobs
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.rng import RandomSource
 
-from .ports import SimPipe, SimRendezvous, WorkerLoop
-
-if TYPE_CHECKING:
-    from .service import Service
+from .environment import Environment
+from .ports import SimPipe, WorkerLoop
 
 STOP_TIMEOUT_MS = 2000
 READY_POLL_S = 0.03
@@ -31,6 +31,9 @@ WAITING_SHARE = 0.7  # of the workers, whose programs begin only once the member
 
 class Site:
     """A host and its data directory.
+
+    Args:
+        begin, excuses: call the workloads' methods of these names.
 
     Attributes:
         release, peers, join, accept_changes: what the next worker starts with.
@@ -44,7 +47,15 @@ class Site:
         loses_disk: whether the next owner finds the directory empty, as under `sync="never"`.
     """
 
-    def __init__(self, service: Service, host: Host) -> None:
+    def __init__(
+        self,
+        service: Environment,
+        host: Host,
+        begin: Callable[[Worker], None],
+        excuses: Callable[[Worker, BaseException], bool],
+    ) -> None:
+        self.begin = begin
+        self.excuses = excuses
         self.service = service
         self.host = host
         self.release = service.plan.machine
@@ -145,11 +156,12 @@ class Worker:
 
     def __init__(self, site: Site) -> None:
         self.site = site
-        self.service = service = site.service
+        service = site.service
+        self.service: Environment = service
         self.release = site.release
         self.options = site.options
         self.name = f"{site.host.id}.{len(site.started)}"
-        self.rng = service.rng.fork(self.name)
+        self.rng: RandomSource = service.rng.fork(self.name)
         self.is_alive = True
         self.is_frozen = False
         self.is_closing = False
@@ -157,7 +169,7 @@ class Worker:
         self.pipes: list[SimPipe] = []
         self.joined_ms: int | None = None
         self.thaws_s = -1.0
-        self.loop = WorkerLoop(self)
+        self.loop: WorkerLoop = WorkerLoop(self)
         self.rendezvous = SimRendezvous(self)
         settings = service.machines.settings(
             site.host,
@@ -190,6 +202,9 @@ class Worker:
     def log(self, what: str) -> None:
         self.service.log(f"{self} {what}")
         self.service.seen[f"a worker {what}"] += 1
+
+    def look(self) -> None:
+        self.site.look()
 
     def note_joined(self) -> None:
         self.joined_ms = self.joined_ms or self.site.host.now_ms
@@ -260,7 +275,7 @@ class Worker:
 
     def _fail(self, error: BaseException) -> None:
         self.log("fails")
-        if not (self.may_fail or any(workload.excuses(self, error) for workload in self.service.workloads)):
+        if not (self.may_fail or self.site.excuses(self, error)):
             raise InvariantError("H11", f"{self} does not carry on: {error}") from error
         self._exit()
 
@@ -268,8 +283,7 @@ class Worker:
         waits_for_ready = self.rng.happens(WAITING_SHARE)
         while self.process.why_not_ready() if waits_for_ready else not self.process.has_started:
             await self.loop.sleep(READY_POLL_S)
-        for workload in self.service.workloads:
-            workload.begin(self)
+        self.site.begin(self)
 
     def _exit(self) -> None:
         self.is_alive = False
@@ -287,6 +301,65 @@ class Worker:
     def _thaw(self) -> None:
         self.is_frozen = False
         self.loop.thaw()
+
+
+class SimRendezvous:
+    """Implements `protocol.Rendezvous`."""
+
+    def __init__(self, worker: Worker) -> None:
+        self._worker = worker
+        self._site = worker.site
+        self._accept: Callable[[Pipe], object] | None = None
+        self._unaccepted: deque[SimPipe] = deque()
+
+    def lock(self) -> bool:
+        if self._site.holder is not None or not self._worker.is_alive:
+            return False
+        self._site.holder = self._worker
+        self._site.launches += 1
+        self._worker.log("launches the member")
+        self._worker.note_joined()
+        self._worker.reach("lock")
+        return True
+
+    def listen(self, accept: Callable[[Pipe], object]) -> None:
+        launches = self._site.launches
+
+        def begin() -> None:
+            if self._site.holder is self._worker and self._site.launches == launches:
+                self._accept = accept
+                self._worker.reach("listen")
+
+        self._worker.loop.call_later(self._worker.rng.pick((0, 0.02)), begin)  # a real launch takes time
+
+    def unlock(self) -> None:
+        if self._site.holder is self._worker:
+            self._site.host.disk.crash(loses_power=False)  # a launch that has failed may have opened it
+            self._site.holder = None
+            self._accept = None
+            while self._unaccepted:
+                self._unaccepted.pop().close()
+            self._worker.reach("unlock")
+
+    def connect(self) -> SimPipe | None:
+        holder = self._site.holder
+        if holder is None or holder.rendezvous._accept is None:
+            return None
+        near, far = SimPipe(self._worker), SimPipe(holder)
+        near.peer = far
+        far.peer = near
+        holder.rendezvous._unaccepted.append(far)
+        holder.loop.call_later(0.0002, holder.rendezvous._accept_next)
+        self._worker.note_joined()
+        self._worker.reach("connect")
+        return near
+
+    def close(self) -> None:
+        self._worker.loop.call_next(self._worker.on_over)
+
+    def _accept_next(self) -> None:
+        if self._unaccepted and self._accept is not None:
+            self._accept(self._unaccepted.popleft())
 
 
 class _WatchedLauncher:

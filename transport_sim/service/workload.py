@@ -2,60 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NamedTuple
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 from quorate.raft.changes import Change
-from quorate.transport_sim.world.host import MODEL, Host
+from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.rng import RandomSource
 
-if TYPE_CHECKING:
-    from .service import Service
-    from .worker import Site, Worker
-
-
-@dataclass
-class Plan:
-    """What a service is built from. Each workload adjusts it, in `Workload.prepare`.
-
-    Attributes:
-        members, spares: how many hosts are deployed at first, and how many may follow.
-        workloads: all workloads of the run.
-        max_workers: the most processes that a deploy starts on one host.
-        machine: the first release of the state machine; None for one that only records its commands.
-        join, remove_absent_after_ms: as in `Member`.
-        config: the fields of the nodes' `Config`.
-        storage, programs, compare_ms, busy, slow_restores: as in `Setting`.
-        pauses: the typical times between two steps, in election timeouts.
-        is_gentle: whether faults are so mild that no patient call may fail, and no lease be lost.
-        is_deployed: whether the service starts its members. Otherwise a workload does.
-        may_split: whether the members may form several clusters, each of which is then checked by itself.
-        drawn: by workload, what else its `prepare` has drawn.
-    """
-
-    members: int
-    spares: int = 0
-    workloads: Sequence[type[Workload]] = ()
-    max_workers: int = 1
-    machine: type[Any] | None = None
-    join: bool | str = False
-    remove_absent_after_ms: int = 0
-    config: dict[str, int] = field(default_factory=lambda: {"election_timeout_ms": 400, "heartbeat_interval_ms": 100})
-    storage: str = MODEL
-    programs: Mapping[str, int] = field(default_factory=dict)
-    compare_ms: int = 0
-    busy: float = 0.0
-    slow_restores: float = 0.0
-    pauses: Sequence[float] = (0, 0.02, 0.3, 1, 3)
-    is_gentle: bool = False
-    is_deployed: bool = True
-    may_split: bool = False
-    drawn: dict[type[Workload], Any] = field(default_factory=dict)
-
-    @property
-    def ids(self) -> list[str]:
-        return [f"n{number}" for number in range(1, self.members + self.spares + 1)]
+from .environment import Environment, Plan
+from .worker import Site, Worker
 
 
 class Step(NamedTuple):
@@ -88,8 +43,8 @@ class Workload:
     def prepare(cls, plan: Plan, rng: RandomSource) -> None:
         """Adjust the plan, before the service exists."""
 
-    def __init__(self, service: Service) -> None:
-        self.service = service
+    def __init__(self, service: Environment) -> None:
+        self.service = service  # the whole `Service`
 
     def start(self) -> None:
         """Do what precedes the first step. Time may pass."""

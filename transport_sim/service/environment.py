@@ -1,0 +1,122 @@
+"""What the workers of a service run in, and the plan from which it is built."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from quorate.raft.config import Config
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.faults.operator import Operator
+from quorate.transport_sim.workloads.member_ports import SimMachines
+from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.host import MODEL, Setting
+from quorate.transport_sim.world.network import NetworkConditions
+from quorate.transport_sim.world.rng import RandomSource
+
+from .releases import Releases
+
+PIPES = ((150, 100), (600, 1000), (1 << 17, 100), (1 << 17, 5000))
+"""The buffer size in bytes and the usual delay in microseconds of the pipes between workers."""
+
+
+@dataclass
+class Plan:
+    """What a service is built from. Each workload adjusts it, in `Workload.prepare`.
+
+    Attributes:
+        members, spares: how many hosts are deployed at first, and how many may follow.
+        workloads: all workloads of the run.
+        max_workers: the most processes that a deploy starts on one host.
+        machine: the first release of the state machine; None for one that only records its commands.
+        join, remove_absent_after_ms: as in `Member`.
+        config: the fields of the nodes' `Config`.
+        storage, programs, compare_ms, busy, slow_restores: as in `Setting`.
+        pauses: the typical times between two steps, in election timeouts.
+        is_gentle: whether faults are so mild that no patient call may fail, and no lease be lost.
+        is_deployed: whether the service starts its members. Otherwise a workload does.
+        may_split: whether the members may form several clusters, each of which is then checked by itself.
+        drawn: by workload, what else its `prepare` has drawn.
+    """
+
+    members: int
+    spares: int = 0
+    workloads: Sequence[type[Any]] = ()
+    max_workers: int = 1
+    machine: type[Any] | None = None
+    join: bool | str = False
+    remove_absent_after_ms: int = 0
+    config: dict[str, int] = field(default_factory=lambda: {"election_timeout_ms": 400, "heartbeat_interval_ms": 100})
+    storage: str = MODEL
+    programs: Mapping[str, int] = field(default_factory=dict)
+    compare_ms: int = 0
+    busy: float = 0.0
+    slow_restores: float = 0.0
+    pauses: Sequence[float] = (0, 0.02, 0.3, 1, 3)
+    is_gentle: bool = False
+    is_deployed: bool = True
+    may_split: bool = False
+    drawn: dict[type, Any] = field(default_factory=dict)
+
+    @property
+    def ids(self) -> list[str]:
+        return [f"n{number}" for number in range(1, self.members + self.spares + 1)]
+
+
+class Environment:
+    """The part of a `Service` that knows no workers: its hosts, network, time and records.
+
+    Attributes:
+        deployed: the ids of the hosts that should be running, which their workers get as `peers`.
+        release: the class of the state machine that a new host gets.
+        step_rng: the random source of the current step.
+        seen: counts what has happened, to show that the runs reach everything.
+        story: what has happened, one line each.
+    """
+
+    def __init__(self, rng: RandomSource, plan: Plan, operator: Operator) -> None:
+        self.plan = plan
+        self.rng = rng.fork("service ")
+        self.step_rng = rng.fork("start")
+        self.buffer_bytes, self.pipe_us = self.rng.pick(PIPES)
+        self.releases = Releases(plan.machine)
+        self.cluster = cluster = Cluster(rng, self._setting())
+        self.scheduler = cluster.scheduler
+        self.network = cluster.network
+        self.now_s = cluster.loop.now_s
+        self.timeout_s = cluster.timeout_us / 1e6
+        self.deployed = plan.ids[: plan.members]
+        self.release = plan.machine
+        self.machines = SimMachines(cluster, operator)
+        self.seen = cluster.situations.reached
+        self.story: list[str] = []
+
+    def run(self, seconds: float) -> None:
+        self.scheduler.run_until(self.scheduler.now_us + int(seconds * 1e6))
+
+    def log(self, text: str) -> None:
+        self.cluster.record(text)
+        self.story.append(f"{self.now_s():9.4f} {text}")
+
+    def _setting(self) -> Setting:
+        plan = self.plan
+        return Setting(
+            ids=plan.ids,
+            configuration=Configuration(tuple(plan.ids[: plan.members])),
+            witnesses=(),
+            config=Config(**plan.config),
+            limits=SessionLimits(),
+            network_conditions=NetworkConditions(),
+            disk_speed=DiskSpeed(),
+            storage=plan.storage,
+            busy=plan.busy,
+            slow_restores=plan.slow_restores,
+            programs=plan.programs,
+            application=self.releases,
+            compare_ms=plan.compare_ms,
+            may_bootstrap=True,
+            may_split=plan.may_split,
+        )
