@@ -50,7 +50,8 @@ MOVED = {
         "kv_types=store.types transactions=store.transactions watches=store.watches"  # pickles of results name these
     ),
     ("quorate.cluster", "quorate.cluster"): "local_core=local_links",
-    ("quorate.member", "quorate.daemon.membership"): "joining",
+    ("quorate.daemon", "quorate.runtime"): "membership schedules",
+    ("quorate.member", "quorate.runtime.membership"): "joining",
     ("quorate.typed", "quorate.typed.safety"): "compatibility in_force",
     ("raft", "raft"): (
         "election_messages=messages log_messages=messages losses=leader message=messages news=commit_notice "
@@ -107,6 +108,7 @@ MOVED = {
         "session_client=hostile_client"
     ),
     ("transport_sim.world", "transport_sim.world"): "roll=membership",
+    ("transport_zmq", "actors.runtime"): "alarm",
     ("transport_zmq", "quorate"): "daemon",
     ("transport_zmq", "quorate.cli"): "bench commands demo",
     ("transport_zmq", "quorate.client"): (
@@ -122,7 +124,7 @@ MOVED = {
         "transport_zmq.server",
     ): "caller=client_session client_port client_room=admission report=node_info translation watches",
     ("transport_zmq", "transport_zmq.sockets"): (
-        "address alarm allocated client_connection client_listener connection inbound lane=channel listener monitor "
+        "address allocated client_connection client_listener connection inbound lane=channel listener monitor "
         "network watcher"
     ),
     ("transport_zmq", "transport_zmq.wire"): "client_answers client_codec codec frame framing limits versions",
@@ -138,12 +140,14 @@ MOVED = {
         "asking backup bench boards cas config debug delete get keys member put serve settings_options status transfer "
         "watch"
     ),
-    ("transport_zmq.daemon", "quorate.daemon"): (
-        "advice client_addresses crash_file disk_watch errors event_history host_names http http_connections "
-        "local_daemons logs machines member member_addresses metrics options page process server_sent_events service "
-        "settings settings_file signals state streams=server_sent_events systemd ticker=event_history "
+    ("transport_zmq.daemon", "quorate.daemon"): "local_daemons logs member process service signals systemd",
+    ("transport_zmq.daemon", "quorate.runtime"): (
+        "advice client_addresses crash_file disk_watch errors event_history "
+        "machines member_addresses metrics options server_sent_events "
+        "settings settings_file state streams=server_sent_events ticker=event_history "
         "whereabouts=member_addresses"
     ),
+    ("transport_zmq.daemon", "quorate.runtime.http_port"): "host_names http=server http_connections=connections page",
     ("transport_zmq.demo", "quorate.cli.demo"): "board_process boards micropython=board_process play report",
     ("transport_zmq.maelstrom", "quorate.daemon.maelstrom"): (
         "desk=request_handler envelope lin_kv=request_handler lines=service member request_handler service "
@@ -166,6 +170,7 @@ RENAMED = {
     "quorate.client.client_core:TARGET_S": "quorate.client.connections.remote:TARGET_S",
     "quorate.cluster.local_core:LocalCore": "quorate.cluster.local_links:LocalLinks",
     "raft.actor:RoomLeft": "quorate.raft.driver.actor:SpaceLeft",
+    "transport_zmq.daemon.logs:EventLog": "quorate.runtime.event_log:EventLog",
     "transport_zmq.client.cluster_connections:MOST_PROBE_S": "quorate.client.connections.cluster:MAX_PROBE_S",
     "transport_zmq.client.cluster_connections:SETTLE_S": "quorate.client.connections.cluster:CONNECT_GRACE_S",
 }

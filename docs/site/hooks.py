@@ -35,7 +35,7 @@ RELATIVE_LINK = re.compile(r"\[([^\]]*)\]\((?!\w+:)([^)\s#]+)(#[^)\s]*)?\)")
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
     """Add the pages that live outside docs/, and the live page's icon."""
-    files.append(File.generated(config, "icon.svg", abs_src_path=str(ROOT / "quorate/daemon/page/icon.svg")))
+    files.append(File.generated(config, "icon.svg", abs_src_path=str(ROOT / "quorate/runtime/http_port/page/icon.svg")))
     for name, source in OUTSIDE.items():
         files.append(File.generated(config, name, abs_src_path=str(source)))
     return files

@@ -31,7 +31,7 @@ EPOCH = 315532800  # 1980-01-01, the first day that a wheel can name
 # What `quorate serve` does with its `machine` setting.
 LOAD_MACHINE = """
 import sys
-from quorate.daemon.machines import MachineFactory
+from quorate.runtime.machines import MachineFactory
 from quorate.raft.errors import PortableError
 try:
     MachineFactory(sys.argv[1], "state_machine")

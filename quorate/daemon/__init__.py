@@ -1,4 +1,4 @@
-"""The member daemon: settings, the node and its ports, startup and shutdown, and HTTP.
+"""What `quorate serve` adds to a member's runtime: a process of its own, with signals, systemd, a log and exit codes.
 
-Start reading at `service.py`, which starts and stops a daemon; `member.py` shows its parts.
+Start reading at `service.py`. The member itself is built in `quorate.runtime`.
 """

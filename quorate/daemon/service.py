@@ -18,14 +18,14 @@ from quorate.actors.storage.real_disk import DirectoryInUse, VolumeUnusable
 from quorate.raft.errors import PortableError, RaftError
 from quorate.raft.storage.errors import StorageError
 from quorate.runtime.assembly import assemble
+from quorate.runtime.errors import CANNOT_LISTEN, FAILED, STOPPED, UNUSABLE_DIRECTORY, WRONG_SETTINGS, SettingsError
 from quorate.runtime.member import READY_POLL_S, MemberRuntime
+from quorate.runtime.options import AUTO
+from quorate.runtime.settings import Settings
 from quorate.runtime.system import system_ports
 from quorate.transport_zmq.errors import CannotListen, InsecureBind, TransportError
 
 from . import process, signals, systemd
-from .errors import CANNOT_LISTEN, FAILED, STOPPED, UNUSABLE_DIRECTORY, WRONG_SETTINGS, SettingsError
-from .options import AUTO
-from .settings import Settings
 
 DISK_S = 5.0  # timeout for the final flush
 

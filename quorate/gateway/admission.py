@@ -13,13 +13,13 @@ from starlette.responses import PlainTextResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from quorate.actors.log import logger
-from quorate.daemon.host_names import HostNames, name_in
+from quorate.actors.shared_limit import SharedLimit
 from quorate.raft.errors import NoEffect
-from quorate.transport_zmq.pool import Pool
+from quorate.runtime.http_port.host_names import HostNames, name_in
 
+from .capacity import PIECE_BYTES, RESERVE, Memory
 from .clients import ClientPool
 from .limits import Limits
-from .pools import PIECE_BYTES, RESERVE, Memory
 from .problems import Problem, overloaded
 
 ADMIT = "admit"
@@ -53,7 +53,7 @@ class Admission:
         self._limits = limits
         self._requires_token = requires_token
         self._store_limits = replace(limits, json_values=limits.store_json_values)
-        self._streams = Pool(limits.streams, RESERVE)
+        self._streams = SharedLimit(limits.streams, RESERVE)
         self._memory = Memory(limits.all_body_bytes, limits.resident_bytes)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

@@ -20,12 +20,12 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResp
 from uvicorn.server import ServerState
 
 from quorate.actors.log import logger
-from quorate.transport_zmq.pool import Pool
+from quorate.actors.shared_limit import SharedLimit
 
 from .admission import ABORT, ADMIT
 from .backlog import Backlog
+from .capacity import PIECE_BYTES, RESERVE
 from .limits import Limits
-from .pools import PIECE_BYTES, RESERVE
 from .problems import Problem
 
 LINGER_S = 2.0  # time for a client to read a rejection: closing with unread input would reset the connection
@@ -55,7 +55,7 @@ class Listener:
         self._backlog = Backlog()
         self._new: dict[Connection, None] = {}  # oldest first
         self._admitted: dict[Connection, bytes | None] = {}  # with the token of its first request
-        self._slots = Pool(limits.connections, RESERVE)
+        self._slots = SharedLimit(limits.connections, RESERVE)
 
     async def accept(self, listening: socket.socket) -> NoReturn:
         """Accept connections until cancelled."""

@@ -15,8 +15,8 @@ from quorate.raft.machines.kv_ranges import after_prefix
 from quorate.raft.machines.kv_transactions import MAX_NUMBER
 
 from .callers import caller
+from .capacity import read_permit
 from .models import LeaseId, Ttl
-from .pools import read_permit
 from .problems import Problem, documented, invalid
 from .routing import KeyInPath, StrictRoute, path_bytes, timeout_of
 

@@ -14,8 +14,8 @@ from quorate.raft.machines.kv_commands import COUNTING_LEVEL, DELETE_RANGE, MAX_
 from quorate.raft.machines.kv_ranges import MAX_LIMIT, after_prefix, delete_between
 
 from .callers import Caller
+from .capacity import PIECE_BYTES, read_permit, take_turn
 from .models import Item, Revision
-from .pools import PIECE_BYTES, read_permit, take_turn
 from .routing import StrictRoute, Timeout, query_bytes
 
 LISTINGS = 8  # in flight for one caller; as JSON, a page may have 12 MiB

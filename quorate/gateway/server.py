@@ -25,8 +25,8 @@ import uvicorn
 import uvloop
 
 from quorate.actors.log import logger
-from quorate.daemon.keys import WatchedFile
 from quorate.daemon.process import raise_open_file_limit
+from quorate.runtime.keys import WatchedFile
 from quorate.transport_zmq.errors import KeyFileError
 from quorate.transport_zmq.security.keys import read_secret
 from quorate.transport_zmq.sockets.address import Address, look_up
@@ -34,10 +34,10 @@ from quorate.transport_zmq.sockets.binding import open_one
 
 from .admission import Admission, OriginGuard
 from .app import create_app
+from .capacity import process_bytes
 from .clients import ClientPool, Connect
 from .connections import SWEEP_S, Connection, Listener
 from .limits import FILES, Limits
-from .pools import process_bytes
 
 BACKLOG = 4096
 GRACE_S = 2.0  # how long requests in flight may take after SIGTERM

@@ -6,8 +6,8 @@ import math
 from collections.abc import Mapping
 
 from quorate.cli.commands.sizes import parse_size
-from quorate.daemon.machines import MachineFactory
-from quorate.daemon.settings import gather, settle
+from quorate.runtime.machines import MachineFactory
+from quorate.runtime.settings import gather, settle
 
 from .api import Object
 from .release import Live, Rejected, Release, annotation

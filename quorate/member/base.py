@@ -11,8 +11,8 @@ from quorate.actors.runtime.timers import SystemWall
 from quorate.actors.text import hiding_secrets
 from quorate.client.core import EndpointStatus
 from quorate.client.store.calls import AsyncKeyValueCalls
-from quorate.daemon.settings import Settings
 from quorate.raft.errors import InvalidConfig
+from quorate.runtime.settings import Settings
 
 from .changes import Changes, Subscription
 from .dispatch import MemberDispatcher

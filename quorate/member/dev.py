@@ -9,9 +9,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from quorate.actors.storage.ownership import identity_of
-from quorate.daemon.errors import InvalidSetting, variable
-from quorate.daemon.options import Unreadable, flag
-from quorate.daemon.settings import DEFAULT, NOWHERE, Given, Settings
+from quorate.runtime.errors import InvalidSetting, variable
+from quorate.runtime.options import Unreadable, flag
+from quorate.runtime.settings import DEFAULT, NOWHERE, Given, Settings
 
 NAME = "quorate-dev"  # a directory records its member's name, so neither mode can open the other's
 MAX_ENTRY_BYTES = 1088 * 1024  # fits the store's largest value; the log reserves eight times as much on disk

@@ -10,7 +10,7 @@ from quorate.raft.errors import FatalError, NoEffect, UsageError
 from quorate.transport_zmq.errors import ClientClosed
 
 if TYPE_CHECKING:
-    from quorate.daemon.member import MemberRuntime
+    from quorate.runtime.member import MemberRuntime
 
 
 class MemberNotStarted(UsageError):

@@ -13,15 +13,15 @@ from typing import Any
 from quorate.actors.log import logger
 from quorate.actors.machine import with_sessions
 from quorate.actors.storage.real_disk import DirectoryInUse
-from quorate.daemon.machines import MachineFactory
-from quorate.daemon.options import OPTIONS
-from quorate.daemon.settings import Settings
-from quorate.daemon.state import VERSION
 from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.sessions import SessionMachine
 from quorate.runtime.assembly import assemble
+from quorate.runtime.machines import MachineFactory
 from quorate.runtime.member import MemberRuntime
+from quorate.runtime.options import OPTIONS
 from quorate.runtime.ports import Ports
+from quorate.runtime.settings import Settings
+from quorate.runtime.state import VERSION
 from quorate.transport_zmq.errors import CannotListen
 from quorate.transport_zmq.sockets.address import Address, is_board, resolve
 

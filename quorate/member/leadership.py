@@ -27,7 +27,7 @@ from quorate.raft.errors import InvalidConfig
 from quorate.raft.members.tenure import Tenure
 
 if TYPE_CHECKING:
-    from quorate.daemon.settings import Settings
+    from quorate.runtime.settings import Settings
 
 MIN_BACKOFF_S = 0.1
 MAX_BACKOFF_S = 30.0

@@ -23,10 +23,10 @@ from quorate.actors.runtime import background
 from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.loop import Event, Stop, run
 from quorate.actors.runtime.native_threads import new_lock
-from quorate.daemon.settings import Settings
 from quorate.raft.errors import QuorateError
 from quorate.runtime.member import READY_POLL_S, MemberRuntime
 from quorate.runtime.ports import Ports
+from quorate.runtime.settings import Settings
 from quorate.runtime.system import system_ports
 from quorate.transport_zmq.errors import CannotListen
 from quorate.transport_zmq.sockets.address import resolve

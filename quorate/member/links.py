@@ -12,19 +12,19 @@ from pykka import ActorDeadError
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import NotAppliedHere, Unavailable
+from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.loop import PendingResult, TimedOut
 from quorate.client.connections.node import CHECK_INTERVAL_S, About, NodeConnection
 from quorate.client.connections.remote import RemoteLinks
 from quorate.client.links import ANSWER_S
 from quorate.client.read_attempts import report_overdue
-from quorate.daemon.forwarding import Forwarding, MemberConnections
 from quorate.raft.changes import REMOVED
 from quorate.raft.driver.requests import ChangeMembership, Propose, ProposeAll, Read, ReadAll, TransferLeadership
 from quorate.raft.errors import NotLeader, OutcomeUnknown, RaftError, ReadFailed
 from quorate.raft.machines.session_commands import CLOSING_LEVEL, StoreBytes
+from quorate.runtime.forwarding import Forwarding, MemberConnections
 from quorate.transport_zmq.errors import ClientClosed
 from quorate.transport_zmq.server.translation import BATCHABLE_COMMAND, UNCHECKED_BYTES
-from quorate.transport_zmq.sockets.alarm import Alarm
 from quorate.transport_zmq.wire.client_answers import error_in, of_error
 from quorate.transport_zmq.wire.client_codec import HELLO
 

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, cast
 
 from quorate.actors.log import logger
 from quorate.client.store.calls import AsyncKeyValueCalls
-from quorate.daemon.schedules import MAX_SCHEDULES, PREFIX, Progress, as_datetime
 from quorate.raft.errors import InvalidConfig, QuorateError
+from quorate.runtime.schedules import MAX_SCHEDULES, PREFIX, Progress, as_datetime
 
 from .leadership import AnyLead, BaseJobs, Job, Lost, Routine
 

@@ -10,11 +10,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from quorate.daemon.errors import InvalidSetting, MissingSetting, SettingsError
-from quorate.daemon.options import BY_NAME, OFF, OPTIONS, PATHS, as_keywords
-from quorate.daemon.settings import DEFAULT, SECRET, Given, Settings, gather, settle
-from quorate.daemon.settings_file import ARRAYS, LISTS
 from quorate.raft.errors import InvalidConfig
+from quorate.runtime.errors import InvalidSetting, MissingSetting, SettingsError
+from quorate.runtime.options import BY_NAME, OFF, OPTIONS, PATHS, as_keywords
+from quorate.runtime.settings import DEFAULT, SECRET, Given, Settings, gather, settle
+from quorate.runtime.settings_file import ARRAYS, LISTS
 
 from . import dev
 

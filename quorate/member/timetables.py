@@ -7,8 +7,8 @@ from zoneinfo import ZoneInfo
 
 from cronsim import CronSim, CronSimError
 
-from quorate.daemon.schedules import as_datetime
 from quorate.raft.errors import InvalidConfig
+from quorate.runtime.schedules import as_datetime
 
 MIN_SECONDS = 0.1
 MAX_SECONDS = 366 * 86_400

@@ -18,21 +18,6 @@ from quorate.actors.log import logger
 from quorate.actors.paths import quoted_part
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.supervisor import Supervisor
-from quorate.daemon.client_addresses import ClientAddresses
-from quorate.daemon.disk_watch import DiskWatch
-from quorate.daemon.errors import InvalidSecretSetting
-from quorate.daemon.event_history import STARTED
-from quorate.daemon.event_log import EventLog
-from quorate.daemon.forwarding import Forwarding
-from quorate.daemon.keys import MemberKeys
-from quorate.daemon.member_addresses import MemberAddresses, address_book
-from quorate.daemon.membership import Membership
-from quorate.daemon.membership.origin import Parts
-from quorate.daemon.options import AUTO
-from quorate.daemon.server_sent_events import Streams
-from quorate.daemon.settings import Settings
-from quorate.daemon.state import State
-from quorate.daemon.tracing import sampling_of, spans_of
 from quorate.raft.machines.protocols import StateMachine
 from quorate.transport_zmq.peers.transport import RoutingObserver
 from quorate.transport_zmq.server.client_port import ClientPort
@@ -40,17 +25,33 @@ from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.wire.limits import ClientLimits
 
 from .beginning import Beginning
+from .client_addresses import ClientAddresses
 from .diagnostics import Diagnostics
+from .disk_watch import DiskWatch
+from .errors import InvalidSecretSetting
+from .event_history import STARTED
+from .event_log import EventLog
+from .forwarding import Forwarding
+from .keys import MemberKeys
 from .member import MemberRuntime
+from .member_addresses import MemberAddresses, address_book
+from .membership import Membership
+from .membership.origin import Parts
 from .observers import Events, Records
+from .options import AUTO
 from .ports import Disk, Peers, Ports
+from .server_sent_events import Streams
+from .settings import Settings
+from .state import State
 from .system import LIMITS
+from .tracing import sampling_of, spans_of
 
 if TYPE_CHECKING:
     from quorate.actors.logging.process_log import ProcessLog
     from quorate.actors.metrics.metrics import Metrics
     from quorate.actors.tracing.member import MemberTracing
-    from quorate.daemon.http import HttpServer
+
+    from .http_port.server import HttpServer
 
 SEED_BITS = 30
 
@@ -203,9 +204,9 @@ def _build(
     if http is not None:
         node.signals.batch.add(streams.notify)
     if site.metrics is not None and node_metrics is not None:
-        from quorate.daemon.metrics import DaemonMetrics  # an optional part; see below
+        from .metrics import RuntimeMetrics  # an optional part; see below
 
-        figures = DaemonMetrics(state, site.network.statistics, clients, node_metrics.requests)
+        figures = RuntimeMetrics(state, site.network.statistics, clients, node_metrics.requests)
         site.metrics.registry.add(settings.name, figures)
 
     return MemberRuntime(
@@ -326,7 +327,7 @@ def _metrics(settings: Settings, is_wanted: bool) -> Metrics | None:
 def _http_socket(settings: Settings, resources: ExitStack) -> socket | None:
     if settings.http is None:
         return None
-    from quorate.daemon.http import bind
+    from .http_port.server import bind
 
     return resources.enter_context(bind(settings.http))
 
@@ -337,8 +338,9 @@ def _serve_http(
     if settings.http is None:
         return None
     from quorate.actors.metrics.prometheus import exposition
-    from quorate.daemon.host_names import HostNames
-    from quorate.daemon.http import HttpServer, names_of
+
+    from .http_port.host_names import HostNames
+    from .http_port.server import HttpServer, names_of
 
     server = HttpServer(
         settings.http,

@@ -5,12 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from quorate.actors.storage.policy import NEVER
-from quorate.daemon.errors import ConflictingSettings, MissingSetting
-from quorate.daemon.options import AUTO
-from quorate.daemon.settings import Settings
 from quorate.raft.membership import Configuration
 from quorate.raft.storage.identity import Identity
 from quorate.transport_zmq.sockets.address import is_board
+
+from .errors import ConflictingSettings, MissingSetting
+from .options import AUTO
+from .settings import Settings
 
 
 @dataclass(frozen=True)

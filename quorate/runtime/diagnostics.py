@@ -12,14 +12,14 @@ from quorate.actors.debugging.loop_watch import LoopWatch
 from quorate.actors.debugging.redaction import without_passwords
 from quorate.actors.log import logger
 from quorate.actors.supervision.node import NodeActor
-from quorate.daemon.errors import MAX_SHOWN
-from quorate.daemon.options import LOG_LEVELS
-from quorate.daemon.settings import Settings
 from quorate.transport_zmq.errors import NotAnswerable
 from quorate.transport_zmq.server.client_port import ClientPort
 
+from .errors import MAX_SHOWN
 from .observers import Records
+from .options import LOG_LEVELS
 from .ports import Ports
+from .settings import Settings
 
 if TYPE_CHECKING:
     from quorate.actors.logging.process_log import ProcessLog

@@ -13,21 +13,22 @@ from quorate.actors.log import logger
 from quorate.actors.runtime.gevent_actor import describe
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.supervisor import Supervisor, hand_over, take_last_snapshots
-from quorate.daemon.event_history import ENDING, EventHistory
-from quorate.daemon.forwarding import Forwarding
-from quorate.daemon.keys import MemberKeys
-from quorate.daemon.membership import Membership
-from quorate.daemon.settings import Settings
-from quorate.daemon.state import State
 from quorate.raft.errors import StorageFailed
 from quorate.transport_zmq.server.client_port import ClientPort
 
 from .diagnostics import Diagnostics
+from .event_history import ENDING, EventHistory
+from .forwarding import Forwarding
+from .keys import MemberKeys
+from .membership import Membership
 from .ports import Ports
+from .settings import Settings
+from .state import State
 
 if TYPE_CHECKING:
     from quorate.actors.metrics.metrics import Metrics
-    from quorate.daemon.http import HttpServer
+
+    from .http_port.server import HttpServer
 
 READY_POLL_S = 0.05  # how often a member that is not ready checks again
 

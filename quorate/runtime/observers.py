@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING
 
 from quorate.actors.debugging.flight_recorder import FlightRecorder
 from quorate.actors.ports import Observer
-from quorate.daemon.event_history import EventHistory
-from quorate.daemon.event_log import EventLog
 from quorate.raft.events.observer import ESSENTIAL, SnapshotFailed
+
+from .event_history import EventHistory
+from .event_log import EventLog
 
 if TYPE_CHECKING:
     from quorate.actors.metrics.node import NodeMetrics

@@ -21,9 +21,6 @@ from quorate.actors.storage.notes_file import NotesFile
 from quorate.actors.storage.ownership import check_may_begin, identity_of
 from quorate.actors.storage.small_file import DirectoryFile
 from quorate.actors.supervision.runner import GeventRunner
-from quorate.daemon import crash_file
-from quorate.daemon.machines import MachineFactory
-from quorate.daemon.settings import Settings
 from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.membership import Configuration
@@ -34,7 +31,10 @@ from quorate.transport_zmq.security.board_keys import BoardKeys
 from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.wire.limits import Limits
 
+from . import crash_file
+from .machines import MachineFactory
 from .ports import Ports
+from .settings import Settings
 
 if TYPE_CHECKING:
     from quorate.actors.metrics.registry import Histogram

@@ -4,8 +4,8 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.main import cli
-from quorate.daemon.errors import variable
-from quorate.daemon.options import OPTIONS
+from quorate.runtime.errors import variable
+from quorate.runtime.options import OPTIONS
 
 COMMANDS = [
     "serve",

@@ -4,7 +4,8 @@ python -m tests.daemon.impatient_program serve …
 """
 
 import quorate.cli.main
-from quorate.daemon import disk_watch, service
+from quorate.daemon import service
+from quorate.runtime import disk_watch
 
 service.DISK_S = disk_watch.HANGS_S = 0.2
 

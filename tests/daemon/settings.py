@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from quorate.daemon.settings import gather, settle
+from quorate.runtime.settings import gather, settle
 
 NEEDED = {"name": "n1", "data-dir": "d1"}
 NODE_IS_DOWN = SimpleNamespace(is_alive=False, why_not_ready=lambda: "the node is down")  # for an HTTP port alone

@@ -5,9 +5,9 @@ import subprocess
 import pytest
 
 from quorate.client.client import Client
-from quorate.daemon.client_addresses import ClientAddresses
 from quorate.raft.config import Config
 from quorate.raft.features import FEATURE_LEVEL
+from quorate.runtime.client_addresses import ClientAddresses
 from quorate.transport_zmq.peers.transport import PeerTransport
 from quorate.transport_zmq.sockets.address import Address
 from quorate.transport_zmq.sockets.network import Network

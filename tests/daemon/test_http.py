@@ -7,10 +7,10 @@ import gevent
 import pytest
 from gevent import socket
 
-from quorate.daemon import http_connections
-from quorate.daemon.host_names import HostNames
-from quorate.daemon.http import HttpServer, names_of
-from quorate.daemon.server_sent_events import Streams
+from quorate.runtime.http_port import connections as http_connections
+from quorate.runtime.http_port.host_names import HostNames
+from quorate.runtime.http_port.server import HttpServer, names_of
+from quorate.runtime.server_sent_events import Streams
 from quorate.transport_zmq.errors import CannotListen
 from quorate.transport_zmq.sockets.address import Address
 from tests.daemon.raw_http import T, ask, get

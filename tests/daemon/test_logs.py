@@ -5,7 +5,6 @@ import time
 
 import pytest
 
-from quorate.daemon.event_log import EventLog
 from quorate.raft.events.observer import (
     AcknowledgedLost,
     CampaignBegun,
@@ -21,6 +20,7 @@ from quorate.raft.events.observer import (
     StorageFault,
 )
 from quorate.raft.membership import Configuration
+from quorate.runtime.event_log import EventLog
 from tests.support.daemons import Daemon, free_ports
 from tests.support.waiting import until
 

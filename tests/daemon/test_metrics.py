@@ -4,7 +4,7 @@ import socket
 
 from quorate.actors.metrics.catalogue import METRICS
 from quorate.client.client import Client
-from quorate.daemon.metrics import DROP_REASONS
+from quorate.runtime.metrics import DROP_REASONS
 from quorate.transport_zmq import statistics as counters
 from quorate.transport_zmq.refusal import REASONS
 from quorate.transport_zmq.statistics import MAX_ERRORS, OTHER, Statistics

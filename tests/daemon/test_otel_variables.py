@@ -4,8 +4,8 @@ import sys
 
 import pytest
 
-from quorate.daemon.tracing import endpoint_of, sampling_of, spans_of
 from quorate.member.settings import settings_from
+from quorate.runtime.tracing import endpoint_of, sampling_of, spans_of
 from tests.daemon.settings import settled
 
 URL, OTHER = "http://127.0.0.1:1", "http://127.0.0.1:2"

@@ -8,8 +8,8 @@ from click.testing import CliRunner
 from quorate.cli.commands.config import command as config
 from quorate.cli.commands.keys import command as keys
 from quorate.client.client import Client
-from quorate.daemon.errors import SettingsError, SettingsFileError
-from quorate.daemon.settings import gather, settle
+from quorate.runtime.errors import SettingsError, SettingsFileError
+from quorate.runtime.settings import gather, settle
 from quorate.transport_zmq.errors import InvalidAddress, InvalidAllowList, KeyFileError
 from quorate.transport_zmq.security import allow_list_file
 from quorate.transport_zmq.security.allow_list import AllowList

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.daemon.errors import (
+from quorate.runtime.errors import (
     ConflictingSettings,
     InvalidSetting,
     MissingSetting,
@@ -12,8 +12,8 @@ from quorate.daemon.errors import (
     SettingsFileError,
     UnknownSetting,
 )
-from quorate.daemon.options import OPTIONS
-from quorate.daemon.settings import gather, settle
+from quorate.runtime.options import OPTIONS
+from quorate.runtime.settings import gather, settle
 from quorate.transport_zmq.sockets.address import Address
 from tests.daemon.settings import NEEDED, settled
 

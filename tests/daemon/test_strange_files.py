@@ -7,9 +7,9 @@ import sys
 
 import pytest
 
-from quorate.daemon import settings_file
-from quorate.daemon.errors import SettingsError, SettingsFileError
-from quorate.daemon.settings import gather
+from quorate.runtime import settings_file
+from quorate.runtime.errors import SettingsError, SettingsFileError
+from quorate.runtime.settings import gather
 from quorate.transport_zmq.errors import AllowListExposed, InvalidAllowList, KeyFileError
 from quorate.transport_zmq.security.allow_list import AllowList
 from quorate.transport_zmq.security.keys import KeyPair

@@ -8,15 +8,15 @@ import pytest
 from gevent import socket
 
 from quorate.actors.runtime.loop import run
-from quorate.daemon import server_sent_events as streams_module
-from quorate.daemon.event_history import MAX_CHARACTERS, MAX_EVENTS, EventHistory
-from quorate.daemon.http import HttpServer
-from quorate.daemon.server_sent_events import MAX_STREAMS, Streams
 from quorate.raft.driver.requests import Propose
 from quorate.raft.events.observer import CampaignWon, ChangeEnded, ConfigurationChanged
 from quorate.raft.machines.kv_commands import put
 from quorate.raft.membership import Configuration
+from quorate.runtime import server_sent_events as streams_module
 from quorate.runtime.assembly import assemble
+from quorate.runtime.event_history import MAX_CHARACTERS, MAX_EVENTS, EventHistory
+from quorate.runtime.http_port.server import HttpServer
+from quorate.runtime.server_sent_events import MAX_STREAMS, Streams
 from quorate.runtime.system import system_ports
 from quorate.transport_zmq.sockets.address import Address
 from tests.daemon.raw_http import get
@@ -209,7 +209,7 @@ def test_stream_is_closed_when_the_watcher_sends_more_data(served, closing):
 
 
 def test_streams_outlive_the_request_timeout(served, closing, monkeypatch):
-    monkeypatch.setattr("quorate.daemon.http_connections.CONNECTION_S", 0.2)
+    monkeypatch.setattr("quorate.runtime.http_port.connections.CONNECTION_S", 0.2)
     watcher = watch(served, closing)
     gevent.sleep(0.5)
     served.told["term"] = 9
@@ -278,7 +278,7 @@ def test_content_security_policy_allows_connections_only_to_members(served):
 
 
 def test_page_loads_no_external_resources_and_renders_no_data_as_markup():
-    for part in resources.files("quorate.daemon.page").iterdir():
+    for part in resources.files("quorate.runtime.http_port.page").iterdir():
         if part.name.endswith((".js", ".html", ".css")):
             text = part.read_text(encoding="utf-8").replace("http://www.w3.org/2000/svg", "").replace("`http://$", "")
             for forbidden in ("innerHTML", "outerHTML", "insertAdjacent", "document.write", "eval(", "://", "style="):

@@ -11,8 +11,8 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 
 from quorate.actors.tracing.client import ClientTracing
 from quorate.client.client import Client
-from quorate.daemon.errors import MissingLibrary
 from quorate.runtime.assembly import assemble
+from quorate.runtime.errors import MissingLibrary
 from quorate.runtime.system import system_ports
 from tests.daemon.settings import settled
 from tests.support.collector import SOON, Collector

@@ -2,11 +2,11 @@
 
 import re
 
-from quorate.daemon.options import OPTIONS, Unreadable
 from quorate.raft.config import Config
 from quorate.raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions
 from quorate.raft.membership import MAX_ADDRESS_LENGTH, MAX_ID_LENGTH, MAX_MEMBERS
 from quorate.raft.storage.log import SEGMENT_BYTES
+from quorate.runtime.options import OPTIONS, Unreadable
 from quorate.transport_zmq.wire.limits import ClientLimits
 from tests.docs.pages import CHECKOUT
 

@@ -4,9 +4,9 @@ import io
 import sys
 from unittest.mock import patch
 
-from quorate.daemon.http import HttpServer
-from quorate.daemon.http_connections import Handler, Server
-from quorate.daemon.server_sent_events import Streams
+from quorate.runtime.http_port.connections import Handler, Server
+from quorate.runtime.http_port.server import HttpServer
+from quorate.runtime.server_sent_events import Streams
 from quorate.transport_zmq.sockets.address import Address
 from quorate.transport_zmq.statistics import Statistics
 

@@ -1,7 +1,7 @@
 """A daemon's configuration file."""
 
-from quorate.daemon.errors import SettingsError
-from quorate.daemon.settings import gather, settle
+from quorate.runtime.errors import SettingsError
+from quorate.runtime.settings import gather, settle
 from tests.fuzz.strange_file import file_of
 
 FILE = file_of("node.toml")

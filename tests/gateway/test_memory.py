@@ -8,12 +8,12 @@ from unittest.mock import AsyncMock
 import pytest
 
 from bench import gateway_limits
+from quorate.actors.shared_limit import SharedLimit
 from quorate.gateway import pools
+from quorate.gateway.capacity import PIECE_BYTES, RESERVE, Memory, read_permit, take_turn
 from quorate.gateway.feeds import MAX_COPIES, Feed
-from quorate.gateway.pools import PIECE_BYTES, RESERVE, Memory, read_permit, take_turn
 from quorate.gateway.problems import Problem
 from quorate.raft.machines import kv_history
-from quorate.transport_zmq.pool import Pool
 from quorate.transport_zmq.security.secret import Secrets, generate
 from tests.gateway.served import Gateway, one_member
 
@@ -38,7 +38,7 @@ def test_requests_at_the_limits_fit_in_memory(tmp_path):
 
 
 def test_pool_that_one_caller_has_filled_has_room_for_others():
-    pool, taken = Pool(160, RESERVE), dict.fromkeys([b"a", b"b", b"c", b"d"], 0)
+    pool, taken = SharedLimit(160, RESERVE), dict.fromkeys([b"a", b"b", b"c", b"d"], 0)
     for token in taken:
         while pool.has_room(token, 1):
             pool.add(token, 1)

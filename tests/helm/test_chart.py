@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.daemon.options import BY_NAME
+from quorate.runtime.options import BY_NAME
 from tests.docs.pages import CHECKOUT
 from tests.helm.chart import CHART, DIGEST, KEY, VALUES, VERSIONS, by_name, named, objects, read, rendered, run
 

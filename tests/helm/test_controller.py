@@ -7,11 +7,11 @@ import pytest
 import zmq
 
 from quorate import AllowList, InvalidChange, KeyPair
-from quorate.daemon.errors import SettingsError
 from quorate.kubernetes import controller, membership
 from quorate.kubernetes.controller import Controller, stuck_pods
 from quorate.kubernetes.credentials import Credentials
 from quorate.kubernetes.release import Live, Rejected, Release
+from quorate.runtime.errors import SettingsError
 from quorate.transport_zmq.security import secret
 from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.security.tokens import Token

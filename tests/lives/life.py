@@ -5,7 +5,6 @@ from functools import partial
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.storage.ownership import JOINING, ORIGIN
-from quorate.daemon.options import AUTO
 from quorate.raft.changes import REMOVED
 from quorate.raft.driver.actor import Tick
 from quorate.raft.entries import CONFIGURATION
@@ -14,6 +13,7 @@ from quorate.raft.machines.session_commands import plain
 from quorate.raft.members.tenure import Tenures
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import HeartbeatEcho
+from quorate.runtime.options import AUTO
 from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.places import initial_address

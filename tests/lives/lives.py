@@ -1,7 +1,7 @@
 """Draws whole lives of a service: starts in any order, edited peers, lost disks, leaves and replacements."""
 
-from quorate.daemon.membership.yielding import YOUNG_S
-from quorate.daemon.options import AUTO
+from quorate.runtime.membership.yielding import YOUNG_S
+from quorate.runtime.options import AUTO
 from quorate.transport_sim.checks.quorums import is_quorum
 from quorate.transport_sim.service.workload import Step
 from quorate.transport_sim.world.checker_state import InvariantError

@@ -6,11 +6,11 @@ import json
 import pytest
 
 from quorate.actors.storage.ownership import ORIGIN
-from quorate.daemon.membership.yielding import HOLD_TIMEOUTS
 from quorate.raft.changes import REMOVED, Change
 from quorate.raft.errors import InvalidChange, LastVoter, OutcomeUnknown
 from quorate.raft.features import FEATURE_LEVEL
 from quorate.raft.messages import VoteRequest
+from quorate.runtime.membership.yielding import HOLD_TIMEOUTS
 from quorate.transport_sim.service.service import Service, draw_plan
 from quorate.transport_sim.world.rng import RandomSource
 from tests.lives.life import E, Life
@@ -275,7 +275,7 @@ def test_voter_that_learns_the_cluster_id_from_a_peer_can_decide_to_yield(life):
 
 @pytest.mark.contract("M19")
 def test_cluster_that_is_no_longer_young_does_not_yield(life, monkeypatch):
-    monkeypatch.setattr("quorate.daemon.membership.yielding.YOUNG_S", 20)
+    monkeypatch.setattr("quorate.runtime.membership.yielding.YOUNG_S", 20)
 
     grow_beside_the_first(life, wait_ms=20_000)
 
@@ -483,7 +483,7 @@ def test_absent_voter_stays_until_it_is_replaced_and_joins_again_when_it_returns
 @removing
 @pytest.mark.contract("M20")
 def test_growth_long_ago_is_no_replacement(life, monkeypatch):
-    monkeypatch.setattr("quorate.daemon.membership.absence.REPLACEMENT_S", 10)
+    monkeypatch.setattr("quorate.runtime.membership.absence.REPLACEMENT_S", 10)
     start(life, THREE)
     start(life, FIVE[3:], FIVE)
     life.run(20 * E)
@@ -497,7 +497,7 @@ def test_growth_long_ago_is_no_replacement(life, monkeypatch):
 @removing
 @pytest.mark.contract("M20")
 def test_brief_dip_in_the_number_of_voters_is_not_the_new_size(life, monkeypatch):
-    monkeypatch.setattr("quorate.daemon.membership.absence.REPLACEMENT_S", 10)
+    monkeypatch.setattr("quorate.runtime.membership.absence.REPLACEMENT_S", 10)
     start(life, FIVE)
     absent, leaving = [id for id in FIVE if life.node(id).leading is None][:2]
     life.stop(absent)

@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from quorate.actors.address_book import AddressBook
-from quorate.daemon.membership.joining import Joining
+from quorate.runtime.membership.joining import Joining
 from tests.member.members import T, bound, configuration_of, free_peers, peers_of, ready, says
 from tests.support.waiting import until
 

@@ -8,10 +8,10 @@ from quorate import Member, MemberNotReady
 from quorate.actors.runtime import background
 from quorate.actors.runtime.gevent_actor import GeventFuture
 from quorate.actors.storage.small_file import DirectoryFile
-from quorate.daemon.membership.joining import Joining
 from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
 from quorate.raft.driver.requests import ChangeMembership, Read
 from quorate.raft.messages import Append
+from quorate.runtime.membership.joining import Joining
 from quorate.transport_zmq.refusal import SENDER
 from quorate.transport_zmq.security.secret import generate
 from tests.member.members import QUICK, Flags, T, configuration_of, create, leader_of, peers_of, running, runtime_of

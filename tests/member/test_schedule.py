@@ -9,8 +9,8 @@ import pytest
 
 from quorate import AsyncMember, InvalidConfig
 from quorate.cli.commands.status import _report
-from quorate.daemon.schedules import Progress, as_datetime
 from quorate.member.timetables import Cron
+from quorate.runtime.schedules import Progress, as_datetime
 from tests.member.members import T, async_running, create, line_with, running
 from tests.support.daemons import CHECKOUT
 from tests.support.waiting import until

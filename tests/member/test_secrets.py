@@ -6,7 +6,7 @@ from contextlib import ExitStack
 import pytest
 
 from quorate import Client, InvalidConfig, Member, MemberNotReady, QuorateError, Unauthorized
-from quorate.daemon import keys
+from quorate.runtime import keys
 from quorate.transport_zmq.security.secret import Secrets
 from tests.member.members import QUICK, T, runtime_of
 from tests.support.daemons import free_ports

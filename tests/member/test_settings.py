@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from quorate import InvalidConfig, Member
-from quorate.daemon.options import as_keywords
-from quorate.daemon.settings import gather, settle
 from quorate.member.settings import settings_from
+from quorate.runtime.options import as_keywords
+from quorate.runtime.settings import gather, settle
 from quorate.transport_zmq.sockets.address import Address
 from tests.member.members import QUICK, Flags, create, running
 from tests.support.logs import captured_log

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from quorate.actors.runtime import background
-from quorate.daemon.membership.joining import Joining
+from quorate.runtime.membership.joining import Joining
 from quorate.transport_zmq.wire.reports import UNKNOWN_AGE_MS
 from tests.member.members import T, bound, configuration_of, free_peers, origin_has, ready, runtime_of, says
 from tests.support.waiting import until

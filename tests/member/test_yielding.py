@@ -6,7 +6,7 @@ import pytest
 
 from quorate import QuorateError, Unavailable, recover, restore
 from quorate.actors.runtime import background
-from quorate.daemon.membership import yielding
+from quorate.runtime.membership import yielding
 from quorate.transport_zmq.security.secret import generate
 from tests.member.members import T, bound, free_peers, leader_of, line_with, origin_has, ready, runtime_of, says
 from tests.support.waiting import until

@@ -33,14 +33,14 @@ CONNECTIONS = (
     ),
     in_network(
         "of many silent connections the newest goes first",
-        "quorate/daemon/http_connections",
+        "quorate/runtime/http_port/connections",
         "for each in self._handlers if not each.is_answered",
         "for each in reversed(self._handlers) if not each.is_answered",
         HTTP,
     ),
     in_network(
         "back-to-back HTTP requests starve the node",
-        "quorate/daemon/http_connections",
+        "quorate/runtime/http_port/connections",
         "            gevent.sleep(0)",
         "            pass",
         HTTP,
@@ -66,14 +66,14 @@ CONNECTIONS = (
     ),
     in_network(
         "cross-origin pages use up the watcher slots",
-        "quorate/daemon/http",
+        "quorate/runtime/http_port/server",
         "elif path == EVENTS and self._is_from_unknown_peer(environment):",
         "elif False:",
         "tests/daemon/test_streams.py",
     ),
     in_network(
         "a host name that starts with a digit counts as an address",
-        "quorate/daemon/host_names",
+        "quorate/runtime/http_port/host_names",
         "or _is_address(name)",
         "or name[:1].isdigit() or _is_address(name)",
         HTTP,

@@ -6,7 +6,7 @@ _RANDOM, _SCRIPTED = "tests/lives/test_cases.py", "tests/lives/test_stories.py"
 
 
 def _bug(name, file, before, after, test=_SCRIPTED):
-    return in_package("quorate/daemon/membership", name, file, before, after, test)
+    return in_package("quorate/runtime/membership", name, file, before, after, test)
 
 
 LIVES = (
@@ -14,7 +14,7 @@ LIVES = (
     _bug("other lists of peers are accepted", "joining", " or _names(report.configuration) != _names(initial)", ""),
     _bug("a restart forgets that all peers were empty", "joining", "await self._file.write(line)", "pass"),
     in_package(
-        "quorate/daemon", "ready before the first level", "state", " or self._actor.awaits_first_level", "", _SCRIPTED
+        "quorate/runtime", "ready before the first level", "state", " or self._actor.awaits_first_level", "", _SCRIPTED
     ),
     _bug("a deliberate removal is undone", "joining", "(not self._was_member or", "(True or"),
     _bug("leave returns before the removal", "joining", "if error is None:\n                    break", "break"),

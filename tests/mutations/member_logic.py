@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from .mutation import Mutation
 
-_JOINING = "quorate/daemon/membership/joining"
+_JOINING = "quorate/runtime/membership/joining"
 _SCRIPTED = "tests/transport_sim/test_embedded.py"
 
 
@@ -21,13 +21,13 @@ MEMBER_LOGIC = (
     ),
     _bug(
         "a forwarded answer carries a commit index that is too low",
-        "quorate/daemon/forwarding",
+        "quorate/runtime/forwarding",
         "stream, self._node.commit_index,",
         "stream, max(0, self.actor.commit_index - 1),",
     ),
     _bug(
         "the parts of two forwarded answers are joined",
-        "quorate/daemon/forwarding",
+        "quorate/runtime/forwarding",
         "of = (part.number,",
         "of = (0,",
         _SCRIPTED,

@@ -33,7 +33,7 @@ UNTRUSTED = (
     ),
     Mutation(
         "settings are parsed without a nesting limit",
-        (("quorate/daemon/settings_file.py", "        _check_is_flat(file, text)\n", ""),),
+        (("quorate/runtime/settings_file.py", "        _check_is_flat(file, text)\n", ""),),
         FILES,
     ),
     Mutation(

@@ -32,7 +32,7 @@ WORKERS = (
     _bug("a process outlives its cluster", "process", "if not self._cluster:", "if True:", _SCRIPTED),
     _bug("a refused rollback fails old processes", "editions", "self._another_worked_last or ", "", _SCRIPTED),
     in_package(
-        "quorate/daemon",
+        "quorate/runtime",
         "a watch waits for a member that is gone",
         "forwarding",
         "if kind == WATCH and",

@@ -127,7 +127,7 @@ def test_build_discards_what_an_earlier_layout_left(tmp_path):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("page", ["transport_sim/traces/page", "quorate/daemon/page"])
+@pytest.mark.parametrize("page", ["transport_sim/traces/page", "quorate/runtime/http_port/page"])
 def test_all_web_page_assets_are_included(contents, kind, page):
     page = PurePosixPath(page)
     parts = {file.name for file in (CHECKOUT / page).iterdir() if file.is_file()}

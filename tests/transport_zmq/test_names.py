@@ -9,9 +9,9 @@ import pytest
 
 from quorate import AsyncClient, Client
 from quorate.actors.errors import Unavailable
-from quorate.daemon.http import HttpServer
-from quorate.daemon.server_sent_events import Streams
 from quorate.raft.messages import Heartbeat
+from quorate.runtime.http_port.server import HttpServer
+from quorate.runtime.server_sent_events import Streams
 from quorate.transport_zmq.errors import CannotListen
 from quorate.transport_zmq.sockets.address import Address, resolve
 from quorate.transport_zmq.sockets.datagrams import DatagramPort

@@ -15,8 +15,8 @@ from quorate import Client, Member, QuorateError
 from quorate.actors.log import logger
 from quorate.cli.main import cli, main
 from quorate.client.environment import VARIABLES
-from quorate.daemon.errors import variable
-from quorate.daemon.options import OPTIONS
+from quorate.runtime.errors import variable
+from quorate.runtime.options import OPTIONS
 from tests.support.tokens import OLD, token
 
 pytestmark = [pytest.mark.contract("A7"), pytest.mark.parametrize("text", [OLD, token()], ids=["secret", "token"])]

@@ -15,9 +15,9 @@ from click.testing import CliRunner
 from quorate import InvalidConfig, InvalidSecret, InvalidToken, KeyFileError
 from quorate.cli.main import cli
 from quorate.client.settings import settings_from
-from quorate.daemon.errors import SettingsError
-from quorate.daemon.keys import WatchedFile
-from quorate.daemon.settings import gather, settle
+from quorate.runtime.errors import SettingsError
+from quorate.runtime.keys import WatchedFile
+from quorate.runtime.settings import gather, settle
 from quorate.transport_zmq.security import tokens
 from quorate.transport_zmq.security.keys import TOKEN_PREFIX, KeyPair
 from quorate.transport_zmq.security.secret import Secrets, armor, generate, hkdf

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from quorate import Simulation
-from quorate.daemon.options import AUTO
 from quorate.raft.errors import InvalidConfig
 from quorate.runtime import assembly
+from quorate.runtime.options import AUTO
 from quorate.transport_sim.replay.users_runs import shrink
 from tests.deploys.deploys import Deploys
 from tests.lives.lives import Lives

@@ -3,7 +3,7 @@
 import pytest
 
 from quorate.actors.client.deadline import Deadline
-from quorate.daemon.options import AUTO
+from quorate.runtime.options import AUTO
 from quorate.transport_sim.service.environment import Plan
 from quorate.transport_sim.service.service import Service
 from quorate.transport_sim.world.rng import RandomSource

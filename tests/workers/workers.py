@@ -6,10 +6,10 @@ from unittest.mock import patch
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
-from quorate.daemon.options import AUTO
 from quorate.member.sharing import copies
 from quorate.raft.errors import MachineDiffers, QuorateError
 from quorate.raft.machines.session_commands import plain
+from quorate.runtime.options import AUTO
 from quorate.transport_sim.service.worker import Worker
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger

@@ -14,7 +14,6 @@ from quorate.actors.address_book import AddressBook
 from quorate.actors.ports import Observer
 from quorate.actors.runtime.loop import Loop, Stop
 from quorate.actors.supervision.node_view import NodeView
-from quorate.daemon.settings import Settings
 from quorate.member.leadership import AnyLead, BaseJobs, Job, Routine, TenureWatch
 from quorate.member.settings import settings_from
 from quorate.raft.machines.session_table import SessionLimits
@@ -24,6 +23,7 @@ from quorate.raft.ready import Restored
 from quorate.raft.storage.identity import Identity
 from quorate.runtime.memory import MemoryFile, MemoryFiles
 from quorate.runtime.ports import Peers, Ports
+from quorate.runtime.settings import Settings
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.faults.operator import Operator
 from quorate.transport_sim.world.checker_state import InvariantError

@@ -6,11 +6,11 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NoReturn
 
+from quorate.actors.shared_limit import SharedLimit
 from quorate.actors.supervision.node import NodeActor
 from quorate.raft.machines.session_commands import OPEN
 from quorate.raft.machines.session_table import CROWDED, Reply
 from quorate.transport_zmq.errors import PortOverloaded
-from quorate.transport_zmq.pool import Pool
 from quorate.transport_zmq.refusal import TOO_MANY_REQUESTS
 from quorate.transport_zmq.statistics import Statistics
 from quorate.transport_zmq.wire.limits import ClientLimits
@@ -70,8 +70,8 @@ class AdmissionControl:
     """
 
     def __init__(self, limits: ClientLimits, statistics: Statistics) -> None:
-        self.requests = Pool(limits.all_requests)
-        self.bytes = Pool(limits.all_request_bytes)
+        self.requests = SharedLimit(limits.all_requests)
+        self.bytes = SharedLimit(limits.all_request_bytes)
         self._limits = limits
         self._statistics = statistics
 

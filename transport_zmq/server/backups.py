@@ -13,11 +13,11 @@ from typing import Any
 
 import gevent
 
+from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.text import text_of
 from quorate.raft.errors import ReadFailed
 from quorate.raft.storage.fingerprint import EMPTY, extended
 from quorate.transport_zmq.errors import NotAnswerable, PortOverloaded
-from quorate.transport_zmq.sockets.alarm import Alarm
 
 from .client_session import ConnectionId
 

@@ -25,6 +25,7 @@ import zmq
 from pykka import ActorDeadError
 
 from quorate.actors.errors import NodeStopped, TakesNoSnapshots
+from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.loop import run
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.text import text_of
@@ -52,7 +53,6 @@ from quorate.transport_zmq.refusal import (
 from quorate.transport_zmq.security.allow_list import ADMIN, CLIENT, READER, Grant
 from quorate.transport_zmq.security.tokens import TokenGrant
 from quorate.transport_zmq.sockets.address import Address
-from quorate.transport_zmq.sockets.alarm import Alarm
 from quorate.transport_zmq.sockets.client_listener import ClientListener
 from quorate.transport_zmq.sockets.inbound import descriptor_of
 from quorate.transport_zmq.sockets.network import Network

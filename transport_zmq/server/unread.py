@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import Loop
-from quorate.transport_zmq.sockets.alarm import Alarm
 
 from .client_session import Caller
 

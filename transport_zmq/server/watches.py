@@ -8,12 +8,12 @@ from contextlib import suppress
 from pykka import ActorDeadError
 
 from quorate.actors.errors import NotWatchable
+from quorate.actors.shared_limit import SharedLimit
 from quorate.actors.supervision.node import NodeActor
 from quorate.raft.driver.blocking_queries import StopWaiting, WaitFor
 from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.protocols import StateMachine
 from quorate.transport_zmq.errors import PortOverloaded
-from quorate.transport_zmq.pool import Pool
 from quorate.transport_zmq.refusal import TOO_MANY_REQUESTS
 from quorate.transport_zmq.statistics import Statistics
 from quorate.transport_zmq.wire.limits import ClientLimits
@@ -30,7 +30,7 @@ class Watches:
         self._waiting: dict[Pending, tuple[NodeActor, WaitFor]] = {}
         self._counts: Counter[Caller] = Counter()
         self._of_members = 0
-        self._of_clients = Pool(limits.all_watches)
+        self._of_clients = SharedLimit(limits.all_watches)
 
     def __len__(self) -> int:
         return len(self._waiting)

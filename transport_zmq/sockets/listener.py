@@ -10,12 +10,12 @@ from collections.abc import Callable
 import zmq
 
 from quorate.actors.log import logger
+from quorate.actors.runtime.alarm import Alarm
 from quorate.transport_zmq.errors import CannotListen
 from quorate.transport_zmq.refusal import HANDSHAKE
 from quorate.transport_zmq.security.allow_list import READER
 
 from .address import Address
-from .alarm import Alarm
 from .binding import hosts_of
 from .inbound import Inbound
 from .inheritance import Port, withhold

@@ -55,7 +55,7 @@ class ClientLimits:
             request after the first counts as `REQUEST_VALUES`. Decoding a frame blocks all other work, for up to 10 ms.
         requests: maximum number of pending requests of one client.
         request_bytes: maximum size of the pending requests of one client; a single request may exceed it.
-        all_requests, all_request_bytes: the same limits for all clients together, plus the reserve of a `Pool`.
+        all_requests, all_request_bytes: the same limits for all clients together, plus the reserve of a `SharedLimit`.
         answer_bytes: once this many bytes of answers are queued for a client, it gets errors instead of results. After
             the same amount of errors, further answers are dropped.
         all_answer_bytes: once this many bytes are held for clients that are not reading, those that have been stalled

@@ -12,10 +12,10 @@ import click
 from quorate.actors.storage.ownership import names_a_folder
 from quorate.actors.text import one_line
 from quorate.cli.options import PathType
-from quorate.daemon.errors import WRONG_SETTINGS
-from quorate.daemon.options import Unreadable, member_id
 from quorate.micro.espnow import SCHEME as RADIO
 from quorate.micro.espnow import address_of
+from quorate.runtime.errors import WRONG_SETTINGS
+from quorate.runtime.options import Unreadable, member_id
 from quorate.transport_zmq.errors import TransportError
 from quorate.transport_zmq.security.board_address import address_problem
 from quorate.transport_zmq.security.client_file import CLIENT_FILE

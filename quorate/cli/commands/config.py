@@ -11,9 +11,9 @@ import click
 
 from quorate.actors.text import one_line
 from quorate.cli.console import print_table
-from quorate.daemon.errors import SettingsError
-from quorate.daemon.options import BY_NAME, Unreadable
-from quorate.daemon.settings import SECRET, Given, settle
+from quorate.runtime.errors import SettingsError
+from quorate.runtime.options import BY_NAME, Unreadable
+from quorate.runtime.settings import SECRET, Given, settle
 
 from .asking import USAGE, complain
 from .settings_options import gathered, misspelt_variables, with_options

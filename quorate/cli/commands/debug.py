@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from quorate.actors.text import one_line
-from quorate.daemon.options import LOG_LEVELS
+from quorate.runtime.options import LOG_LEVELS
 
 from .asking import NO, asks, complain, uses_default_endpoints
 

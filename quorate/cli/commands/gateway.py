@@ -13,9 +13,9 @@ import click
 from quorate.actors.client.deadline import Deadline
 from quorate.cli.options import PathType
 from quorate.client.settings import settings_from
-from quorate.daemon.errors import CANNOT_LISTEN, MissingLibrary
-from quorate.daemon.options import Unreadable, hosts
 from quorate.raft.errors import RaftError
+from quorate.runtime.errors import CANNOT_LISTEN, MissingLibrary
+from quorate.runtime.options import Unreadable, hosts
 from quorate.transport_zmq.errors import CannotListen, InvalidAddress
 from quorate.transport_zmq.security.tokens import Token
 from quorate.transport_zmq.sockets.address import Address

@@ -9,10 +9,10 @@ import click
 
 from quorate.actors.log import logger
 from quorate.daemon import logs
-from quorate.daemon.errors import SettingsError
 from quorate.daemon.maelstrom.service import MaelstromService
 from quorate.daemon.service import CannotStart, Service
-from quorate.daemon.settings import settle
+from quorate.runtime.errors import SettingsError
+from quorate.runtime.settings import settle
 
 from .asking import complain
 from .settings_options import gathered, misspelt_variables, refuse, with_options

@@ -11,9 +11,9 @@ from click.shell_completion import CompletionItem
 
 from quorate.cli.output import exit_with_error
 from quorate.client.environment import VARIABLES
-from quorate.daemon.errors import WRONG_SETTINGS, SettingsError, variable
-from quorate.daemon.options import LOG_FORMATS, LOG_LEVELS, OPTIONS, Option, flag, flag_or_auto
-from quorate.daemon.settings import Given, gather
+from quorate.runtime.errors import WRONG_SETTINGS, SettingsError, variable
+from quorate.runtime.options import LOG_FORMATS, LOG_LEVELS, OPTIONS, Option, flag, flag_or_auto
+from quorate.runtime.settings import Given, gather
 
 from .asking import misspelt
 

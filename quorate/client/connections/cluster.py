@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import NodeStopped, Unavailable
+from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.loop import Loop, PendingResult
 from quorate.client.settings import Settings
 from quorate.raft.driver.requests import Propose
@@ -22,7 +23,6 @@ from quorate.raft.membership import MAX_MEMBERS
 from quorate.transport_zmq.errors import AnotherCluster, ClientClosed, InvalidAddress, NotAdmitted, NotConnected
 from quorate.transport_zmq.security.allow_list import READER, AllowList
 from quorate.transport_zmq.sockets.address import Address, Resolve
-from quorate.transport_zmq.sockets.alarm import Alarm
 from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.sockets.security import Security
 

@@ -8,6 +8,7 @@ from itertools import repeat
 from operator import attrgetter
 from typing import Any, Protocol
 
+from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.loop import Stop
 from quorate.actors.tracing.context import CURRENT
 from quorate.client.links import ANSWER_S
@@ -31,7 +32,6 @@ from quorate.raft.machines.side_store import encode_query
 from quorate.transport_zmq.errors import AnotherCluster, NotAdmitted, NotConnected
 from quorate.transport_zmq.refusal import Refusal
 from quorate.transport_zmq.sockets.address import Address, unknown_names
-from quorate.transport_zmq.sockets.alarm import Alarm
 from quorate.transport_zmq.sockets.channel import Channel
 from quorate.transport_zmq.sockets.client_connection import ANSWER_BYTES, ClientConnection
 from quorate.transport_zmq.sockets.connection import Connection, Route

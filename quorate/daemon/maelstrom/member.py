@@ -13,13 +13,13 @@ from pykka import ActorDeadError, ActorRef
 from quorate.actors.address_book import AddressBook
 from quorate.actors.runtime.loop import run
 from quorate.actors.storage.memory import MemoryStorage
-from quorate.daemon.settings import Settings
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import Message
 from quorate.raft.storage.identity import Identity
 from quorate.runtime.assembly import assemble
 from quorate.runtime.memory import MemoryFiles
 from quorate.runtime.ports import Peers
+from quorate.runtime.settings import Settings
 from quorate.runtime.system import system_ports
 from quorate.transport_zmq.refusal import NOT_OURS, SENDER, Refusal
 from quorate.transport_zmq.sockets.network import Network

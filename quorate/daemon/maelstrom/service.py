@@ -20,11 +20,11 @@ from quorate.actors.logging.process_log import ProcessLog
 from quorate.actors.runtime.gevent_actor import describe
 from quorate.actors.storage.ownership import names_a_folder
 from quorate.daemon import signals
-from quorate.daemon.errors import FAILED, STOPPED, UNUSABLE_DIRECTORY, ConflictingSettings, InvalidSetting
 from quorate.daemon.service import CannotStart, cannot_start
-from quorate.daemon.settings import DEFAULT, NOWHERE, Given, Settings, settle
 from quorate.raft.membership import MAX_ID_LENGTH, MAX_MEMBERS
 from quorate.raft.storage.errors import StorageError
+from quorate.runtime.errors import FAILED, STOPPED, UNUSABLE_DIRECTORY, ConflictingSettings, InvalidSetting
+from quorate.runtime.settings import DEFAULT, NOWHERE, Given, Settings, settle
 from quorate.transport_zmq.wire.limits import Limits
 
 from .envelope import MALFORMED_REQUEST, TEMPORARILY_UNAVAILABLE, Envelope, Failure, NoEnvelope, decode

@@ -10,17 +10,17 @@ from typing import Any
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.log import logger
+from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.gevent_actor import describe
 from quorate.actors.runtime.loop import PendingResult, Stop, TimedOut
 from quorate.actors.supervision.signals import NodeSignals
 from quorate.client.links import ANSWER_S
-from quorate.daemon.forwarding import MemberConnections
-from quorate.daemon.settings import Settings
 from quorate.member.leadership import BaseJobs
 from quorate.raft.errors import OutcomeUnknown
 from quorate.raft.members.tenure import Tenure
 from quorate.raft.membership import Configuration
-from quorate.transport_zmq.sockets.alarm import Alarm
+from quorate.runtime.forwarding import MemberConnections
+from quorate.runtime.settings import Settings
 from quorate.transport_zmq.statistics import Statistics
 from quorate.transport_zmq.wire.calls import Part
 from quorate.transport_zmq.wire.client_answers import error_in

@@ -12,11 +12,11 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.gevent_actor import describe
 from quorate.member.leadership import BaseJobs
 from quorate.raft.errors import RaftError
 from quorate.raft.members.tenure import Tenure
-from quorate.transport_zmq.sockets.alarm import Alarm
 from quorate.transport_zmq.sockets.client_listener import FULL, GONE, SENT
 from quorate.transport_zmq.wire.calls import CALLS, Part
 from quorate.transport_zmq.wire.client_answers import of_error

@@ -29,14 +29,14 @@ from quorate.actors.log import logger
 from quorate.actors.storage.real_disk import DirectoryInUse
 from quorate.actors.supervision.signals import Signal
 from quorate.client.core import Core
-from quorate.daemon.forwarding import MemberConnections
-from quorate.daemon.settings import Settings
 from quorate.member.errors import MemberFailed, in_use
 from quorate.member.leadership import BaseJobs
 from quorate.member.links import MemberLinks
 from quorate.raft.driver.requests import STALE
 from quorate.raft.errors import MemberRemoved, ReadFailed, UsageError
 from quorate.raft.machines.capabilities import Capabilities
+from quorate.runtime.forwarding import MemberConnections
+from quorate.runtime.settings import Settings
 from quorate.transport_zmq.errors import CannotListen
 
 from .attachment import Attachment, ReportedNode

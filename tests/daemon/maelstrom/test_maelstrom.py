@@ -5,7 +5,6 @@ import random
 import gevent
 import pytest
 
-from quorate.daemon.errors import InvalidSetting
 from quorate.daemon.maelstrom.envelope import (
     CRASH,
     KEY_DOES_NOT_EXIST,
@@ -16,7 +15,8 @@ from quorate.daemon.maelstrom.envelope import (
     TIMEOUT,
 )
 from quorate.daemon.maelstrom.service import member_settings
-from quorate.daemon.settings import gather
+from quorate.runtime.errors import InvalidSetting
+from quorate.runtime.settings import gather
 from quorate.transport_sim.histories import CAS, GET, PUT, REGISTER, Recorder, check
 from tests.daemon.maelstrom.network import Maelstrom, T
 from tests.support.daemons import quorate

@@ -1,4 +1,4 @@
-"""Loads the state machine named in the daemon's settings."""
+"""Loads the state machine named in a member's settings."""
 
 from __future__ import annotations
 

@@ -12,8 +12,8 @@ from quorate.actors.runtime.loop import Loop
 from quorate.actors.storage.small_file import SmallFile
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.supervisor import Supervisor
-from quorate.daemon.forwarding import Forwarding
-from quorate.daemon.settings import Settings
+from quorate.runtime.forwarding import Forwarding
+from quorate.runtime.settings import Settings
 from quorate.transport_zmq.wire.reports import UNKNOWN_AGE_MS
 
 MAX_TIME_S = 1e12  # a stored time beyond this is damaged, and would not fit into a report

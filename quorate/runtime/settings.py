@@ -1,4 +1,4 @@
-"""The daemon's settings. Precedence: flags, then the environment, then the file, then defaults."""
+"""A member's settings. Precedence: flags, then the environment, then the file, then defaults."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class Given(NamedTuple):
 
 @dataclass(frozen=True)
 class Settings:
-    """All daemon options, parsed and validated; `options.OPTIONS` describes them."""
+    """All options, parsed and validated; `options.OPTIONS` describes them."""
 
     name: str
     data_dir: Path

@@ -42,7 +42,7 @@ class EventHistory:
         self._add(type(event).__name__, {name: _plain(getattr(event, name)) for name in names if name != "node"})
 
     def note(self, what: str) -> None:
-        """Record a daemon event (start or shutdown), as opposed to a node event."""
+        """Record the member's start or shutdown, as opposed to a node event."""
         self._add(what, {})
 
     def after(self, number: int) -> list[dict[str, Any]]:

@@ -17,7 +17,6 @@ from quorate.client.connections.node import About, Argument, NodeConnection, Rep
 from quorate.client.links import ANSWER_S
 from quorate.raft.errors import OutcomeUnknown
 from quorate.raft.machines.session_commands import CLOSING_LEVEL
-from quorate.runtime.ports import Peers
 from quorate.transport_zmq.errors import InvalidAddress
 from quorate.transport_zmq.server.client_port import ClientPort
 from quorate.transport_zmq.sockets.address import Address, is_board
@@ -28,6 +27,7 @@ from quorate.transport_zmq.wire.client_codec import CHANGE, PROPOSE, WATCH
 from quorate.transport_zmq.wire.frame import Header
 
 from .client_addresses import ClientAddresses
+from .ports import Peers
 
 TOO_OLD = (
     "it has not confirmed that it accepts calls from other members; if it runs Quorate 0.1, upgrade it, "

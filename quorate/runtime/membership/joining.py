@@ -17,8 +17,6 @@ from quorate.actors.client.deadline import Deadline
 from quorate.actors.log import logger
 from quorate.actors.runtime.loop import TimedOut
 from quorate.actors.storage.small_file import SmallFile
-from quorate.daemon.advice import ADD_AGAIN
-from quorate.daemon.options import AUTO
 from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
 from quorate.raft.driver.requests import ChangeMembership
 from quorate.raft.errors import (
@@ -31,6 +29,8 @@ from quorate.raft.errors import (
     TermNotCommitted,
 )
 from quorate.raft.membership import Configuration
+from quorate.runtime.advice import ADD_AGAIN
+from quorate.runtime.options import AUTO
 from quorate.transport_zmq.sockets.address import is_board
 
 from .census import Census

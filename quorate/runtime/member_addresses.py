@@ -16,11 +16,11 @@ from quorate.actors.supervision.supervisor import Supervisor
 from quorate.raft.driver.requests import ChangeMembership
 from quorate.raft.errors import InvalidChange
 from quorate.raft.membership import Configuration
-from quorate.runtime.ports import Directory, Peers, Ports
 from quorate.transport_zmq.sockets.address import unknown_names
 
 from .advice import AWAY, LOST, NO_LEADER, REPLACED, SAME_SECRET
 from .client_addresses import reachable
+from .ports import Directory, Peers, Ports
 from .settings import Settings
 
 GRACE_TIMEOUTS = 5  # election timeouts without a leader before missing members are logged

@@ -8,13 +8,13 @@ from collections.abc import Callable
 from pathlib import Path
 
 from quorate.actors.log import logger
+from quorate.actors.runtime.alarm import Alarm
 from quorate.transport_zmq.errors import InvalidSecret, KeyFileError
 from quorate.transport_zmq.security.allow_list import PEER, AllowList
 from quorate.transport_zmq.security.board_keys import BoardKeys
 from quorate.transport_zmq.security.keys import KeyPair
 from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.sockets.address import is_board
-from quorate.transport_zmq.sockets.alarm import Alarm
 from quorate.transport_zmq.sockets.security import Security
 
 from .settings import Settings

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from quorate.runtime.ports import Peers
 from quorate.transport_zmq.errors import InvalidAddress
 from quorate.transport_zmq.sockets.address import Address
+
+from .ports import Peers
 
 ANY_HOST = ("0.0.0.0", "::")
 

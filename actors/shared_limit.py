@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 
 
-class Pool:
+class SharedLimit:
     """Counts what each caller holds.
 
     Args:
@@ -24,7 +24,7 @@ class Pool:
         return excess <= 0 or (excess <= self._reserve and self._is_modest(caller, amount))
 
     def add(self, caller: Hashable, amount: int) -> None:
-        """Take from the pool or, with a negative amount, give back."""
+        """Record that a caller takes this much or, if it is negative, gives it back."""
         self.total += amount
         if held := self._held.pop(caller, 0) + amount:
             self._held[caller] = held

@@ -1,4 +1,4 @@
-"""Daemon metrics, in addition to the node's: clients, network and readiness."""
+"""A member's metrics, in addition to the node's: clients, network and readiness."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ DROP_REASONS = (
 )
 
 
-class DaemonMetrics:
-    """A `Source` that exports the counters which the daemon's components already keep."""
+class RuntimeMetrics:
+    """A `Source` that exports the counters which the member's parts already keep."""
 
     def __init__(self, state: State, statistics: Statistics, clients: ClientPort, requests: RequestTimes) -> None:
         self._state = state

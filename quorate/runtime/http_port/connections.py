@@ -11,8 +11,8 @@ import gevent
 from gevent.pool import Pool
 from gevent.pywsgi import Input, WSGIHandler, WSGIServer
 
+from quorate.actors.runtime.alarm import Alarm
 from quorate.transport_zmq.refusal import TOO_MANY_CONNECTIONS, UNREAD
-from quorate.transport_zmq.sockets.alarm import Alarm
 from quorate.transport_zmq.statistics import Statistics
 
 MAX_CONNECTIONS = 64

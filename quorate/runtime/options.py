@@ -1,4 +1,4 @@
-"""The daemon's options, each with a name, default, help text and parser.
+"""A member's options, each with a name, default, help text and parser.
 
 An option can be set by a flag, an environment variable or the settings file. All values arrive as strings and are
 parsed here.
@@ -55,7 +55,7 @@ class Unreadable(PortableError):
 
 
 class Option(NamedTuple):
-    """The definition of one daemon option.
+    """The definition of one option.
 
     Attributes:
         name: the flag, without dashes.

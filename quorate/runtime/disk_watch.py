@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from quorate.actors.log import logger
-from quorate.runtime.ports import Disk
+
+from .ports import Disk
 
 HANGS_S = 5.0
 

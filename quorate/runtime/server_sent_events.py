@@ -16,7 +16,7 @@ import gevent
 from gevent import get_hub
 from gevent.event import Event
 
-from quorate.transport_zmq.sockets.alarm import Alarm
+from quorate.actors.runtime.alarm import Alarm
 
 from .event_history import EventHistory
 

@@ -13,6 +13,9 @@ from typing import Any
 
 from quorate.actors.log import logger
 from quorate.actors.text import one_line
+from quorate.runtime.server_sent_events import MAX_STREAMS, Streams
+from quorate.runtime.settings import Settings
+from quorate.runtime.state import State
 from quorate.transport_zmq.refusal import HOST, PAGE
 from quorate.transport_zmq.sockets.address import Address, is_board, resolve
 from quorate.transport_zmq.sockets.binding import open_one
@@ -20,11 +23,8 @@ from quorate.transport_zmq.sockets.inheritance import Port, withhold
 from quorate.transport_zmq.statistics import Statistics
 
 from . import page
+from .connections import HANDLER, Handler, Server
 from .host_names import HostNames, name_in
-from .http_connections import HANDLER, Handler, Server
-from .server_sent_events import MAX_STREAMS, Streams
-from .settings import Settings
-from .state import State
 
 METHODS = ("GET", "HEAD")
 MAX_QUOTED_HOST_LENGTH = 255  # maximum length of a host name quoted in an error
@@ -74,7 +74,7 @@ def bind(address: Address) -> Iterator[socket]:
 
 
 class HttpServer:
-    """The daemon's HTTP server: health checks, status, metrics and the live page.
+    """A member's HTTP server: health checks, status, metrics and the live page.
 
     Args:
         address: the listen address; port 0 picks a free port.

@@ -12,13 +12,13 @@ from quorate.actors.runtime.gevent_actor import describe
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.supervisor import Supervisor
 from quorate.raft.machines.kv import KeyValue
-from quorate.runtime.ports import Peers
 from quorate.transport_zmq.sockets.network import Network
 
 from .advice import REMOVED, on_refusal
 from .member_addresses import MemberAddresses
 from .membership.joining import Joining
 from .options import AUTO
+from .ports import Peers
 from .settings import Settings
 
 BLOCK_BYTES = 512  # unit of st_blocks on every file system
@@ -102,7 +102,7 @@ class State:
         return [] if secrets is None else secrets.fingerprints
 
     def facts(self) -> dict[str, Any]:
-        """Return the daemon-specific fields of the member's status, as a JSON object."""
+        """Return the runtime's fields of the member's status, as a JSON object."""
         refused = self._supervisor.status().refused
         statistics = self._statistics
         why_not = self.why_not_ready()

@@ -13,12 +13,12 @@ from weakref import WeakValueDictionary
 from starlette.types import Message, Send
 
 from quorate.actors.client.deadline import Deadline
-from quorate.transport_zmq.pool import Pool
+from quorate.actors.shared_limit import SharedLimit
 
 from .problems import overloaded
 
 PIECE_BYTES = 64 * 1024  # a larger response is written in pieces, so that no connection buffers a copy of it
-RESERVE = 1 / 8  # of each pool
+RESERVE = 1 / 8  # of each shared limit
 
 # One iteration of the event loop writes this much of this many large responses, so that other requests barely wait.
 _BURST_BYTES = 4 * PIECE_BYTES
@@ -27,7 +27,7 @@ _WRITERS = 16
 _permits: WeakValueDictionary[tuple[object, int], asyncio.Semaphore] = WeakValueDictionary()
 
 
-class Memory(Pool):
+class Memory(SharedLimit):
     """The bytes of request bodies and unread responses. A body that several streams send counts once.
 
     Args:
