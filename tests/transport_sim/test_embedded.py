@@ -121,6 +121,26 @@ def test_leader_that_never_draws_level_with_its_commit_index_stays_ready(cluster
     assert programs["n1"].runtime.state.why_not_ready() == ""
 
 
+@pytest.mark.contract("H3")
+@pytest.mark.parametrize("id", ["n1", "n2"], ids=["leader", "follower"])
+def test_write_of_a_program_is_acknowledged(cluster, programs, id):
+    programs[id]._call(timeout=1.0, is_read=False)
+    cluster.run(E)
+
+    assert len(programs[id]._members.acknowledged) == 1
+
+
+def test_leader_that_closes_hands_over_before_it_stops(cluster, programs):
+    leader = programs["n1"]
+
+    leader.loop.spawn(leader.lifecycle.end)
+    cluster.run(E // 4)  # too short for an election by timeout
+
+    assert cluster.host("n1").actor is None
+    assert cluster.leader() in ("n2", "n3")
+    assert leader.runtime.failure is None
+
+
 @pytest.mark.long
 @pytest.mark.contract("H3", "H4", "H6", "H7")
 def test_run_in_which_a_member_replaces_itself_is_repeatable(monkeypatch):

@@ -23,6 +23,7 @@ from quorate.transport_sim.faults.replacement import Replacement
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.machine import Machine
+from quorate.transport_zmq.errors import WrongMachine
 
 from .ledger import Ledger
 from .member_ports import JobFailed, ProcessLoop, SimJobs, SimMachines
@@ -177,7 +178,8 @@ class Program:
         if error is None:
             members._acknowledge(command, position)
             self._seen = max(self._seen, position)
-            self._read_locally("H3")
+            # The node may still hold the state lock, for which the caller's thread would wait.
+            self.loop.call_next(partial(self._read_locally, "H3"))
         elif not isinstance(error, (OutcomeUnknown, TookEffect)):
             members.refused.append(command)
 
@@ -188,9 +190,9 @@ class Program:
             count = self._local.read(None)
         except MemberRemoved:
             pass
-        except ReadFailed:
+        except ReadFailed as error:
             if self.runtime.node.staleness_ms() is not None and not self.runtime.state.why_not_ready():
-                raise InvariantError("H4", f"{self.host.id} is ready, but refuses local reads") from None
+                raise InvariantError("H4", f"{self.host.id} is ready, but refuses local reads: {error}") from None
         else:
             if count < self._seen:
                 raise InvariantError(promise, f"a local read on {self.host.id} has {count} of {self._seen} commands")
@@ -234,5 +236,5 @@ class _Alone:
 
 
 def _check_expected(error: Exception | None) -> None:
-    if error is not None and not isinstance(error, RaftError):
+    if isinstance(error, WrongMachine) or not isinstance(error, RaftError | None):
         raise error  # a call reports every exception as its outcome

@@ -29,7 +29,6 @@ from quorate.transport_sim.faults.operator import Operator
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.loop import SimLoop
-from quorate.transport_sim.world.machine import Machine
 from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.typed import SimNotes
 from quorate.transport_zmq.wire import calls, reports
@@ -59,13 +58,14 @@ class SimMachines:
         self._directories: dict[str, SimDirectory] = {}
         self._processes = 0
 
-    def settings(self, host: Host, machine: Callable[[], Any] = Machine, **keywords: Any) -> Settings:
+    def settings(self, host: Host, machine: Callable[[], Any] | None = None, **keywords: Any) -> Settings:
         """Return the settings of a member on a host, from the keywords of `Member` and the cluster's `Setting`.
 
         Args:
-            machine: the class with which the process decodes results, and copies the state.
+            machine: the class with which the process decodes results, and copies the state; by default the cluster's.
         """
         setting = self.cluster.setting
+        machine = machine or partial(setting.application.machine, host.id, agrees=False)
         config = self.cluster.programs.config(host.id)
         limits = setting.wanted_limits.get(host.id, setting.limits)
         defaults = {
