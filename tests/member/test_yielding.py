@@ -192,6 +192,6 @@ def test_cluster_does_not_yield_to_a_member_without_its_secret(launch, logged):
     launch("n1", peers, secret=generate())
 
     leader = runtime_of(leader_of(new))
-    until(lambda: "probably has another secret" in background.call(lambda: leader.addresses.problem("n1")))
+    until(lambda: "probably has another secret" in background.call(lambda: leader.state._addresses.problem("n1")))
     assert ready(*new).cas("k", "accident", "still served", timeout=T)
     assert not any(YIELDS in line or "another cluster" in line for line in logged)
