@@ -18,7 +18,7 @@ from . import answers
 from .determinism import Probe
 from .encoding import LEVEL, Unacceptable
 from .errors import WrongState
-from .packing import pack_state, unpack_request, unpacker
+from .packing import pack, pack_state, unpack_request, unpacker
 from .replica import HELPERS, Replica, Replicated
 from .safety.bytecode import fingerprint, mentions
 from .safety.checksums import by_field, difference, state_table
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 # The checksum of a refusal covers only its code; see `Replica.apply`.
 _REFUSALS = {crc32(code.encode()) for code in (answers.REFUSED, answers.TOO_EARLY, answers.UNKNOWN, answers.UNFIT)}
+_FLAGS = {crc32(pack(value)) for value in (True, False, None)}
 
 
 class Hooks:
@@ -110,9 +111,11 @@ class Hooks:
         """Name the fields in which the state differs from a table; "" if none does, or it cannot be read."""
         return difference(STATE, self.fields_table(), table, other="")
 
-    def is_refusal(self, checksum: int) -> bool:
-        """Whether a result's checksum is that of a call that was refused, or has failed."""
-        return checksum in _REFUSALS
+    def is_verdict(self, command: str, checksum: int) -> bool:
+        """Whether a result may say if its call took effect: a refusal, or a flag from a command that uses a field."""
+        if checksum in _REFUSALS:
+            return True
+        return checksum in _FLAGS and any(command in users for users in self._machine._typed.field_users.values())
 
     def initial_copy(self) -> Replicated:
         """Copy a machine that has applied nothing. Its class may need arguments, so it is not called."""

@@ -46,6 +46,15 @@ class Shop(Machine):
         return now
 
     @command
+    def try_register_measured(self, name: str) -> bool:
+        time.monotonic()
+        return self.try_register(name)
+
+    @command
+    def try_register_timed(self, name: str) -> tuple[bool, int]:
+        return self.try_register(name), time.time_ns()
+
+    @command
     def clock(self) -> int:
         return time.time_ns()
 
@@ -62,7 +71,6 @@ class Shop(Machine):
         self.tickets.append(time.time_ns())
         return self.tickets[-1]
 """
-REFACTORED = SHOP.replace("return len(self.users)", "return 0 + len(self.users)")
 
 
 def compiled(source):
@@ -132,7 +140,7 @@ def service(request):
         cluster.abandon()
 
 
-@pytest.mark.parametrize("command", ["register", "try_register", "register_timed"])
+@pytest.mark.parametrize("command", ["register", "try_register", "register_timed", "try_register_measured"])
 @pytest.mark.parametrize("has_clock", [False, True])
 def test_changed_environment_is_refused_at_every_start_with_nothing_changed(service, monkeypatch, command, has_clock):
     if has_clock:
@@ -222,10 +230,12 @@ def test_command_that_merely_returns_the_time_or_chance_restarts_with_a_warning(
     assert not service.restart()
 
 
-def test_command_that_returns_the_time_does_not_stop_a_harmless_edit(service):
-    service.call("clock")
+def test_returning_the_time_does_not_excuse_an_edit(service):
+    service.call("try_register_timed", "bob")
 
-    assert not service.restart(REFACTORED)
+    assert "the code of Shop has changed" in service.restart(SHOP.replace('os.environ.get("BANNED")', '"bob"'))
+    assert not service.restart()
+    assert service.users == ["ann", "bob"]
 
 
 def test_reading_the_clock_does_not_excuse_an_edit(service):

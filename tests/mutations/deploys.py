@@ -35,6 +35,12 @@ DEPLOYS = (
         _REPLAYS,
     ),
     _in_replay(
+        "replay excuses a result although the code has changed",
+        "        if self._has_code_changed:\n",
+        "        if False:\n",
+        _REPLAYS,
+    ),
+    _in_replay(
         "replay that is refused notes its own results",
         "self._withheld += outcomes\n",
         "self._unwritten += outcomes\n",

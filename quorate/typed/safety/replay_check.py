@@ -182,7 +182,7 @@ class ReplayCheck(MachineWrapper):
         if latest is not None and term == entry.term:
             if checksum == latest[1]:
                 return False
-            if self._is_unrepeatable(checksum, latest[1]):
+            if self._is_unrepeatable(latest[0], checksum, latest[1]):
                 self._warn_of_unrepeatable(latest[0])
                 return False
             self._contradict(entry.index, f"the result of {skipped or latest[0] or 'a call that the class rejects'}")
@@ -215,27 +215,27 @@ class ReplayCheck(MachineWrapper):
     def _fingerprint(self) -> bytes:
         return self.typed.fingerprint
 
-    def _is_unrepeatable(self, noted: int, replayed: int) -> bool:
+    def _is_unrepeatable(self, command: str, noted: int, replayed: int) -> bool:
         """Whether the last command has returned another value because no two runs of it need agree."""
         if self._second is None or self._accepts_results:
             return False
-        # A call that is refused in one run, and succeeds in another, has changed more than its result.
-        if self.typed.is_refusal(noted) or self.typed.is_refusal(replayed):
+        if self._has_code_changed:
+            return False  # the time in a result could hide what the edit has changed
+        # A call that succeeds in one run, and not in another, has changed more than its result.
+        if self.typed.is_verdict(command, noted) or self.typed.is_verdict(command, replayed):
             return False
         second = self._second.last_outcome()
-        if second.checksum is None or self.typed.is_refusal(second.checksum):
+        if second.checksum is None or self.typed.is_verdict(command, second.checksum):
             return False
-        if second.checksum != replayed:
-            return True
-        # Two runs may see the same date, or roll the same number. If the code has changed, that is the likelier cause.
-        return second.reads_clock_or_randomness and not self._has_code_changed
+        # Two runs may see the same date, or roll the same number.
+        return second.checksum != replayed or second.reads_clock_or_randomness
 
     def _warn_of_unrepeatable(self, command: str) -> None:
         if command not in self._contradicted:
             self._contradicted.add(command)
             logger.bind(nondeterministic=command).warning(
-                "the replay changes the result of {} in {}, because it is not deterministic; use self.now(), "
-                "self.uuid() or self.random(), or take the value as an argument",
+                "the replay changes the result of {} in {}, because it is not deterministic, so its effect "
+                "cannot be checked; use self.now(), self.uuid() or self.random(), or take the value as an argument",
                 command,
                 self.typed.name,
             )
