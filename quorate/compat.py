@@ -55,7 +55,9 @@ def forward_module(old: str) -> "Callable[[str], object]":
     return _Forwarder(old, import_module(_home_of(old))).find
 
 
-forward_exports = forward_module  # its name for packages, up to 0.3.0
+def forward_exports(package: str) -> "Callable[[str], object]":
+    """The name of `forward_module` for packages, up to 0.3.0."""
+    return forward_module(package)
 
 
 def _home_of(old: str) -> str:

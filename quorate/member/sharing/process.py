@@ -182,10 +182,10 @@ class Process:
 
     # From start to close
 
-    def join(self) -> None:
+    def join(self, is_takeover: bool = False) -> None:
         """Try once, before `run`, to run the member or to attach to it. This raises what the launch does."""
         assert isinstance(self.state, Seeking)
-        self.state.join(is_takeover=False)
+        self.state.join(is_takeover=is_takeover)
 
     def own(self, runtime: MemberRuntime) -> Owner:
         """Use a member that has just been launched in this process."""
