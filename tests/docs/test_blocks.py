@@ -9,14 +9,14 @@ ONE = "quorate serve --name n1 --data-dir d1 --peers n1=127.0.0.1:7101 2> n1.log
 CLUSTER = {"clients.md": ONE, "command-line.md": ONE, "metrics.md": ONE, "recipes.md": ONE}
 """Pages that assume a running cluster, and the command that starts one."""
 
+PLUGIN = "export PYTEST_PLUGINS=quorate.transport_sim.pytest_plugin\n"
+
 EMBEDDED = dict.fromkeys(
-    ("README.md", "member.md", "simulate.md"), "unset QUORATE_LISTEN QUORATE_CLIENT_LISTEN QUORATE_HTTP\n"
+    ("README.md", "member.md", "simulate.md"), "unset QUORATE_LISTEN QUORATE_CLIENT_LISTEN QUORATE_HTTP\n" + PLUGIN
 )
 """Pages with embedded members, which must not inherit the addresses that stand in for a daemon's defaults."""
 
-AS_INSTALLED = dict.fromkeys(
-    ("index.md", "tutorial.md"), "unset ${!QUORATE_@}\nexport PYTEST_PLUGINS=quorate.transport_sim.pytest_plugin\n"
-)
+AS_INSTALLED = dict.fromkeys(("index.md", "tutorial.md"), "unset ${!QUORATE_@}\n" + PLUGIN)
 """Pages that run with the default settings, and with the pytest plugin that an installation registers."""
 
 OTHERS = {
