@@ -142,7 +142,8 @@ class _ForwardingLoader:
         home = import_module(_home_of(module.__name__))
         module.__doc__ = home.__doc__
         module.__file__ = home.__file__
-        vars(module)["__getattr__"] = forward_module(module.__name__)
+        forwarder = _Forwarder(module.__name__, home)
+        vars(module).update(__getattr__=forwarder.find, __dir__=forwarder.public_names)
 
 
 class _Forwarder:
@@ -155,7 +156,7 @@ class _Forwarder:
 
     def find(self, name: str) -> object:
         if name == "__all__":
-            return self._public_names()
+            return self.public_names()
         if name in self._exported:
             return getattr(import_module("quorate"), name)
         renamed = RENAMED.get(f"{self._old}:{name}")
@@ -170,7 +171,7 @@ class _Forwarder:
             return import_module(module)
         raise AttributeError(f"module {self._old!r} has no attribute {name!r}")
 
-    def _public_names(self) -> list[str]:
+    def public_names(self) -> list[str]:
         if self._exported:
             return ["DISTRIBUTION", *self._exported]
         defined = [name for name in vars(self._home) if not name.startswith("_")]

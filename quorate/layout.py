@@ -27,6 +27,8 @@ HOME = os.path.dirname(_HERE) if _IS_CHECKOUT else _HERE
 
 def install(find_old_name: "Callable[[str], ModuleSpec | None]") -> None:
     """Let `import` find `PACKAGES` under `quorate`, and the paths of earlier releases."""
+    if any(isinstance(finder, _Finder) for finder in sys.meta_path):
+        return  # `quorate` is being reloaded
     sys.meta_path.insert(0, _Finder())
     sys.meta_path.insert(0, OldNames(SHORT_NAMES, find_old_name))  # first: in a checkout these are real folders too
     sys.meta_path.append(OldNames(["quorate"], find_old_name))

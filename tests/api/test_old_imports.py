@@ -2,11 +2,13 @@
 
 import subprocess
 import sys
-from importlib import import_module
+from importlib import import_module, reload
 from pathlib import Path
 
 import pytest
 
+from quorate import InvalidConfig
+from quorate.actors.machine import import_machine
 from quorate.layout import SHORT_NAMES
 from quorate.old_names import moved_modules
 
@@ -50,6 +52,7 @@ def test_modules_that_a_manual_named_keep_their_names(release):
         "from raft.config import Config; import quorate; assert Config is quorate.Config",
         "from micro.board import Refused; from quorate.micro import board; assert Refused is board.Refused",
         "import micro.flash; from quorate.raft.ready import Restored; assert micro.flash.Restored is Restored",
+        "import actors, raft; assert 'LocalCluster' in dir(actors) and 'const' in dir(raft)",
         "import actors; assert actors.errors.NodeStopped is actors.NodeStopped",
     ],
 )
@@ -93,6 +96,22 @@ def test_short_names_step_aside_for_a_programs_own_code(first, file, program, tm
 @pytest.mark.parametrize(("module", "name"), [("kv_types", "Item"), ("transactions", "Outcome"), ("watches", "Event")])
 def test_result_classes_are_where_the_pickles_of_0_2_expect_them(module, name):
     assert getattr(import_module(f"quorate.client.{module}"), name) is getattr(import_module("quorate"), name)
+
+
+def test_reloading_installs_no_second_finder():
+    before = list(sys.meta_path)
+
+    reload(import_module("quorate"))
+
+    assert sys.meta_path == before
+
+
+def test_missing_own_module_is_not_mistaken_for_the_alias(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", list(sys.path))
+
+    with pytest.raises(InvalidConfig, match="actors has no Shop; that is Quorate's alias, since .* has no such module"):
+        import_machine("actors:Shop")
 
 
 def test_unknown_names_are_still_errors():
