@@ -12,7 +12,7 @@ YIELD_TIMEOUTS = 5  # contract M19
 
 
 class Lives(Life):
-    """Half of the lives use only `join="auto"`; in the others, every start may have any value.
+    """Nearly half of the lives use only `join="auto"`; in the others, every start may have any value.
 
     Beside other workloads, a life keeps to the contract's assumptions, so that there is only one cluster.
     """
@@ -34,6 +34,8 @@ class Lives(Life):
         super().__init__(service)
         rng = service.rng.fork("lives")
         self.joins = rng.pick(([AUTO], [AUTO], [AUTO], [False], [False, True], [False, True, AUTO]))
+        if service.plan.members == 1 and rng.happens(0.3):
+            self.joins = [False]  # growing from one member is how a second cluster arises
         self.is_careful = not service.plan.may_split
         self.joins = [AUTO] if self.is_careful else self.joins
         self.unedited = rng.pick((0, 0.3, 1))  # the share of restarts that keep the earlier settings
