@@ -18,9 +18,9 @@ from quorate.actors.supervision.leadership import Leadership
 from quorate.raft.changes import Change
 from quorate.raft.config import Config
 from quorate.raft.driver.actor import RaftActor
-from quorate.raft.driver.deferred_responses import can_defer, is_idle_echo
+from quorate.raft.driver.deferred_responses import is_idle_echo
 from quorate.raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
-from quorate.raft.driver.server import SharingActor, TypedActor, server_actor
+from quorate.raft.driver.server import TypedActor, server_actor
 from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
 from quorate.raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, ReadFailed, StorageFailed
 from quorate.raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
@@ -170,10 +170,7 @@ class Host:
         machine: the node's state machine, without the session wrapper.
         sessions: that wrapper; None on a witness.
         program: what `start` starts in place of a bare node, if anything.
-        after_batch, on_event: hooks for a program that embeds the member.
         repairs: whether the host comes back after a refusal or a disk failure, with a class or release that fits.
-        saves_batches: whether a leader sleeps through late acknowledgements and outdated timers, as servers of this
-            release do. Boards and earlier releases wake up for them.
         replay: the check around a typed machine; None for another machine.
         accepted: see `ReplayCheck`.
         may_upgrade: whether the host may start with a later class, see `Application.waits_for_schema`.
@@ -197,7 +194,6 @@ class Host:
     node: Node
     machine: Machine
     timer: SimTimer
-    saves_batches = False
     program: Program | None = None
     repairs = True
 
@@ -209,8 +205,6 @@ class Host:
         self.accepted: tuple[str, ...] = (SKIPPED,)  # before there is a schema, the class that wrote the log replays it
         self.may_upgrade = not world.application.waits_for_schema
         self.release: type[Any] | None = None
-        self.after_batch: Callable[[], None] = lambda: None
-        self.on_event: Callable[[Event], None] = lambda event: None
         self.starts = 0
         self.changes = 0
         self.restoring_us: int | None = None
@@ -307,16 +301,14 @@ class Host:
             accepted=self.accepted,
             make_spare=self.new_spare,
         )
-        ports = (node, self._clock, self.new_timer(self._on_timer), self, self.disk, stack.top, self)
+        ports = (node, self._clock, self.new_timer(self.tell), self, self.disk, stack.top, self)
         restorer = self.new_restorer()
         behaviour = RaftActor(*ports) if world.setting.boards else server_actor(*ports, restorer, self.is_late)
         actor = SimActor(
             behaviour,
             world.scheduler,
             lambda message: world.audit.handle(self, message, behaviour.on_receive),
-            lambda message: (
-                not world.setting.boards and (can_defer if self.saves_batches else is_idle_echo)(node, message)
-            ),
+            lambda message: not world.setting.boards and is_idle_echo(node, message),
             self.turn_delay_us,
             self.turn_ended,
             self.node_failed,
@@ -391,11 +383,6 @@ class Host:
         machine = self._make(agrees=False)
         side: Any = machine.side
         return with_sessions(machine, self._world.setting.limits, make_store=lambda: side)
-
-    def _on_timer(self, tick: object) -> None:
-        behaviour = self.actor.behaviour if self.saves_batches and self.actor is not None else None
-        if not (isinstance(behaviour, SharingActor) and behaviour.postpone_tick()):
-            self.tell(tick)
 
     def upgrade(self) -> None:
         """Install the next release; it takes effect when the node restarts."""
@@ -618,7 +605,6 @@ class Host:
             self.changes += 1  # the node may transfer leadership before its next snapshot (contract N9)
         elif type(event) is SnapshotFailed and snapshots is not None and isinstance(snapshots.failure, InvariantError):
             raise snapshots.failure  # the node would treat the violation as a mere snapshot failure
-        self.on_event(event)
         self._world.coverage.observe(self, event)
 
     # Callbacks
@@ -664,7 +650,6 @@ class Host:
         if not self.may_upgrade and self.replay is not None and self.replay.typed.schema.schema is not None:
             self.may_upgrade = self.has_left_old_entries
         self._world.turn_ended(self)
-        self.after_batch()
 
     def _restore_duration_us(self) -> int:
         if self.is_witness or self.restoring_us is not None:
