@@ -78,6 +78,7 @@ class SimMachines:
             "election_timeout_ms": config.election_timeout_ms,
             "heartbeat_interval_ms": config.heartbeat_interval_ms,
             "stop_timeout_ms": config.election_timeout_ms,
+            "feature_level": config.feature_level,
         }
         return replace(
             settings_from(machine, defaults | keywords, environment={}),
