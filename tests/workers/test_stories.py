@@ -6,6 +6,7 @@ from quorate.actors.client.deadline import Deadline
 from quorate.runtime.options import AUTO
 from quorate.transport_sim.service.environment import Plan
 from quorate.transport_sim.service.service import Service
+from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.rng import RandomSource
 from tests.workers.releases import Breaking, First, Second
 
@@ -115,6 +116,23 @@ def test_outdated_worker_takes_over_after_a_second_and_accepts_no_changes():
         service.run(0.3)
 
         assert (site.holder, site.runtime.settings.accept_changes) == (old, ())
+
+
+@pytest.mark.parametrize("error", [InvariantError("D1", "planted"), TypeError("planted")], ids=["violation", "bug"])
+def test_error_in_the_launch_of_an_outdated_worker_fails_the_run(error):
+    def load(first):
+        raise error
+
+    with scripted(1, machine=First) as service:
+        site = service.sites["n1"]
+        start(site, First)
+        new = start(site, Second)
+        until_ready(service)
+        site.host.load = load
+        new.kill()
+
+        with pytest.raises(type(error), match="planted"):
+            service.run(5)
 
 
 @pytest.mark.contract("H10")

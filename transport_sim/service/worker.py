@@ -373,7 +373,15 @@ class _WatchedLauncher:
         self._launcher = launcher
 
     def launch(self, on_down: Callable[[], object], may_accept_changes: bool, is_takeover: bool) -> MemberRuntime:
-        runtime = self._worker.site.runtime = self._launcher.launch(on_down, may_accept_changes, is_takeover)
+        try:
+            runtime = self._launcher.launch(on_down, may_accept_changes, is_takeover)
+        except QuorateError:
+            raise
+        except Exception as error:
+            # A violation or a bug. The process would take it for a refusal, which an outdated one outlives.
+            self._worker.service.scheduler.next(partial(_raise, error))
+            raise
+        self._worker.site.runtime = runtime
         return runtime
 
     async def shut_down(self, runtime: MemberRuntime, timeout_s: float | None) -> None:
@@ -388,3 +396,7 @@ class _WatchedLauncher:
             worker.log("releases the member")
             worker.site.free()
             worker.reach("release")
+
+
+def _raise(error: Exception) -> None:
+    raise error
