@@ -6,6 +6,7 @@ from unittest.mock import patch
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
+from quorate.member.errors import MemberFailed
 from quorate.member.sharing import copies
 from quorate.raft.errors import MachineDiffers, QuorateError
 from quorate.raft.machines.session_commands import plain
@@ -173,8 +174,8 @@ class Workers(Workload):
         return self._must_refuse(release) or release in self._rewriting
 
     def excuses(self, worker, error):
-        # A worker that has only heard of the refusal has no cause.
-        is_refusal = isinstance(error, SchemaDiffers | ReplayDiffers | MachineDiffers) or worker.site.holder != worker
+        # A worker that has only heard of the refusal has a `MemberFailed` without a cause.
+        is_refusal = isinstance(error, SchemaDiffers | ReplayDiffers | MachineDiffers | MemberFailed)
         if is_refusal and self._may_refuse(worker.release):
             worker.log(f"is refused with {type(error).__name__}")
             return True
