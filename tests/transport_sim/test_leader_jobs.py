@@ -80,6 +80,14 @@ def test_any_other_exception_fails_the_run():
     assert "while_leader=[job]" in result.replay
 
 
+def test_job_that_blocks_until_its_tenure_ends_fails_the_run():
+    def job(client, lead):
+        while not lead.lost.wait(1):
+            yield client.store.put("key", "value")
+
+    assert "yield client.sleep(), then test lead.lost" in calm(job).violation.message
+
+
 @pytest.mark.long
 @pytest.mark.contract("H7", "H8")
 def test_stale_job_is_found_and_a_fence_keeps_it_out():

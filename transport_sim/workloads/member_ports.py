@@ -14,9 +14,10 @@ from quorate.actors.address_book import AddressBook
 from quorate.actors.ports import Observer
 from quorate.actors.runtime.loop import Loop, Stop
 from quorate.actors.supervision.node_view import NodeView
-from quorate.member.leadership import AnyLead, BaseJobs, Job, Routine, TenureWatch
+from quorate.member.leadership import AnyLead, BaseJobs, Job, Lead, Lost, Routine, TenureWatch
 from quorate.member.settings import settings_from
 from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.members.tenure import Tenure
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import Message
 from quorate.raft.ready import Restored
@@ -366,6 +367,13 @@ class JobFailed(Exception):
     """An injected failure of a job."""
 
 
+class _PolledLost(Lost):
+    """The end of a tenure in virtual time, which cannot pass while a job blocks."""
+
+    def wait(self, timeout: float | None = None) -> bool:
+        raise RuntimeError("lead.lost.wait() would block the simulator; yield client.sleep(), then test lead.lost")
+
+
 class SimJobs(BaseJobs):
     """Runs each job as a task. Like a thread, it cannot be cancelled."""
 
@@ -392,6 +400,9 @@ class SimJobs(BaseJobs):
             with watch.woken_by(woken.set):
                 await self._loop.wait(woken, seconds)
         return bool(condition())
+
+    def _lead(self, watch: TenureWatch, tenure: Tenure) -> Lead:
+        return Lead(tenure.token, _PolledLost(watch, tenure))
 
     def _spawn(self, job: Job | Routine, watch: TenureWatch, lead: AnyLead) -> None:
         async def work() -> None:
