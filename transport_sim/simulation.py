@@ -152,14 +152,14 @@ class Simulation:
         self._second_process = second_process
         jobs = checked_jobs(while_leader, sync)
         self._user_test = UserTest(machine, tuple(clients), invariant, at_end, store_workload, jobs)
-        self._workloads = tuple(workloads)
+        self._workloads: tuple[type[ServiceWorkload], ...] = ()
         self._hash_seeds: HashSeedCheck | None = None
         self._meter = meter
         self.deploys: Deploys | None = None
         self.service: Service | None = None
         root = RandomSource(seed, DecisionLog(only))
         if workloads:
-            self._build_service(root, nodes)
+            self._build_service(root, nodes, workloads)
         else:
             self._build_run(root, nodes)
         if trace is not None:
@@ -180,11 +180,14 @@ class Simulation:
         self.leader = cluster.leader
         self.config = cluster.setting.config
 
-    def _build_service(self, root: RandomSource, nodes: int) -> None:
-        from .service.service import Service, draw_plan  # imports most of the product
+    def _build_service(self, root: RandomSource, nodes: int, workloads: object) -> None:
+        from .service.service import Service, checked_workloads, draw_plan  # imports most of the product
 
-        if self._user_test or self._given["climate"] or self._given["sync"]:
-            raise InvalidConfig("workloads", self._workloads, "empty if there is a machine, clients, a climate or sync")
+        self._workloads = checked_workloads(workloads)
+        others = vars(self._user_test) | {"climate": self._given["climate"], "sync": self._given["sync"]}
+        for name, value in others.items():
+            if value:
+                raise InvalidConfig("workloads", workloads, f"empty if `{name}` is given")
         plan = draw_plan(root.fork("plan"), nodes, self._workloads)
         plan.storage = self._given["storage"] or plan.storage
         self.service = Service(root, plan)
@@ -393,7 +396,13 @@ class Simulation:
         return self.cluster.rng.decision_log.keys
 
     def start(self) -> None:
-        """Start every node. `run` calls this for you."""
+        """Start every node. `run` calls this for you.
+
+        Raises:
+            InvalidConfig: the run has workloads, which only `run` can drive.
+        """
+        if self._workloads:
+            raise InvalidConfig("workloads", self._workloads, "empty if you call `start` instead of `run`")
         self.cluster.start()
         if self.neighbour is not None:
             self.neighbour.start()

@@ -76,6 +76,21 @@ def test_run_leaves_out_the_steps_of_other_kinds():
     assert {name for name, times in result.faults.items() if times} - {"busy", "slow-restore", "lost-write"} == {"kill"}
 
 
-def test_workloads_exclude_a_users_clients():
-    with pytest.raises(InvalidConfig, match="workloads"):
-        Simulation(1, clients=[lambda client: iter(())], workloads=[Workers])
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [("clients", [iter]), ("invariant", bool), ("at_end", bool), ("store_workload", True), ("sync", "always")],
+)
+def test_argument_that_workloads_would_ignore_is_rejected(name, value):
+    with pytest.raises(InvalidConfig, match=f"must be empty if `{name}` is given"):
+        Simulation(1, workloads=[Workers], **{name: value})
+
+
+@pytest.mark.parametrize("workloads", [Workers, "workers", ["workers"], [int], [[Workers]], [Workers, Workers]])
+def test_invalid_workloads_are_rejected(workloads):
+    with pytest.raises(InvalidConfig, match="subclasses of `Workload`, each at most once"):
+        Simulation(1, workloads=workloads)
+
+
+def test_workloads_cannot_be_started_by_hand():
+    with pytest.raises(InvalidConfig, match="`start` instead of `run`"):
+        Simulation(1, workloads=[Workers]).start()
