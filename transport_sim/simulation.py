@@ -351,6 +351,7 @@ class Simulation:
             "only": None if self._only is None else tuple(self._only),
             "climate": self._climate,
             "sync": self._given["sync"],
+            "storage": self._given["storage"],
             "user_test": self._user_test,
             "second_process": self._second_process,
             "workloads": self._workloads,

@@ -8,7 +8,7 @@ from quorate import Simulation
 from quorate.raft.errors import InvalidConfig
 from quorate.runtime import assembly
 from quorate.runtime.options import AUTO
-from quorate.transport_sim.replay.users_runs import shrink
+from quorate.transport_sim.replay.users_runs import UsersRecipe, shrink
 from tests.deploys.deploys import Deploys
 from tests.lives.lives import Lives
 from tests.workers.programs import Calls, Jobs
@@ -68,6 +68,12 @@ def test_bug_in_the_assembly_is_found_and_its_seed_shrinks():
         assert eval(small.replay).violation.invariant == small.shrunk.promise
 
     eval(small.replay).check()
+
+
+def test_shrinking_starts_from_the_same_run_on_the_real_storage():
+    run = Simulation(1, 1, seconds=1, storage="real", workloads=[Workers])
+
+    assert UsersRecipe(**run.settings).simulation().run() == run.run()
 
 
 def test_run_leaves_out_the_steps_of_other_kinds():
