@@ -188,7 +188,7 @@ class Simulation:
         for name, value in others.items():
             if value:
                 raise InvalidConfig("workloads", workloads, f"empty if `{name}` is given")
-        plan = draw_plan(root.fork("plan"), nodes, self._workloads)
+        plan = draw_plan(root.fork("plan"), nodes, self._workloads, self._kinds)
         plan.storage = self._given["storage"] or plan.storage
         self.service = Service(root, plan)
         self._climate: str | None = None
@@ -522,7 +522,7 @@ class Simulation:
     def _play(self) -> None:
         if self.service is not None:
             with self.service:
-                self.service.play(self._seconds, self._kinds)
+                self.service.play(self._seconds)
             return
         self.start()
         if self._user_test:

@@ -58,12 +58,10 @@ class Lives(Life):
         rng = self.rng
         if self.is_careful:
             return
-        self.network.network_conditions = NetworkConditions(
-            drop=rng.pick((0, 0, 0.02, 0.1)), reorder=rng.pick((0, 0.1))
-        )
+        self.service.degrade_network(drop=rng.pick((0, 0, 0.02, 0.1)), reorder=rng.pick((0, 0.1)))
         self._deploy(self.peers)
         accident = rng.pick((self._outgrow_and_lose_first, self._grow_while_first_is_down))
-        if len(self.peers) == 1 and rng.strikes("accident", 0.7):
+        if len(self.peers) == 1 and "membership" in self.service.plan.kinds and rng.strikes("accident", 0.7):
             accident()
 
     def steps(self):

@@ -70,7 +70,7 @@ class Queues(Workload):
                 worker.freeze()
 
     def _freezes(self):
-        return self.service.step_rng.strikes("freeze", 0.5)
+        return "pause" in self.service.plan.kinds and self.service.step_rng.strikes("freeze", 0.5)
 
     def why_not_done(self):
         if (leader := self.service.cluster.leader()) is None or any(each.is_alive for each in self._putting):

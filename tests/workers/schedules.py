@@ -41,7 +41,7 @@ class Schedules(Workload):
     def before_step(self):
         rng = self.service.step_rng.fork(" schedules")
         site, jump_ms = rng.pick(list(self._offsets_ms)), rng.pick((-600, 1500))
-        if rng.strikes("clock-jump", 0.15):
+        if "clock-jump" in self.service.plan.kinds and rng.strikes("clock-jump", 0.15):
             self._offsets_ms[site] += jump_ms
             self._jumped_s = self.service.now_s()
         if rng.happens(0.5):  # so that the fault strikes around a claim or a record

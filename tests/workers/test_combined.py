@@ -13,6 +13,7 @@ from tests.deploys.deploys import Deploys
 from tests.lives.lives import Lives
 from tests.workers.programs import Calls, Jobs
 from tests.workers.queues import Queues
+from tests.workers.schedules import Schedules
 from tests.workers.workers import Workers
 from tests.workloads import WORKLOADS, seen_in
 
@@ -79,7 +80,14 @@ def test_shrinking_starts_from_the_same_run_on_the_real_storage():
 def test_run_leaves_out_the_steps_of_other_kinds():
     result = Simulation(1, 1, "crash", 8, workloads=[Workers]).run().check()
 
-    assert {name for name, times in result.faults.items() if times} - {"busy", "slow-restore", "lost-write"} == {"kill"}
+    assert {name for name, times in result.faults.items() if times} - {"lost-write"} == {"kill"}
+
+
+@pytest.mark.parametrize("workloads", [[Workers, Queues, Schedules], [Lives]], ids=["workers", "lives"])
+def test_run_without_faults_has_none(workloads):
+    result = Simulation(3, 1, "none", 2, workloads=workloads).run().check()
+
+    assert not any(result.faults.values())
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,6 @@ from quorate.transport_sim.service.worker import Worker
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.network import NetworkConditions
 from tests.workers.releases import Breaking, First, Retyped, Second, Third, rewriting
 
 TAKEOVER_STEPS = "lock", "listen", "connect", "welcome", "hello", "claim", "shut down", "release", "unlock"
@@ -34,8 +33,9 @@ class Workers(Workload):
         plan.machine = plan.machine or First
         plan.join = plan.join or rng.pick((False, AUTO))
         plan.is_gentle = rng.happens(0.2) and not any(each.has_harsh_steps for each in plan.workloads)
-        plan.busy = rng.pick((0, 0.3))
-        plan.slow_restores = rng.pick((0, 0.5))
+        if "busy" in plan.kinds:
+            plan.busy = rng.pick((0, 0.3))
+            plan.slow_restores = rng.pick((0, 0.5))
         plan.config |= {"snapshot_entries": rng.pick((5, 20, 10_000)), "snapshot_tail_entries": 2}
 
     def __init__(self, service):
@@ -134,7 +134,7 @@ class Workers(Workload):
 
     def _disturb(self):
         service, id = self.service, self._site().host.id
-        service.network.network_conditions = NetworkConditions(drop=self._rng.pick((0, 0.1)), reorder=0.1)
+        service.degrade_network(drop=self._rng.pick((0, 0.1)), reorder=0.1)
         if self._rng.happens(0.7):
             service.log(f"{id} is cut off")
             service.network.partition([id], service.sites.keys() - {id})

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -10,6 +10,7 @@ from quorate.raft.config import Config
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.membership import Configuration
 from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.faults.kinds import KINDS
 from quorate.transport_sim.faults.operator import Operator
 from quorate.transport_sim.workloads.member_ports import SimMachines
 from quorate.transport_sim.world.delays import DiskSpeed
@@ -30,6 +31,7 @@ class Plan:
     Attributes:
         members, spares: how many hosts are deployed at first, and how many may follow.
         workloads: all workloads of the run.
+        kinds: the kinds of faults that they may inject, see `faults.KINDS`.
         max_workers: the most processes that a deploy starts on one host.
         machine: the first release of the state machine; None for one that only records its commands.
         join, remove_absent_after_ms: as in `Member`.
@@ -45,6 +47,7 @@ class Plan:
     members: int
     spares: int = 0
     workloads: Sequence[type[Any]] = ()
+    kinds: Collection[str] = KINDS
     max_workers: int = 1
     machine: type[Any] | None = None
     join: bool | str = False
@@ -96,6 +99,13 @@ class Environment:
 
     def run(self, seconds: float) -> None:
         self.scheduler.run_until(self.scheduler.now_us + int(seconds * 1e6))
+
+    def degrade_network(self, drop: float, reorder: float) -> None:
+        """Lose and reorder these shares of the messages from now on, if the run has those kinds of faults."""
+        kinds = self.plan.kinds
+        self.network.network_conditions = NetworkConditions(
+            drop=drop if "drop" in kinds else 0.0, reorder=reorder if "reorder" in kinds else 0.0
+        )
 
     def log(self, text: str) -> None:
         self.cluster.record(text)

@@ -13,6 +13,7 @@ from quorate.actors.runtime.loop import VIRTUAL_CLOCK
 from quorate.raft.changes import Change
 from quorate.raft.errors import InvalidConfig, StateDiffers
 from quorate.transport_sim.checks.machine_conditions import check_final_states
+from quorate.transport_sim.faults.kinds import KINDS
 from quorate.transport_sim.faults.operator import Operator
 from quorate.transport_sim.recovery import Recovery
 from quorate.transport_sim.workloads.ledger import Ledger
@@ -49,9 +50,11 @@ def checked_workloads(workloads: object) -> tuple[type[Workload], ...]:
     raise InvalidConfig("workloads", workloads, "a list of subclasses of `Workload`, each at most once")
 
 
-def draw_plan(rng: RandomSource, members: int, workloads: Sequence[type[Workload]]) -> Plan:
+def draw_plan(
+    rng: RandomSource, members: int, workloads: Sequence[type[Workload]], kinds: Collection[str] = KINDS
+) -> Plan:
     """Return the plan that these workloads agree on."""
-    plan = Plan(members, workloads=workloads)
+    plan = Plan(members, workloads=workloads, kinds=kinds)
     for workload in workloads:
         workload.prepare(plan, rng.fork(f" {workload.__name__}"))
     return plan
@@ -89,13 +92,13 @@ class Service(Environment, ExitStack):
 
     # The step loop
 
-    def play(self, seconds: float, kinds: Collection[str]) -> None:
-        """Take steps of these kinds for about this long. Then let the service recover, and check it."""
+    def play(self, seconds: float) -> None:
+        """Take steps for about this long. Then let the service recover, and check it."""
         try:
             self._start()
             until_s = self.now_s() + seconds
             for number in count(1):
-                self._take_step(number, kinds)
+                self._take_step(number)
                 if self.now_s() >= until_s:
                     break
             self._finish()
@@ -109,7 +112,7 @@ class Service(Environment, ExitStack):
         for workload in self.workloads:
             workload.start()
 
-    def _take_step(self, number: int, kinds: Collection[str]) -> None:
+    def _take_step(self, number: int) -> None:
         rng = self.step_rng = self.cluster.rng.fork(f"step {number}")
         steps = [step for workload in self.workloads for step in workload.steps()]
         step = rng.pick(steps) if steps else None
@@ -120,7 +123,7 @@ class Service(Environment, ExitStack):
         for workload in self.workloads:
             workload.before_step()
         self.run(MAX_RACE_S * rng.unit())
-        if step is not None and step.kind in kinds and rng.strikes(step.take.__name__.strip("_")):
+        if step is not None and step.kind in self.plan.kinds and rng.strikes(step.take.__name__.strip("_")):
             step.take()
 
     def _finish(self) -> None:

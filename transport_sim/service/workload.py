@@ -30,6 +30,7 @@ class Workload:
 
     A step draws from `service.step_rng`, and a program from `worker.rng`, so that leaving out one step changes no other
     step's draws. A program that asks `rng.acts` before each request lets shrinking leave that request out too.
+    A fault outside a step must be of a kind in `Plan.kinds`.
 
     The methods are listed in the order in which a run first calls them.
 
