@@ -107,8 +107,8 @@ class Deploys(Workload):
         return True
 
     def epilogue(self):
-        # The programs of other workloads would not survive it.
-        if len(self.ids) > 1 and len(self.service.workloads) == 1 and self.rng.happens(0.2):
+        # It is written for three members, and the programs of other workloads would not survive it.
+        if len(self.ids) == 3 and len(self.service.workloads) == 1 and self.rng.happens(0.2):
             self.is_deploying = True
             self._diverge()
 

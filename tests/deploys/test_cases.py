@@ -2,6 +2,7 @@
 
 import pytest
 
+from quorate import Simulation
 from quorate.raft.driver.server import TypedActor
 from quorate.typed import replica
 from quorate.typed.hooks import Hooks
@@ -20,6 +21,13 @@ SEEDS = range(300)
 
 def test_first_cases():
     assert seen_in(SEEDS[:4], Deploys)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("nodes", [2, 5])
+def test_other_numbers_of_members(nodes):
+    for seed in range(6):
+        Simulation(seed, nodes, seconds=0.5, workloads=[Deploys]).run().check()
 
 
 @pytest.mark.long
