@@ -25,4 +25,4 @@ def test_many_lives_pass_and_reach_every_kind_of_event():
         "lives with auto in which every member ends as a voter",
     }
 
-    check_reached(wanted, 40, Lives)
+    check_reached(wanted, 68, Lives)

@@ -22,12 +22,11 @@ from tests.workloads import WORKLOADS, seen_in
 @pytest.mark.contract("T4", "H10", "H11", "M18", "Q1", "Q2", "Q3")
 def test_one_seed_runs_a_typed_machine_with_workers_auto_join_a_queue_and_a_deploy():
     def has_everything(run):
-        service = run.service
-        if service.plan.join != AUTO:
+        if run.service.plan.join != AUTO:
             return False
         result = run.run().check()
         is_deployed = any(what.endswith("rolling: accepted") for what in result.situations)
-        is_shared = any(len(site.started) > 2 for site in service.sites.values())
+        is_shared = result.situations["connections to an owner"]
         # Only the checker counts commits.
         return is_deployed and is_shared and result.situations["jobs done"] and result.commits > 100
 

@@ -351,6 +351,7 @@ class SimRendezvous:
         holder.rendezvous._unaccepted.append(far)
         holder.loop.call_later(0.0002, holder.rendezvous._accept_next)
         self._worker.note_joined()
+        self._worker.service.seen["connections to an owner"] += 1
         self._worker.reach("connect")
         return near
 
