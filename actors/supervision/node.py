@@ -9,20 +9,20 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorate.actors.debugging import insides
 from quorate.actors.errors import NodeStopped
 from quorate.actors.machine import store_beside
 from quorate.actors.machine_guard import MachineGuard
-from quorate.actors.machine_stack import Monitors, build_stack
+from quorate.actors.machine_stack import MachineStack, Monitors, build_stack
 from quorate.actors.ports import Clock, Notes, Observer, Storage, Transport, Wall
 from quorate.actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, GeventInbox, describe
 from quorate.actors.runtime.timers import SystemWall
 from quorate.raft.config import Config
 from quorate.raft.driver.actor import Tick
 from quorate.raft.driver.deferred_responses import can_defer
-from quorate.raft.driver.server import TypedActor, server_actor
+from quorate.raft.driver.server import SharingActor, TypedActor, server_actor
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
@@ -38,6 +38,14 @@ from .state_lock import StateLock
 if TYPE_CHECKING:
     from quorate.actors.metrics.node import NodeMetrics
     from quorate.actors.tracing.member import MemberTracing
+
+
+class NodeParts(NamedTuple):
+    """What a runner needs to run a node's batches itself, and to check them."""
+
+    behaviour: SharingActor
+    stack: MachineStack
+    tenures: Tenures
 
 
 class NodeActor(GeventActor, NodeView):
@@ -148,6 +156,11 @@ class NodeActor(GeventActor, NodeView):
         if self._tenures.update(self._clock.now_ms(), has_jobs):
             self.actor_ref.tell(Tick())
         return self._tenures.current
+
+    @property
+    def parts(self) -> NodeParts:
+        """For the node's runner only. The rest of a member uses the `NodeView`."""
+        return NodeParts(self._raft, self._stack, self._tenures)
 
     @property
     def store(self) -> KeyValue | None:

@@ -59,7 +59,7 @@ class SimRunner:
     def start(self, node: NodeActor, tasks: Iterable[Task]) -> Stop:
         actor = _MemberActor(self._cluster, self._host, self._loop, node)
         stops = [self._loop.spawn(task) for task in tasks]
-        self._host.run(actor, node._stack)
+        self._host.run(actor, node.parts.stack)
 
         def stop_tasks() -> None:
             for stop in stops:
@@ -74,8 +74,9 @@ class _MemberActor(SimActor):
     def __init__(self, cluster: Cluster, host: Host, loop: SimLoop, node: NodeActor) -> None:
         inbox = node.actor_inbox
         assert isinstance(inbox, _Inbox)
+        parts = node.parts
         super().__init__(
-            node._raft,
+            parts.behaviour,
             cluster.scheduler,
             lambda message: cluster.world.audit.handle(host, message, node.on_receive),
             inbox.may_wait,
@@ -89,7 +90,7 @@ class _MemberActor(SimActor):
         self._node = node
         self._inbox = inbox
         self._has_started = False
-        cluster.tenures.follow(host, node._node, node._tenures)
+        cluster.tenures.follow(host, parts.behaviour.node, parts.tenures)
         node.update_tenure = partial(self._update_tenure, node.update_tenure)  # type: ignore[method-assign]
 
     def abandon(self, reason: str) -> None:
