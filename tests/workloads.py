@@ -46,7 +46,8 @@ def check_reached(wanted, count, *workloads):
 
 def main(first, count, *names):
     workloads = [WORKLOADS[name] for name in names]
-    seen, failed = Counter(), 0
+    seen = Counter()
+    failed = 0
     for seed in range(int(first), int(first) + int(count)):
         result = simulation(seed, *workloads).run()
         seen += result.situations

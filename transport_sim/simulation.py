@@ -196,8 +196,12 @@ class Simulation:
 
     def _build_run(self, root: RandomSource, nodes: int) -> None:
         """Draw a run without workloads, whose clients and faults schedule themselves."""
-        seed, seconds, user_test = self.seed, self._seconds, self._user_test
-        climate, storage, sync = self._given["climate"], self._given["storage"], self._given["sync"]
+        seed = self.seed
+        seconds = self._seconds
+        user_test = self._user_test
+        climate = self._given["climate"]
+        storage = self._given["storage"]
+        sync = self._given["sync"]
         store_workload = user_test.store_workload
         rng = root.fork("run")
         focus = () if user_test else focus_of(seed)

@@ -18,7 +18,10 @@ from tests.deploys.designs import ALARM_MS
 from tests.deploys.edits import BEHAVIOUR, DECLARED, SAFE, UNDECLARED, Edit, Editor
 from tests.deploys.model import Call, Model, by_id
 
-CLEAN, KILLED, POWER_LOSS, RELOADED = "clean", "killed", "power loss", "reloaded"
+CLEAN = "clean"
+KILLED = "killed"
+POWER_LOSS = "power loss"
+RELOADED = "reloaded"
 PROMPT_S = 5
 WAIT_TIMEOUTS = 60
 
@@ -81,7 +84,8 @@ class Deploys(Workload):
         before = self.design
         self.editor.rng = self.rng
         if self.rng.happens(0.5) and self.previous is not None:
-            name, edit = "rollback", self._rollback(self.previous)
+            name = "rollback"
+            edit = self._rollback(self.previous)
         else:
             name, edit = self.editor.edit(before)
         self.is_deploying = True
@@ -193,12 +197,15 @@ class Deploys(Workload):
 
     def _resolve(self):
         """Pass the calls that were applied to the model; return the last one's refusal. A later call has succeeded."""
-        unanswered, self.unanswered, error = self.unanswered, [], None
+        unanswered = self.unanswered
+        self.unanswered = []
+        error = None
         for _, (command, answer) in sorted(self.service.releases.answers.items()):
             for sent, call, declared, design in unanswered:
                 if command == sent:
                     try:
-                        result, error = declared.answer(answer.value), None
+                        result = declared.answer(answer.value)
+                        error = None
                     except (NeedsVersion, UnknownCommand) as refusal:
                         error = refusal
                         continue
@@ -236,7 +243,8 @@ class Deploys(Workload):
 
     def _deploy_edit(self, name, edit):
         """Deploy an edit, and the previous release again if it is refused; return whether it was accepted."""
-        rng, before = self.rng, self.design
+        rng = self.rng
+        before = self.design
         is_rolling = len(self.ids) > 1 and edit.kind != BEHAVIOUR and rng.happens(0.6)
         stops = [CLEAN, KILLED] if edit.kind == BEHAVIOUR else [CLEAN, KILLED, POWER_LOSS]
         stop = rng.pick(stops + [RELOADED] * (is_rolling or len(self.ids) == 1))
@@ -271,7 +279,8 @@ class Deploys(Workload):
                 or (name == "rename_alarm" and has_alarms)
                 or edit.subject == "Colour"
             ), error
-        refused, self.refusals = self.refusals, {}
+        refused = self.refusals
+        self.refusals = {}
         self._roll_out(Edit(SAFE, before), CLEAN, False, False)
         # A member that has accepted a new method for its pending alarms has used it, and cannot go back.
         has_used = name == "rename_alarm" and refused.keys().isdisjoint(self.refusals)
@@ -279,7 +288,8 @@ class Deploys(Workload):
         return False
 
     def _roll_out(self, edit, stop, is_rolling, is_busy):
-        design, names = edit.design, edit.design.compiled()
+        design = edit.design
+        names = edit.design.compiled()
         for group in [[id] for id in self.rng.shuffle(self.ids)] if is_rolling else [self.ids]:
             if is_busy or (edit.kind == SAFE and design.ids > self.design.ids and self.rng.happens(0.3)):
                 self._call(waits=False)
@@ -299,7 +309,8 @@ class Deploys(Workload):
         if is_rolling or design.version > self.design.version:  # otherwise all is in force when the members are ready
             self._wait(lambda: all(self._is_in_force(id, design) for id in self.ids))
         if not self._flush():
-            self.design, self.designs = design, {design: names}
+            self.design = design
+            self.designs = {design: names}
             self.service.release = names["Ledger"]
             self.model.activate(design)
 
@@ -319,7 +330,8 @@ class Deploys(Workload):
     def _start(self, id, release):
         """Start the new workers. If old ones still run, close them once they have handed over."""
         site = self.service.sites[id]
-        old, site.release = site.workers, release
+        old = site.workers
+        site.release = release
         new = site.deploy()
         if old:
             self._wait(lambda: site.holder in new)
@@ -345,7 +357,8 @@ class Deploys(Workload):
 
     def _is_ready(self, id):
         """Whether a member is ready, and has applied all that is committed."""
-        leader, owner = self.leader(), self.service.sites[id].holder
+        leader = self.leader()
+        owner = self.service.sites[id].holder
         if leader is None or owner is None or self.host(id).actor is None:
             return False
         log = self.host(id).node.log
@@ -364,11 +377,10 @@ class Deploys(Workload):
 
     def _diverge(self):
         """Deploy a command that depends on its host: the members that differ must notice."""
-        rng, service = self.rng, self.service
-        in_result, hosts = (
-            rng.happens(0.7),
-            dict(zip(self.ids, rng.shuffle(rng.pick(([0, 0, 1], [0, 1, 2]))), strict=True)),
-        )
+        rng = self.rng
+        service = self.service
+        in_result = rng.happens(0.7)
+        hosts = dict(zip(self.ids, rng.shuffle(rng.pick(([0, 0, 1], [0, 1, 2]))), strict=True))
         design = replace(self.design, roll="return HOST" if in_result else "self.rung += HOST; return 0")
         for id in self.ids:
             self._stop(id, CLEAN)

@@ -41,9 +41,14 @@ class Life(Workload):
 
     def __init__(self, service):
         super().__init__(service)
-        self.scheduler, self.network, self.host = service.scheduler, service.network, service.cluster.host
-        self.seen, self.log, self.sites = service.seen, service.log, service.sites
-        self.born_us, self.acknowledged = {}, {}
+        self.scheduler = service.scheduler
+        self.network = service.network
+        self.host = service.cluster.host
+        self.seen = service.seen
+        self.log = service.log
+        self.sites = service.sites
+        self.born_us = {}
+        self.acknowledged = {}
         self.settings = {id: (tuple(service.deployed), AUTO) for id in service.deployed if service.plan.is_deployed}
         self._remove_absent_after_ms = service.plan.remove_absent_after_ms
         self._tenures = {}  # by node
@@ -64,7 +69,9 @@ class Life(Workload):
         self.log(f"{id} starts with peers {' '.join(peers)} and join={join}")
         has_decided = repr(tuple(sorted(peers))) in self.sites[id].files.get(JOINING, "")  # in an earlier run
         site = self.sites[id]
-        site.peers, site.join = self.settings[id] = tuple(peers), join
+        site.peers = tuple(peers)
+        site.join = join
+        self.settings[id] = site.peers, join
         self._holders[id] = {peer for peer in peers if peer != id and self.has_data(peer) and not has_decided}
         site.deploy()
 
@@ -86,7 +93,9 @@ class Life(Workload):
 
     def leave(self, id):
         """Call `leave`, which closes the member if it succeeds; return a list that gets the error or None."""
-        worker, node, outcome = self.sites[id].holder, self.node(id), []
+        worker = self.sites[id].holder
+        node = self.node(id)
+        outcome = []
 
         async def leave():
             try:
@@ -194,7 +203,8 @@ class Life(Workload):
 
     def after_batch(self, site):
         host = site.host
-        id, node = host.id, host.node
+        id = host.id
+        node = host.node
         cluster = node.identity.cluster
         if node not in self._tenures:
             self._tenures[node] = Tenures(node)
@@ -230,7 +240,8 @@ class Life(Workload):
             self._check_removal(host.node, changes[0].member)
 
     def _check_removal(self, leader, id):
-        cluster, voters = leader.identity.cluster, leader.configuration.voters
+        cluster = leader.identity.cluster
+        voters = leader.configuration.voters
         is_replaced = leader.configuration.incarnations.get(id) not in (None, self.host(id).disk.incarnation)
         if not cluster or id not in voters:
             return

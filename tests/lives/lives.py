@@ -112,8 +112,10 @@ class Lives(Life):
                 self.service.pause()
 
     def _grow(self):
-        new, self.unused = self.unused[:2], self.unused[2:]
-        old, self.peers = self.peers, self.peers + new
+        new = self.unused[:2]
+        self.unused = self.unused[2:]
+        old = self.peers
+        self.peers = self.peers + new
         if self.rng.happens(0.5):
             self.stop(*old)
         self._deploy(self.peers if self.rng.happens(0.7) else new)
@@ -166,7 +168,8 @@ class Lives(Life):
 
     def _replace(self):
         if self.unused:
-            old, new = self.rng.pick(self.peers), self.unused.pop(0)
+            old = self.rng.pick(self.peers)
+            new = self.unused.pop(0)
             if self.rng.happens(0.3):
                 self.stop(old)
             self.peers = [*self.peers, new]
@@ -195,8 +198,10 @@ class Lives(Life):
         if len(self.peers) > 3 or len(self.unused) < 2:
             return
         self.service.settle()
-        new, self.unused = self.unused[:2], self.unused[2:]
-        old, self.peers = self.peers, self.peers + new
+        new = self.unused[:2]
+        self.unused = self.unused[2:]
+        old = self.peers
+        self.peers = self.peers + new
         for id in new:
             self.service.sites[id].release = self.service.release
         for id in new + old:
@@ -245,7 +250,8 @@ class Lives(Life):
     def _check_accidents_yield(self):
         """Heal everything; a cluster that has a reason to yield must do so in time. Return the earlier conditions."""
         self.network.heal()
-        conditions, self.network.network_conditions = self.network.network_conditions, NetworkConditions()
+        conditions = self.network.network_conditions
+        self.network.network_conditions = NetworkConditions()
         for id in self.peers:
             if id not in self.running:
                 self._start(id)
@@ -264,11 +270,13 @@ class Lives(Life):
     def _accidents(self):
         found = set()
         for id in self.running:
-            own, voted_s = self.node(id).configuration, self.origin_s(id, "voted_s")
+            own = self.node(id).configuration
+            voted_s = self.origin_s(id, "voted_s")
             if voted_s is None or self.node(id).role.leader is None:
                 continue
             for other in self.running:
-                theirs, known_s = self.node(other).configuration, self.origin_s(other, "known_s")
+                theirs = self.node(other).configuration
+                known_s = self.origin_s(other, "known_s")
                 if theirs.cluster == own.cluster or known_s is None or known_s > voted_s - 0.1:
                     continue
                 is_young = self.scheduler.now_us / 1e6 < voted_s + YOUNG_S

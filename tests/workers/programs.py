@@ -23,10 +23,15 @@ class Calls(Workload):
 
     def __init__(self, service):
         super().__init__(service)
-        self._log, self._refused, self._readers = [], set(), set()
+        self._log = []
+        self._refused = set()
+        self._readers = set()
         self._equal_copies = set()
         self._sent = self._returned = 0  # the latter is the greatest position that any call has returned
-        self._pending, self._least, self._last_read = Counter(), Counter(), {}  # by worker
+        # By worker:
+        self._pending = Counter()
+        self._least = Counter()
+        self._last_read = {}
 
     def begin(self, worker):
         self._pending[worker] = 0
@@ -53,7 +58,8 @@ class Calls(Workload):
                 return f"a call of {worker} has not returned"
             if worker in self._readers and self._last_read.get(worker) != len(self._log):
                 return f"the local reads of {worker} lag"
-            owner, copy = worker.site.holder, worker.process.attachment._copy
+            owner = worker.site.holder
+            copy = worker.process.attachment._copy
             needs_copy = worker in self._readers and worker is not owner and worker.release == owner.release
             if (copy is not None) != needs_copy:
                 return f"the copy of {worker} is {copy}"
@@ -79,7 +85,8 @@ class Calls(Workload):
     def _new_call(self, worker):
         self._sent += 1
         self._pending[worker] += 1
-        timeout, is_read = worker.rng.pick((0.1, 1, PATIENT_S, PATIENT_S)), worker.rng.happens(0.25)
+        timeout = worker.rng.pick((0.1, 1, PATIENT_S, PATIENT_S))
+        is_read = worker.rng.happens(0.25)
         call = Call(worker.process.core, None if is_read else b"%d" % self._sent, timeout, is_read)
         # Deferred, because a core turns an exception of its caller into an outcome.
         finish = partial(self._finish, worker, call, self._returned)
@@ -147,7 +154,8 @@ class Calls(Workload):
             if count < least and worker.is_alive:
                 raise InvariantError(promise, f"a local read {where} in {worker} has {count} of {least} commands")
         self.service.seen[f"local reads {where}"] += 1
-        self._least[worker], self._last_read[worker] = max(self._least[worker], count), count
+        self._least[worker] = max(self._least[worker], count)
+        self._last_read[worker] = count
 
 
 class Jobs(Workload):
@@ -155,7 +163,9 @@ class Jobs(Workload):
 
     def __init__(self, service):
         super().__init__(service)
-        self._willing, self._running, self._users = set(), {}, {}
+        self._willing = set()
+        self._running = {}
+        self._users = {}
 
     def begin(self, worker):
         if worker.rng.happens(0.75):
@@ -214,7 +224,8 @@ class Leases(Workload):
 
     def __init__(self, service):
         super().__init__(service)
-        self._leases, self._watching = {}, set()
+        self._leases = {}
+        self._watching = set()
         self._granted = []  # a lease that is dropped causes a warning
 
     def begin(self, worker):
@@ -234,7 +245,8 @@ class Leases(Workload):
             self.service.seen["leases that survive a takeover"] += worker.site.launches > launches
 
     async def _hold(self, worker):
-        calls, key = worker.calls, f"end/{worker}"
+        calls = worker.calls
+        key = f"end/{worker}"
         try:
             lease = await calls.grant(TTL_S, PATIENT_S, keep_alive=True)
             self._granted.append(lease)

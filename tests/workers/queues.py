@@ -45,10 +45,17 @@ class Queues(Workload):
     def __init__(self, service):
         super().__init__(service)
         self._rng = rng = service.rng.fork("queues")
-        self._attempts, self._limit, self._ttl = rng.pick((1, 2, 4)), rng.pick((3, 12, 1000)), rng.pick((0.5, 1, 3))
-        self._numbers, self._queues, self._putting = count(), {}, []
-        self._ids, self._due_s, self._refused = {}, {}, set()
-        self._taken, self._running = defaultdict(list), {}
+        self._attempts = rng.pick((1, 2, 4))
+        self._limit = rng.pick((3, 12, 1000))
+        self._ttl = rng.pick((0.5, 1, 3))
+        self._numbers = count()
+        self._queues = {}
+        self._putting = []
+        self._ids = {}
+        self._due_s = {}
+        self._refused = set()
+        self._taken = defaultdict(list)
+        self._running = {}
         self._succeeded, self._done = set(), set()  # the tokens of attempts that may have been, or were, marked done
         seed_queues(service)
         service.enter_context(patch.object(stored, "HELD_PAGE", rng.pick((3, stored.HELD_PAGE))))
@@ -85,7 +92,8 @@ class Queues(Workload):
             raise InvariantError("Q1", "the values or the slots are not those of the dead letters")
         for number, id in self._ids.items():
             jobs = sorted(self._taken[number], key=lambda job: job.token)
-            tokens, attempts = [job.token for job in jobs], [job.attempt for job in jobs]
+            tokens = [job.token for job in jobs]
+            attempts = [job.attempt for job in jobs]
             if number in self._refused:
                 raise InvariantError("Q1", f"job {number} ran although its put was refused")
             if self._done.intersection(tokens if id in dead else tokens[:-1]):

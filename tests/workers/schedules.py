@@ -25,14 +25,17 @@ class Schedules(Workload):
     def __init__(self, service):
         super().__init__(service)
         rng = service.rng.fork("schedules")
-        self._missed, self._interval_ms = rng.pick(POLICIES), rng.pick((250, 700))
+        self._missed = rng.pick(POLICIES)
+        self._interval_ms = rng.pick((250, 700))
         self._offsets_ms = {site: rng.pick((0, 0, -300, 300)) for site in service.sites.values()}
-        self._runs, self._ending_ms = [], None
+        self._runs = []
+        self._ending_ms = None
         self._readings = set()  # each worker's latest due tick, whenever it has read its clock
         self._jumped_s = 0
 
     def begin(self, worker):
-        timetable, tick = Every(self._interval_ms / 1000), partial(self._tick, worker)
+        timetable = Every(self._interval_ms / 1000)
+        tick = partial(self._tick, worker)
         schedule = Schedule(
             tick, timetable, "job", self._missed, worker.jobs, worker.calls, partial(self._read, worker)
         )
@@ -40,7 +43,8 @@ class Schedules(Workload):
 
     def before_step(self):
         rng = self.service.step_rng.fork(" schedules")
-        site, jump_ms = rng.pick(list(self._offsets_ms)), rng.pick((-600, 1500))
+        site = rng.pick(list(self._offsets_ms))
+        jump_ms = rng.pick((-600, 1500))
         if "clock-jump" in self.service.plan.kinds and rng.strikes("clock-jump", 0.15):
             self._offsets_ms[site] += jump_ms
             self._jumped_s = self.service.now_s()
@@ -77,7 +81,8 @@ class Schedules(Workload):
         self._check_start(run)
         self._runs.append(run)
         await worker.jobs.pause(tick, 0 if self.service.is_ending else worker.rng.pick((0, 0, 0.05, 0.05, 0.9)))
-        run.finished_s, run.returned_ms = None if tick.lost else self.service.now_s(), self._wall_ms(worker.site)
+        run.finished_s = None if tick.lost else self.service.now_s()
+        run.returned_ms = self._wall_ms(worker.site)
         worker.reach("job")
         if worker.rng.happens(0.1):
             raise JobFailed
@@ -99,7 +104,8 @@ class Schedules(Workload):
 
     def _check_policy(self, before, run):
         """Compare two ticks of one tenure. Only in a gentle run does the next begin promptly."""
-        interval_ms, free_ms = self._interval_ms, before.returned_ms
+        interval_ms = self._interval_ms
+        free_ms = before.returned_ms
         latest_ms = free_ms - free_ms % interval_ms
         first_ms = {"all": 0, "one": latest_ms, "none": free_ms + -free_ms % interval_ms}[self._missed]
         first_ms = max(first_ms, before.at_ms + interval_ms)

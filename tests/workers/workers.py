@@ -74,7 +74,8 @@ class Workers(Workload):
         return self.service.step_rng
 
     def _site(self):
-        service, leader = self.service, self.service.cluster.leader()
+        service = self.service
+        leader = self.service.cluster.leader()
         site = self._rng.pick(service.deployed_sites)
         return service.sites[leader.id] if self._rng.happens(0.5) and leader and leader.id in service.deployed else site
 
@@ -101,8 +102,10 @@ class Workers(Workload):
 
     def _reload(self, site=None, release=None):
         """Deploy or roll back code or settings. Some of the old workers stay."""
-        site, rng = site or self._site(), self._rng
-        old, owner = site.workers, site.holder
+        site = site or self._site()
+        rng = self._rng
+        old = site.workers
+        owner = site.holder
         if self._deploys_code:
             site.release = release or rng.pick((First, Second, Third))
         site.options = rng.pick((0, 0, 1))
@@ -117,7 +120,8 @@ class Workers(Workload):
 
     def _deploy_mistake(self):
         site = self._site()
-        host, releases = site.host, [Breaking]
+        host = site.host
+        releases = [Breaking]
         if site.runtime is not None and host.replay.is_verified() and host.machine.typed.schema.is_settled:
             host.replay.flush()
             notes = host.disk.incarnation, site.power_losses
@@ -127,13 +131,15 @@ class Workers(Workload):
         self._reload(site, self._rng.pick(releases))
 
     def _trap(self):
-        site, rng = self._site(), self._rng
+        site = self._site()
+        rng = self._rng
         for steps in (TAKEOVER_STEPS, WORK_STEPS):
             site.traps[rng.pick(steps)] = rng.pick((Worker.kill, Worker.kill, Worker.freeze, Worker.close))
         rng.pick((self._add, self._kill, self._close, self._reload, self._reload))(site)
 
     def _disturb(self):
-        service, id = self.service, self._site().host.id
+        service = self.service
+        id = self._site().host.id
         service.degrade_network(drop=self._rng.pick((0, 0.1)), reorder=0.1)
         if self._rng.happens(0.7):
             service.log(f"{id} is cut off")
@@ -141,7 +147,8 @@ class Workers(Workload):
 
     def _fail_disk(self):
         """Have a calm member lose its disk at a takeover if the others can replace it, or else fail."""
-        service, site = self.service, self._site()
+        service = self.service
+        site = self._site()
         service.settle()
         if len(service.deployed) > 2 and service.plan.join:
             service.run(2 * service.timeout_s)

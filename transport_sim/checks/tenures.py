@@ -85,7 +85,8 @@ class TenureChecker:
         node = host.node
         member = self._members[host.id]
         now = max(host.now_ms, node.now)
-        before, last_index = member.tenure, node.log.last_index
+        before = member.tenure
+        last_index = node.log.last_index
         has_expired = before is not None and now >= member.expires_ms
         update()
         if node.log.last_index != last_index and not has_jobs:

@@ -150,7 +150,8 @@ class SimPipe:
     def _read(self) -> None:
         self._is_due = False
         peer = self.peer
-        data, peer._buffer = peer._buffer, bytearray()
+        data = peer._buffer
+        peer._buffer = bytearray()
         if peer._backlog:
             peer._worker.loop.call_soon(peer._resume)
         self._unpacker.feed(data)

@@ -345,7 +345,8 @@ class SimRendezvous:
         holder = self._site.holder
         if holder is None or holder.rendezvous._accept is None:
             return None
-        near, far = SimPipe(self._worker), SimPipe(holder)
+        near = SimPipe(self._worker)
+        far = SimPipe(holder)
         near.peer = far
         far.peer = near
         holder.rendezvous._unaccepted.append(far)

@@ -44,7 +44,9 @@ class EmbeddedMembers(Ledger):
     ) -> None:
         super().__init__("member")
         self.written = written
-        self.cluster, self.operator, self.replacement = cluster, operator, replacement
+        self.cluster = cluster
+        self.operator = operator
+        self.replacement = replacement
         self.programs: dict[str, Program] = {}
         self.machines = SimMachines(cluster, operator)
         self.jobs: list[Callable[[Program, Lead], Awaitable[None]]] = []
@@ -145,7 +147,8 @@ class Program:
             self._check_lead(self.lead, "H7")
 
     async def _work(self) -> None:
-        members, rng = self._members, self.rng
+        members = self._members
+        rng = self.rng
         while self.runtime.membership.joining.problem:
             await self.loop.sleep(0.05)
         members.replacement.joined(self.host)
@@ -196,7 +199,8 @@ class Program:
         else:
             if count < self._seen:
                 raise InvariantError(promise, f"a local read on {self.host.id} has {count} of {self._seen} commands")
-            self._seen, self._read_at = count, self.host.node.log.readable_index
+            self._seen = count
+            self._read_at = self.host.node.log.readable_index
 
     async def _job(self, lead: Lead) -> None:
         if self.lead is not None:

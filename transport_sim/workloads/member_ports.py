@@ -347,7 +347,9 @@ class SimPeers(Peers):
             self._send(member, header.encode() + report.encode())
 
     def _send(self, member: str, frame: bytes) -> None:
-        peer, conditions, now_s = self._peers[member], self._network.network_conditions, self._loop.now_s()
+        peer = self._peers[member]
+        conditions = self._network.network_conditions
+        now_s = self._loop.now_s()
         delay_us = self._rng.long_tailed(conditions.least_us, conditions.usual_us)
         delay_us += conditions.late_us * self._rng.strikes("reorder", conditions.reorder)
         at_s = self._arrivals_s[member] = max(now_s + delay_us / 1e6, self._arrivals_s.get(member, 0) + 2e-6)
