@@ -7,21 +7,19 @@ runs in a killed worker, but it can no longer send.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Coroutine
-from functools import partial
-from typing import Any, Protocol, TypeVar
+from collections.abc import Callable
+from typing import Protocol, TypeVar
 
 import msgpack
 
 from quorate.actors.runtime.loop import Stop
 from quorate.member.sharing.protocol import Message, Receiver
-from quorate.transport_sim.world.loop import SimLoop
+from quorate.transport_sim.world.loop import BaseProcessLoop, Pending
 from quorate.transport_sim.world.rng import RandomSource
 
 from .environment import Environment
 
 T = TypeVar("T")
-Pending = list[Callable[[], None]]  # a call, until it is cancelled
 
 
 class Worker(Protocol):
@@ -38,29 +36,13 @@ class Worker(Protocol):
     def look(self) -> None: ...
 
 
-class WorkerLoop(SimLoop):
+class WorkerLoop(BaseProcessLoop):
     """Holds its calls back, in order, while the worker is frozen, and drops them once it is dead."""
 
     def __init__(self, worker: Worker) -> None:
         super().__init__(worker.service.scheduler)
         self._worker = worker
         self._held: deque[Pending] = deque()
-        self._tasks: list[Stop] = []
-
-    def call_next(self, call: Callable[[], None]) -> None:
-        self._scheduler.next(partial(self._run, [call]))
-
-    def call_soon(self, call: Callable[[], None]) -> Stop:
-        return self.call_later(0, call)
-
-    def call_later(self, seconds: float, call: Callable[[], None]) -> Stop:
-        pending = [call]
-        self.call_after(seconds, partial(self._run, pending))
-        return pending.clear
-
-    def spawn(self, function: Callable[[], Coroutine[Any, Any, None]]) -> Stop:
-        self._tasks.append(super().spawn(function))
-        return self._tasks[-1]
 
     async def in_thread(self, function: Callable[[], T]) -> T:
         self._worker.reach("restore")
@@ -76,10 +58,6 @@ class WorkerLoop(SimLoop):
     def thaw(self) -> None:
         while self._held and not self._worker.is_frozen:
             self._run(self._held.popleft())
-
-    def close(self) -> None:
-        while self._tasks:
-            self._tasks.pop()()
 
     def _run(self, pending: Pending) -> None:
         if self._worker.is_frozen:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from operator import attrgetter
@@ -12,7 +12,7 @@ from pykka import ActorRef
 
 from quorate.actors.address_book import AddressBook
 from quorate.actors.ports import Observer
-from quorate.actors.runtime.loop import Loop, Stop
+from quorate.actors.runtime.loop import Loop
 from quorate.actors.supervision.node_view import NodeView
 from quorate.member.leadership import AnyLead, BaseJobs, Job, Lead, Lost, Routine, TenureWatch
 from quorate.member.settings import settings_from
@@ -29,7 +29,7 @@ from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.faults.operator import Operator
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
-from quorate.transport_sim.world.loop import SimLoop
+from quorate.transport_sim.world.loop import BaseProcessLoop, Pending, SimLoop
 from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.typed import SimNotes
 from quorate.transport_zmq.wire import calls, reports
@@ -122,42 +122,24 @@ class SimMachines:
         )
 
 
-class ProcessLoop(SimLoop):
+class ProcessLoop(BaseProcessLoop):
     """The loop of one process on a host. It pauses with the host, and runs nothing once it is closed."""
 
     def __init__(self, cluster: Cluster, host: Host) -> None:
         super().__init__(cluster.scheduler)
         self._world = cluster.world
         self._host = host
-        self._tasks: list[Stop] = []
         self._is_closed = False
 
     @property
     def is_alive(self) -> bool:
         return self._world.has_clients and not self._is_closed
 
-    def call_next(self, call: Callable[[], None]) -> None:
-        self._scheduler.next(partial(self._run, [call]))
-
-    def call_soon(self, call: Callable[[], None]) -> Stop:
-        return self.call_later(0, call)
-
-    def call_later(self, seconds: float, call: Callable[[], None]) -> Stop:
-        pending = [call]
-        self.call_after(seconds, partial(self._run, pending))
-        return pending.clear
-
-    def spawn(self, function: Callable[[], Coroutine[Any, Any, None]]) -> Stop:
-        self._tasks.append(super().spawn(function))
-        return self._tasks[-1]
-
     def close(self) -> None:
-        """Cancel all tasks, which the garbage collector would do at an arbitrary moment."""
         self._is_closed = True
-        while self._tasks:
-            self._tasks.pop()()
+        super().close()
 
-    def _run(self, pending: list[Callable[[], None]]) -> None:
+    def _run(self, pending: Pending) -> None:
         if not (pending and self.is_alive):
             return
         if self._host.is_paused:
