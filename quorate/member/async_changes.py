@@ -28,8 +28,9 @@ class TaskChanges(Changes):
 
     async def stop(self) -> None:
         """Cancel all subscriptions, and wait for them to finish."""
+        ended = self._end()
         # A callback that closes its member cannot wait for itself.
-        running = {each: task for each, task in self._end().items() if task is not asyncio.current_task()}
+        running = {each: task for each, task in ended.items() if task is not asyncio.current_task()}
         for task in running.values():
             task.cancel()
         if running:
@@ -54,7 +55,7 @@ class TaskChanges(Changes):
         task = asyncio.current_task()
         assert task is not None
         previous = subscription.runner
-        if previous is not None and previous.get_loop() is task.get_loop():
+        if previous is not None and previous.get_loop() is task.get_loop():  # another loop's task cannot be awaited
             await asyncio.wait([previous])  # it may have outlasted `close`, and calls never overlap (contract H5)
         subscription.runner = task
         while not signal.is_over:

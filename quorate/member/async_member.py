@@ -85,7 +85,8 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
             changes=TaskChanges(in_background),
         )
         self._loop = HostLoop(self._start_tasks)
-        AsyncKeyValueCalls.__init__(self, AsyncMemberDispatcher(self._lifecycle, self._loop), self._loop)
+        dispatcher = AsyncMemberDispatcher(self._lifecycle, self._loop)
+        AsyncKeyValueCalls.__init__(self, dispatcher, self._loop)
 
     @cached_property
     def calls(self) -> AsyncCalls:
@@ -150,12 +151,12 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
 
     async def wait_until_ready(self, timeout: float | None = None) -> None:
         """Wait until the member is `ready`; raise `MemberNotReady` after `timeout` seconds."""
-        self._lifecycle.running()
+        self._lifecycle.running()  # a forked child attaches first
         await in_background(partial(self._lifecycle.wait_ready, checked_timeout("timeout", timeout)))
 
     async def leave(self, timeout: float = 10.0) -> None:
         """Remove this member from its cluster, then close it. See `Member.leave`."""
-        self._lifecycle.running()
+        self._lifecycle.running()  # a forked child attaches first
         await in_background(partial(self._lifecycle.leave, Deadline(timeout)))
         await self.close()
 

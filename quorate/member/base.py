@@ -180,7 +180,8 @@ class BaseMember(Generic[M_co]):
 
         self._lifecycle.current()  # a forked child attaches first
         calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
-        self._jobs.add(Schedule(function, timetable, name, missed, self._jobs, calls, SystemWall().wall_ms))
+        schedule = Schedule(function, timetable, name, missed, self._jobs, calls, SystemWall().wall_ms)
+        self._jobs.add(schedule)
         return function
 
     @property
@@ -189,7 +190,8 @@ class BaseMember(Generic[M_co]):
 
         This never blocks. It is a hint, not a lock: another member may have been elected in the meantime.
         """
-        return self._lifecycle.current() is not None and self._jobs.is_leader and self._lifecycle.is_open
+        process = self._lifecycle.current()  # a forked child attaches first
+        return process is not None and self._jobs.is_leader and self._lifecycle.is_open
 
     def __repr__(self) -> str:
         is_ready = self._lifecycle.is_here and self.ready  # `ready` alone would make a forked child attach

@@ -72,7 +72,7 @@ class ChangeSignal:
     def wait(self, seen: int | None, pause_s: float) -> int | None:
         """Pause, then wait for a version of the state other than `seen`, or for the run to end; return the version."""
         self._ended.wait(pause_s)
-        self._look()
+        self._look()  # nothing has listened to the batches during the pause
         while not self.is_over and self._version in (None, seen):
             self._process.node.signals.batch.add(self._look)
             self._changed.wait()
@@ -130,7 +130,9 @@ class Follower:
         try:
             node = query.state.node()
             answer = node.state_lock.read(self._timed, node, self._subscription.request)
-            result = UNCHANGED if answer == self._answer else query.decode(node, answer)
+            result = UNCHANGED
+            if answer != self._answer:
+                result = query.decode(node, answer)
         except (MemberClosed, MemberFailed):
             self._retry_later()  # an outdated process may recover
             return UNCHANGED
@@ -212,7 +214,8 @@ class ThreadChanges(Changes):
     def stop(self) -> None:
         """Stop all subscriptions, and wait for callbacks that are running."""
         until_s = time.monotonic() + STOP_S
-        for subscription, thread in list(self._end().items()):
+        running = self._end()
+        for subscription, thread in list(running.items()):  # a copy, since another thread may still be adding one
             with suppress(RuntimeError):  # the callback itself closes the member, or its thread is about to start
                 thread.join(max(0.0, until_s - time.monotonic()))
                 if thread.is_alive():
@@ -225,7 +228,8 @@ class ThreadChanges(Changes):
             return
         for each in self._subscriptions:
             thread = threading.Thread(target=self._run, args=(each, signal), name=f"quorate {each.name}", daemon=True)
-            if running.setdefault(each, thread) is thread:  # atomic, since any thread may add a subscription
+            registered = running.setdefault(each, thread)  # atomic, since any thread may add a subscription
+            if registered is thread:
                 thread.start()
 
     def _run(self, subscription: Subscription, signal: ChangeSignal) -> None:

@@ -48,14 +48,15 @@ class RealLauncher:
         self._registry = registry
         self._release = ExitStack()
         with in_python_terms():
-            self.new_machine = MachineFactory(settings.machine, settings.machine_source, settings.machine_class).make
+            factory = MachineFactory(settings.machine, settings.machine_source, settings.machine_class)
+        self.new_machine = factory.make
 
     def edition(self, machine: Any) -> Edition:
         """Return what this process would run the member with, as of now (contract H11)."""
         return Edition(self.clock.now_ms(), self._code_fingerprint(machine), self._settings_fingerprint())
 
     def _code_fingerprint(self, machine: Any) -> bytes:
-        code = VERSION.encode()
+        code = VERSION.encode()  # a new release of Quorate is a deploy too
         typed = Capabilities(machine).typed
         if typed is not None:
             code += typed.fingerprint
@@ -71,7 +72,7 @@ class RealLauncher:
         values = []
         for option in OPTIONS:
             if option.name in ("data-dir", "log-level"):
-                continue
+                continue  # another path to the same directory, or another log level, is no deploy
             value = getattr(settings, option.attribute)
             if isinstance(value, dict):
                 value = sorted(value.items())  # the same peers in another order are no deploy
@@ -97,7 +98,8 @@ class RealLauncher:
         except CannotListen as error:
             raise explain_listen_error(error, settings) from None
         self.runtime = runtime
-        if is_takeover and runtime.node.configuration.voter_sets == ((settings.name,),):
+        is_sole_voter = runtime.node.configuration.voter_sets == ((settings.name,),)
+        if is_takeover and is_sole_voter:
             runtime.node.skip_election_timeout()  # calls are waiting, and there is no other leader to hear from
         with ExitStack() as stack:
             stack.callback(runtime.close)
@@ -106,7 +108,7 @@ class RealLauncher:
                 from .metrics import published  # imports prometheus_client
 
                 stack.enter_context(published(self._registry, runtime))
-            self._release = stack.pop_all()
+            self._release = stack.pop_all()  # if a step above raises, the member is closed at once instead
         return runtime
 
     async def shut_down(self, runtime: MemberRuntime, timeout_s: float | None) -> None:

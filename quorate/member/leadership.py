@@ -88,7 +88,7 @@ class TenureWatch:
 
     def notify(self) -> None:
         """Make all waiters check their conditions again."""
-        for wake in self._waiters.copy():
+        for wake in self._waiters.copy():  # other threads add and remove waiters meanwhile
             self._wake(wake)
 
     def wait(self, condition: Callable[[], object], timeout: float | None = None) -> bool:
@@ -106,7 +106,7 @@ class TenureWatch:
         while True:
             tenure = self.current()  # first: if it expires after the check, the sleep must still be short
             seconds = until_s - self.now_s()
-            if condition() or not seconds > 0:
+            if condition() or not seconds > 0:  # unlike `<= 0`, this also ends a timeout of NaN
                 return
             if tenure is not None:
                 expires_in_s = max(0, tenure.expires_ms - self._clock.now_ms()) / 1000
@@ -123,7 +123,8 @@ class TenureWatch:
             self._wake(wake)  # a gevent alarm releases its watcher only when it rings
 
     def _wake(self, wake: Callable[[], object]) -> None:
-        if self._waiters.pop(wake, False):  # atomic, so only one thread calls it
+        was_waiting = self._waiters.pop(wake, False)  # atomic, so only one thread calls it
+        if was_waiting:
             wake()
 
 
@@ -248,7 +249,8 @@ class BaseJobs:
     def check(self, job: Any, what: str, argument: str) -> None:
         """Raise `InvalidConfig` unless `attempt` can call this function."""
         is_async = self._is_async
-        call = job if inspect.isroutine(job) or isinstance(job, partial) else type(job).__call__
+        is_function = inspect.isroutine(job) or isinstance(job, partial)
+        call = job if is_function else type(job).__call__  # `inspect` does not look into a callable object
         is_generator = inspect.isgeneratorfunction(call) or inspect.isasyncgenfunction(call)
         if not callable(job) or is_generator or inspect.iscoroutinefunction(call) != is_async:
             kind = "an `async def` function" if is_async else "a plain function (AsyncMember runs `async def` jobs)"
@@ -263,7 +265,7 @@ class BaseJobs:
         if not isinstance(job, Routine):
             self.check(job, "while_leader", "lead")
         self._jobs.append(job)
-        if not self._watch.is_inherited:
+        if not self._watch.is_inherited:  # otherwise the waiters are the parent's
             self._watch.notify()
 
     async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
@@ -293,7 +295,8 @@ class BaseJobs:
             tenure = watch.granted()
             if tenure is None:
                 continue  # it has expired since the wait
-            await self._run_all(watch, self._lead(watch, tenure))
+            lead = self._lead(watch, tenure)
+            await self._run_all(watch, lead)
             have_returned = await self._wait(watch, lambda: watch.is_closed or self._is_idle(), self._stop_timeout_s)
             if not have_returned:
                 self._warn_of_stragglers()
@@ -337,12 +340,22 @@ class BaseJobs:
     def report(self, job: Job | Routine, error: BaseException, sequel: str) -> None:
         """Log a job's exception with its traceback, and what happens next."""
         if not MUTED.get():
-            details = self._member, name_of(job), describe(error), sequel
-            logging.getLogger(NAME).error("member %s: the job %s raised %s; %s", *details, exc_info=error)
+            logging.getLogger(NAME).error(
+                "member %s: the job %s raised %s; %s",
+                self._member,
+                name_of(job),
+                describe(error),
+                sequel,
+                exc_info=error,
+            )
 
     def _can_begin(self, watch: TenureWatch) -> bool:
         """Whether the supervisor has work: jobs to start, or its own exit."""
-        return watch.is_closed or bool(self._jobs and not self._running and watch.granted())
+        if watch.is_closed:
+            return True
+        if not self._jobs or self._running:  # those of the previous tenure must return first (contract H6)
+            return False
+        return watch.granted() is not None
 
     def _has_news(self, lost: BaseLost, started: int) -> bool:
         return lost.is_set() or len(self._jobs) > started
@@ -400,7 +413,8 @@ class Jobs(BaseJobs):
             return
         with suppress(IndexError):  # the member has not started, or has a supervisor already
             watch = self._unsupervised.pop()  # atomic, since any thread may add a job
-            threading.Thread(target=lambda: run(self._supervise(watch)), name="quorate jobs", daemon=True).start()
+            thread = threading.Thread(target=lambda: run(self._supervise(watch)), name="quorate jobs", daemon=True)
+            thread.start()
 
     async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
         return watch.wait(condition, timeout)
@@ -415,7 +429,7 @@ class Jobs(BaseJobs):
                 threading.Event().wait()  # `threading` has forgotten this greenlet, and would print an error at its end
 
         thread = threading.Thread(target=work, name=name_of(job), daemon=True)
-        self._running[thread] = job
+        self._running[thread] = job  # before the start, or a short job could finish first and stay here for ever
         thread.start()
 
     async def attempt(self, job: Job, argument: object) -> BaseException | None:

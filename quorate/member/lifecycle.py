@@ -43,13 +43,14 @@ from .sharing.unix import UnixRendezvous
 RESOLVE_POLL_S = 0.25
 FLUSH_S = 5.0  # how long `stop` waits for the disk, on top of `stop_timeout_ms`
 ATTACH_S = 1.0  # how long a forked child's first use waits for the owner's first report
-EXIT_JOBS_S = 1.0  # how long the interpreter's exit waits for jobs,
-EXIT_S = 2.0  # and then for the handover
+EXIT_JOBS_S = 1.0  # how long the interpreter's exit waits for jobs
+EXIT_S = 2.0  # how long it then waits for the handover; contract H2 limits the sum
 ATTACH_POLL_S = 0.005
 # Django's and Flask's reloaders set these in the child that serves. Its parent has the jobs' code from before any edit.
 RELOADER_VARIABLES = ("RUN_MAIN", "WERKZEUG_RUN_MAIN")
 
-_abandoned: list[object] = []  # inherited from parent processes, and so never to be garbage-collected
+# What a forked child has inherited. Garbage collection would run its cleanup, on a member that the parent still uses.
+_abandoned: list[object] = []
 
 
 class OwnRendezvous(Rendezvous, Protocol):
@@ -110,8 +111,8 @@ class Lifecycle:
         self._home: object = None  # the process that started the member
         self._is_open = False  # from `start` to `stop`, even if the node fails in between
         self._is_implicit = False  # whether it has attached by itself, so that the program may still call `start`
-        self._is_cancelled = False  # since `starting`
-        self._starting: dict[object, Any] = {}  # a lock for each process
+        self._is_cancelled = False  # whether `cancel_start` has been called since `starting`
+        self._starting: dict[object, Any] = {}  # a lock for each process, since an inherited one may be held
         self._launcher: RealLauncher | None = None
         self._task: Stop | None = None  # runs `_run`; a forked child must keep it from being collected
         self._has_ended: Event | None = None  # set when that task has returned
@@ -126,10 +127,11 @@ class Lifecycle:
         if self._home is not this_process():
             if not self._is_open:
                 raise MemberNotStarted(self.settings.name, is_forked=self.process is not None)
+            # Not a return value: a timeout or a signal may interrupt the wait, and the jobs must start all the same.
             started_here: list[object] = []
             try:
                 background.call(partial(self._inherit, started_here), must_finish=True)
-            finally:  # even if a timeout or a signal has interrupted the wait
+            finally:
                 if started_here:
                     self._on_inherited()
         assert self.process is not None
@@ -137,7 +139,10 @@ class Lifecycle:
 
     def running(self) -> Process:
         """Like `started`, but also raise `MemberClosed` or `MemberFailed`."""
-        process = self.process if self._home is this_process() and self.process else self.started()
+        process = self.process
+        # Every local read begins here, so the usual case saves the call of `started`.
+        if self._home is not this_process() or process is None:
+            process = self.started()
         process.core.check_open()
         return process
 
@@ -150,6 +155,7 @@ class Lifecycle:
 
     @property
     def is_here(self) -> bool:
+        """Whether the last `start` was in this process, and not in a parent."""
         return self._home is this_process()
 
     @property
@@ -159,11 +165,13 @@ class Lifecycle:
 
     @property
     def _is_in_use(self) -> bool:
+        """Whether the program has started the member in this process, and it has not finished stopping."""
         if not self.is_here:
             return False
         if self._is_open:
             return not self._is_implicit
-        return self._has_ended is not None and not self._has_ended.is_set()  # it is still stopping
+        # `stop` gives up after a while, and the old run may then still hold the ports and the directory.
+        return self._has_ended is not None and not self._has_ended.is_set()
 
     def why_not_ready(self) -> str:
         """Return why the member is not ready, or "". Only a forked child's first use waits for anything."""
@@ -176,7 +184,10 @@ class Lifecycle:
     def starting(self) -> Iterator[None]:
         """Reserve the right to call `start`; raise `AlreadyRunning` if the member is starting, running or stopping."""
         lock = self._starting.setdefault(this_process(), new_lock())
-        if self._is_in_use or not lock.acquire(blocking=False):
+        is_reserved = False
+        if not self._is_in_use:
+            is_reserved = lock.acquire(blocking=False)
+        if not is_reserved:
             name = self.settings.name
             raise AlreadyRunning.received(f"member {name} has already been started; close it first", {"node": name})
         self._is_cancelled = False
@@ -196,7 +207,7 @@ class Lifecycle:
         while timeout_s is None or time.monotonic() + RESOLVE_POLL_S < began_s + timeout_s:
             gevent.sleep(RESOLVE_POLL_S)
             is_resolved = resolve(own.host)
-            if self._is_cancelled:
+            if self._is_cancelled:  # checked after the lookup, during which `close` may have been called
                 raise MemberClosed(self.settings.name)
             if is_resolved:
                 return
@@ -211,33 +222,46 @@ class Lifecycle:
     def start(self, is_implicit: bool = False) -> None:
         """Run the member, or begin to attach to the process that does."""
         settings = self.settings
-        parent = self.process if self._is_open else None
-        if not self.is_here:
-            _abandoned.extend(dict(vars(each)) for each in (self, self._jobs, self._changes) if self.process)
+        parent = self.process if self._is_open else None  # only a forked child starts a member that is open
+        if self.process is not None and not self.is_here:
+            for part in (self, self._jobs, self._changes):
+                _abandoned.append(dict(vars(part)))  # a copy, since this start replaces the attributes
+
         launcher = RealLauncher(settings, self._ports.of_member(settings), self._registry)
         machine = launcher.new_machine()
         edition = launcher.edition(machine) if parent is None else parent.edition  # a fork is no deploy
         rendezvous = self._ports.rendezvous(settings.data_dir)
         try:
             self._jobs.open(launcher.clock, launcher.loop.now_s)
+            # Local reads that worked before a fork must not fail after it, while the child attaches.
             has_caught_up = parent is not None and (parent.has_caught_up or parent.node.has_replayed)
-            is_reloaded = "true" in map(os.environ.get, RELOADER_VARIABLES)
-            process = Process(settings, edition, machine, self._jobs, launcher, rendezvous, has_caught_up, is_reloaded)
+            process = Process(
+                settings,
+                edition,
+                machine,
+                self._jobs,
+                launcher,
+                rendezvous,
+                has_caught_up=has_caught_up,
+                is_preferred=_is_child_of_reloader(),
+            )
             self._changes.open(process)
             if not is_implicit:  # otherwise an error becomes the member's failure
                 process.join()
         except BaseException:
             rendezvous.close()
             raise
+
         if settings.switch_interval_us:
             sys.setswitchinterval(settings.switch_interval_us / 1e6)
         self._is_implicit = is_implicit
-        self.core_by_pid.clear()
+        self.core_by_pid.clear()  # in place, since the dispatcher holds this very dict
         self.core_by_pid[os.getpid()] = process.core
         self._has_ended = launcher.loop.event()
         self._task = launcher.loop.spawn(partial(self._run, process, rendezvous, self._has_ended))
         self.process = process
         self._launcher = launcher
+        # Last, because other threads take these two to mean that all the rest is in place.
         self._home = this_process()
         self._is_open = True
 
@@ -253,7 +277,10 @@ class Lifecycle:
         """Like `wait_ready`, on any loop."""
         deadline = None if timeout_s is None else Deadline(timeout_s, began_s)
         await self._until_started(None if deadline is None else deadline.left_s)
-        while reason := self._check(self.running()):
+        while True:
+            reason = self._check(self.running())
+            if not reason:
+                return
             if deadline is not None and not deadline.left_s:
                 raise MemberNotReady(self.settings.name, deadline.timeout_s, reason)
             await self.started().launcher.loop.sleep(READY_POLL_S)
@@ -264,7 +291,11 @@ class Lifecycle:
         until_s = math.inf if timeout_s is None else loop.now_s() + timeout_s
         while not (process.has_started or process.is_over) and loop.now_s() < until_s:
             await loop.sleep(ATTACH_POLL_S)
-        if not process.has_started and (failure := process.failure):
+        if process.has_started:
+            return
+        failure = process.failure
+        if failure is not None:
+            # `start` raises the same error, such as `CannotListen`, whether its first try has failed or a later one.
             raise failure.__cause__ or failure
 
     def leave(self, deadline: Deadline) -> None:
@@ -283,7 +314,7 @@ class Lifecycle:
                 self.settings.name,
                 timeout_s,
             )
-        if not background.is_here():
+        if not background.is_here():  # waiting there would hold up the process's other members and clients
             log_queue.flush()
 
     async def end(self, timeout_s: float | None = None) -> None:
@@ -318,8 +349,11 @@ class Lifecycle:
 
         def stop() -> None:
             core = self.started().core
-            core.links.end_session(None if core.session is None else core.session.leave())
-            self._stop(EXIT_S / 2)
+            session_id = None
+            if core.session is not None:
+                session_id = core.session.leave()
+            core.links.end_session(session_id)
+            self._stop(EXIT_S / 2)  # the other half is for syncing and releasing the files
 
         if self.is_open:
             log_queue.discard(is_final=True)  # the host has closed its handlers
@@ -328,6 +362,11 @@ class Lifecycle:
                 background.call(stop, EXIT_S)
 
     def _check(self, process: Process) -> str:
+        """Return why the member is not ready. An owner checks now, since its last result may be a second old."""
         if process.owner is not None:
             process.owner.check()
         return process.why_not_ready()
+
+
+def _is_child_of_reloader() -> bool:
+    return any(os.environ.get(name) == "true" for name in RELOADER_VARIABLES)

@@ -132,7 +132,7 @@ class MemberLinks(RemoteLinks):
         # Requests for this node skip the client protocol, unless they need the client port's checks or its copying.
         port = self._port
         if member == self._own and port is not None:
-            batch = _Batch(messages, is_write, self._now_s() + ANSWER_S)
+            batch = _Batch(messages, is_write=is_write, due_s=self._now_s() + ANSWER_S)
             requests = list(map(_DATA if is_write else _QUERY, messages))
             if is_write and port.tracing is None and all(map(BATCHABLE_COMMAND.fullmatch, requests)):
                 return self._tell(ProposeAll(requests, batch.reply), batch)
@@ -151,10 +151,12 @@ class MemberLinks(RemoteLinks):
             own = self._forwarding.hello()
             if own.get("machine"):
                 return About.of(own)
-            for member in self.members()[1:]:
+            _, *others = self.members()
+            for member in others:
                 with suppress(RaftError, TimedOut):
                     hello = self._ask_local(self._forwarding.connection(member), HELLO, None)
-                    about = About.of(await self.loop.outcome(hello, deadline.left_s))
+                    answer = await self.loop.outcome(hello, deadline.left_s)
+                    about = About.of(answer)
                     if about.machine is not None:
                         return about
             if not deadline.left_s:
@@ -219,7 +221,8 @@ class MemberLinks(RemoteLinks):
         self._alarm.cancel()
         self._forwarding.disconnect()
         while self._batches:
-            self._batches.popleft().fail("the member was closed meanwhile")
+            batch = self._batches.popleft()
+            batch.fail("the member was closed meanwhile")
         while self._unapplied:
             _, _, callback = self._unapplied.popleft()
             callback(is_applied=False)
@@ -234,7 +237,7 @@ class MemberLinks(RemoteLinks):
         batches = self._batches
         if not batches:  # otherwise it is running
             self._alarm.set()
-        while batches and not batches[0].left:
+        while batches and not batches[0].left:  # answered ones would otherwise pile up until the timer fires
             batches.popleft()
         batches.append(batch)
         return True
@@ -245,13 +248,17 @@ class MemberLinks(RemoteLinks):
         batches = self._batches
         while batches and (not batches[0].left or batches[0].due_s < now_s):
             batch = batches.popleft()
-            if not batch.is_write and batch.is_still_awaited(self._own):
+            is_still_awaited = False
+            if not batch.is_write:
+                is_still_awaited = batch.report_overdue(self._own)
+            if is_still_awaited:
                 batch.due_s = now_s + ANSWER_S
                 batches.append(batch)
             else:
                 batch.fail(f"{self._own} did not answer in time")
         late = [callback for _, due_s, callback in self._unapplied if due_s < now_s]
         if late:
+            # Replaced before the callbacks run, since they may add waiters.
             self._unapplied = deque((index, due_s, each) for index, due_s, each in self._unapplied if due_s >= now_s)
             for callback in late:
                 callback(is_applied=False)
@@ -275,7 +282,7 @@ class _Batch:
 
     __slots__ = ("due_s", "is_write", "left", "messages")
 
-    def __init__(self, messages: Sequence[Propose | Read], is_write: bool, due_s: float) -> None:
+    def __init__(self, messages: Sequence[Propose | Read], *, is_write: bool, due_s: float) -> None:
         self.messages: list[Propose | Read | None] = list(messages)  # None once answered
         self.left = len(messages)
         self.is_write = is_write
@@ -297,12 +304,20 @@ class _Batch:
             if message is not None:
                 message.reply(error, result)
 
-    def is_still_awaited(self, member: str) -> bool:
-        """Report the remaining reads as overdue, and keep those whose callers still want the answer."""
-        self.messages = [each if each and report_overdue(each.reply, member) else None for each in self.messages]
-        return any(self.messages)
+    def report_overdue(self, member: str) -> bool:
+        """Report the remaining reads as overdue; return whether any caller still wants its answer."""
+        awaited: list[Propose | Read | None] = [None] * len(self.messages)  # the node replies by position
+        for position, message in enumerate(self.messages):
+            if message is None:
+                continue
+            is_awaited = report_overdue(message.reply, member)
+            if is_awaited:
+                awaited[position] = message
+        self.messages = awaited
+        return any(awaited)
 
     def fail(self, reason: str) -> None:
         """Answer the remaining requests with an error."""
-        self.reply(OutcomeUnknown(reason) if self.is_write else ReadFailed(reason), None)
-        self.left = 0
+        error = OutcomeUnknown(reason) if self.is_write else ReadFailed(reason)
+        self.reply(error, None)
+        self.left = 0  # the node may still reply, and that is now ignored

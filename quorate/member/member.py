@@ -167,6 +167,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
                 background.call(partial(self._lifecycle.wait_for_name, self._start_timeout))
             try:
                 if not self._lifecycle.is_open:  # a forked child may have attached by itself
+                    # Ctrl-C must not stop this halfway: `close` would not find what it has opened.
                     background.call(self._lifecycle.start, must_finish=True)
                     self._start_threads()
                 background.call(partial(self._finish_start, began_s))
@@ -176,7 +177,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
 
     def wait_until_ready(self, timeout: float | None = None) -> None:
         """Wait until the member is `ready`; raise `MemberNotReady` after `timeout` seconds."""
-        self._lifecycle.running()
+        self._lifecycle.running()  # a forked child attaches first
         background.call(partial(self._lifecycle.wait_ready, checked_timeout("timeout", timeout)))
 
     def leave(self, timeout: float = 10.0) -> None:
@@ -189,7 +190,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
                 joined one. It keeps running.
             OutcomeUnknown: no leader confirmed the removal in time. The member still runs, so you can try again.
         """
-        self._lifecycle.running()
+        self._lifecycle.running()  # a forked child attaches first
         background.call(partial(self._lifecycle.leave, Deadline(timeout)))
         self.close()
 
@@ -204,7 +205,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
             return
         with ExitStack() as steps:  # in reverse order, and even if the wait for the jobs is interrupted
             steps.callback(self._lifecycle.stop)
-            steps.callback(self._dispatcher.close)
+            steps.callback(self._dispatcher.close)  # after the jobs and the callbacks, which may still make calls
             steps.callback(self._changes.stop)
             self._jobs.stop()
 

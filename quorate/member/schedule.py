@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import datetime
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, TypeGuard, cast
 
 from quorate.actors.log import logger
 from quorate.client.store.calls import AsyncKeyValueCalls
@@ -72,7 +72,7 @@ class Schedule(Routine):
         if name is None:
             name = getattr(function, "__name__", None)
         taken = [each.name for each in jobs.routines]
-        if not (isinstance(name, str) and name.isprintable() and 0 < len(name) <= MAX_NAME) or name in taken:
+        if not _is_valid_name(name) or name in taken:
             raise InvalidConfig("name", name, f"at most {MAX_NAME} characters that no other schedule has; pass name=")
         if len(taken) >= MAX_SCHEDULES:
             raise InvalidConfig("schedule", name, f"one of at most {MAX_SCHEDULES}; put delayed jobs into a Queue")
@@ -102,8 +102,9 @@ class Schedule(Routine):
                     continue
                 planned = self._plan(found, idle_since_ms)
                 if planned != found:
-                    await self._calls.cas(self._key, stored, planned._replace(token=lead.token).encode(), REQUEST_S)
-                    continue
+                    own_plan = planned._replace(token=lead.token)
+                    await self._calls.cas(self._key, stored, own_plan.encode(), REQUEST_S)
+                    continue  # whether or not that has succeeded, the next round reads what is stored
                 is_due = await self._wait_for(planned, lead)
                 if is_due:
                     was_claimed = await self._run_tick(stored, planned, lead)
@@ -170,6 +171,7 @@ class Schedule(Routine):
                     self._jobs.report(self, error, f"its tick was due at {tick.at.isoformat()}")
             await self._record(claim, outcome, lead)
         except self._jobs.cancellation:
+            # One more try, or the next tenure would wait `GRACE_S` for this record.
             await self._record(claim, outcome, lead, is_last=True)
             raise
         return True
@@ -204,6 +206,10 @@ class Schedule(Routine):
             self._problem = type(error).__name__
             logger.warning("the schedule {} waits, because it cannot store its progress: {}", self.name, error)
         await self._jobs.pause(lead, RETRY_S)
+
+
+def _is_valid_name(name: object) -> TypeGuard[str]:
+    return isinstance(name, str) and name.isprintable() and 0 < len(name) <= MAX_NAME
 
 
 def _belongs_to_another(found: Progress | None, token: int) -> bool:

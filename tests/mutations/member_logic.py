@@ -49,8 +49,8 @@ MEMBER_LOGIC = (
     _bug(
         "a job starts beside one of the previous tenure",
         "quorate/member/leadership",
-        "self._jobs and not self._running and",
-        "self._jobs and",
+        "if not self._jobs or self._running:",
+        "if not self._jobs:",
     ),
     _bug(
         "a job's lead revives with the next tenure",

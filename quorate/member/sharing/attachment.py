@@ -69,7 +69,8 @@ class ReportedNode(View):
     def forget_owner(self) -> None:
         """Reset the fields that only a running owner can vouch for."""
         lasting = {name: getattr(self, name) for name in _LASTING_FIELDS}
-        vars(self).update(vars(View(**lasting)))
+        blank = View(**lasting)
+        vars(self).update(vars(blank))  # in place, since the links and the subscriptions hold this object
 
 
 class Attachment(MemberConnections, Receiver):
@@ -134,7 +135,7 @@ class Attachment(MemberConnections, Receiver):
         self.pipe = None
         self._chunks = []
         if self._copying is not Copying.UNWANTED:
-            self._copying = Copying.WANTED
+            self._copying = Copying.WANTED  # the next owner knows nothing of this copy, and must be asked again
         self._cancel_restore()
         self._tenure = None
         self._jobs.publish(None, is_granted=False)
@@ -205,7 +206,7 @@ class Attachment(MemberConnections, Receiver):
     async def leave(self, deadline: Deadline) -> None:
         """Have the owner remove the member from its cluster."""
         outcome = self._loop.future()
-        self._leaving.append(outcome)
+        self._leaving.append(outcome)  # it stays there after a timeout, or its answer would go to the next call
         self.tell("leave", deadline.left_s)
         try:
             await self._loop.outcome(outcome, deadline.left_s + ANSWER_S)
@@ -234,7 +235,8 @@ class Attachment(MemberConnections, Receiver):
         is_same = tenure is not None and tenure.token == token and not is_new_grant
         if tenure is not None and is_same and tenure.holds(self._launcher.clock.now_ms()):
             tenure.expires_ms = expires_ms
-            self._jobs.publish(tenure, is_granted=is_runner and self._jobs.has_tenure)
+            is_still_granted = is_runner and self._jobs.has_tenure
+            self._jobs.publish(tenure, is_granted=is_still_granted)
             return
         self._tenure = Tenure(token, expires_ms) if token else None
         if is_new_grant:
@@ -247,6 +249,7 @@ class Attachment(MemberConnections, Receiver):
         if jobs.is_willing or jobs.is_busy:
             self._was_candidate = True
         if self._was_candidate:
+            # Until it hears that a token is done with, the owner must assume that a job is about to start with it.
             done = 0 if jobs.has_tenure else self.node.granted
             self.tell("jobs", jobs.is_willing, jobs.is_busy, done)
 
@@ -266,7 +269,7 @@ class Attachment(MemberConnections, Receiver):
         self._cancel_restore()
 
     def on_applied(self, index: int) -> None:
-        self.node.applied_index = max(self.node.applied_index, index)
+        self.node.applied_index = max(self.node.applied_index, index)  # a new owner's replay begins further back
         self._publish()
 
     def on_entries(self, rows: Sequence[Sequence[Any]]) -> None:
@@ -301,7 +304,7 @@ class Attachment(MemberConnections, Receiver):
             self._stop_restoring = None  # or `_give_up` would cancel this very task
             self._give_up(f"the state cannot be restored: {describe(error)}")
         else:
-            if self.pipe is pipe:
+            if self.pipe is pipe:  # otherwise the owner that sent the snapshot is gone, and the next one sends its own
                 self._copy = copy
                 self.tell("follow", index)
                 self._publish()
@@ -324,7 +327,8 @@ class Attachment(MemberConnections, Receiver):
         elif self._copying is Copying.WANTED:
             copy = self._copy
             last_index = NO_COPY if copy is None else copy.index + len(copy.unapplied)
-            if self.tell("follow", last_index):
+            was_sent = self.tell("follow", last_index)
+            if was_sent:  # otherwise the next report tries again
                 self._copying = Copying.FOLLOWING
         self._advance(node.checksums)
 
@@ -357,4 +361,4 @@ class Attachment(MemberConnections, Receiver):
         is_current = copy is not None and copy.index >= node.applied_index
         is_serving = not node.is_removed and not node.yield_reason
         self.readable = copy if is_current and is_serving else None
-        node.signals.batch.fire()
+        node.signals.batch.fire()  # only now: a write that this lets return may be followed by a local read

@@ -41,10 +41,15 @@ def feed(node: NodeView, index: int) -> Iterator[Message | None]:
             index = entries[-1].index
             at = log.configurations.at  # a copy has no log, so each row carries its feature level
             yield "entries", [(at(e.index).feature_level, e.index, e.term, e.kind, e.data, e.stamp_ms) for e in entries]
+    yield from _snapshot(node, sessions)
+
+
+def _snapshot(node: NodeView, sessions: SessionMachine) -> Iterator[Message]:
+    """Yield the state in chunks. The copy restores it, and then asks for the entries after its index."""
     index = 0  # a machine without snapshots keeps its whole log
     part = bytearray()
     if isinstance(sessions, SnapshotSessionMachine):
-        index = log.readable_index
+        index = node.log.readable_index
         for chunk in sessions.snapshot():
             part += chunk
             while len(part) > MESSAGE_BYTES:
@@ -96,22 +101,28 @@ class Copy:
 
     def advance(self) -> bool:
         """Apply the entries unless a reader has the state, and continue a digest; return whether work is left."""
-        sessions = self._sessions
-        if self.unapplied and self.state_lock.begin_change():
-            try:
-                while self.unapplied:
-                    self._level, *fields = self.unapplied[0]
-                    entry = Entry(*fields)
-                    assert entry.index == self.index + 1
-                    if entry.kind == COMMAND:
-                        sessions.apply(entry)
-                    self.index = entry.index
-                    self.unapplied.popleft()
-            finally:
-                self.state_lock.end_change(not self.unapplied)
-        if sessions.state.is_running:
-            sessions.state.advance()
-        return bool(self.unapplied) or sessions.state.is_running
+        if self.unapplied:
+            has_lock = self.state_lock.begin_change()
+            if has_lock:
+                try:
+                    self._apply_all()
+                finally:
+                    self.state_lock.end_change(is_complete=not self.unapplied)
+        digest = self._sessions.state
+        if digest.is_running:
+            digest.advance()
+        return bool(self.unapplied) or digest.is_running
+
+    def _apply_all(self) -> None:
+        while self.unapplied:
+            level, *fields = self.unapplied[0]
+            self._level = level
+            entry = Entry(*fields)
+            assert entry.index == self.index + 1
+            if entry.kind == COMMAND:
+                self._sessions.apply(entry)
+            self.index = entry.index
+            self.unapplied.popleft()  # only now, so that an entry which raises leaves the change incomplete
 
     def verify(self, index: int, results: dict[str, int], digest_index: int, digest: int | None) -> None:
         """Raise `StateDiffers` if the owner's `checksums` show that this copy has diverged."""

@@ -1,6 +1,6 @@
 """Whether the member works for a process, and so whether that process may run it (contract H10, H11).
 
-This outlasts the states in `states.py`: a process that has failed as the owner must not take over again, however often
+This outlasts the states in `process.py`: a process that has failed as the owner must not take over again, however often
 it attaches in the meantime.
 
     Starting ---> Working ---> Failed <---> Recovering

@@ -120,7 +120,7 @@ class Owner:
         """Bring the readiness, the jobs and the attached processes up to date; return when to do so again."""
         self.readiness = Readiness(self.runtime.clock.now_ms(), self.runtime.state.why_not_ready())
         for guest in self.guests:
-            guest.candidate.silent_s += waited_s
+            guest.candidate.silent_s += waited_s  # not by the clock, which would count the owner's own pauses
         self.assign_jobs()
         self.report()
         if self.readiness.why_not_ready:
@@ -138,7 +138,7 @@ class Owner:
         """A process has claimed the member. Report that first, so that the others leave the lock to it, then stop."""
         if not successor.supersedes(self.edition):
             return
-        if self.successor is None or successor > self.successor:
+        if self.successor is None or successor > self.successor:  # two deploys may claim it before it has stopped
             self.successor = successor
         self.check()
         self._wake()
@@ -154,7 +154,7 @@ class Owner:
         self._jobs.publish(None, is_granted=False)
         for guest in list(self.guests):
             guest.report()
-            guest.flush()
+            guest.flush()  # now, since the flush that `report` has scheduled would find the pipe closed
             guest.closed()
 
     def assign_jobs(self) -> None:
@@ -177,7 +177,9 @@ class Owner:
         before = (self.tenure, self.runner)
         is_stopping = jobs.is_closed or self.successor is not None
         node = None if is_stopping else self.runtime.actor
-        tenure = None if node is None else node.update_tenure(has_jobs=chosen is not None)
+        tenure = None
+        if node is not None:
+            tenure = node.update_tenure(has_jobs=chosen is not None)
 
         # A token serves one process, once (H8). It is spent if the choice has changed, or if it has expired there.
         is_spent = self.runner is not chosen or (chosen is not None and chosen.done >= self._granted)
@@ -213,6 +215,7 @@ class Owner:
         forwarding = runtime.forwarding
         tenure = self.tenure
         members = dict.fromkeys([forwarding.member, *node.configuration.members, node.leader or forwarding.member])
+        routes = {id: (forwarding.route(id), forwarding.is_connected(id), forwarding.address(id)) for id in members}
         return View(
             edition=self.edition,
             successor=self.successor or (),
@@ -224,7 +227,7 @@ class Owner:
             leader=node.leader,
             encoded_configuration=node.configuration.encode() if node.configuration.members else b"",
             feature_level=node.feature_level,
-            routes={id: (forwarding.route(id), forwarding.is_connected(id), forwarding.address(id)) for id in members},
+            routes=routes,
             hello=forwarding.hello(),
             has_state=node.has_state,
             has_replayed=node.has_replayed,
@@ -271,14 +274,15 @@ class Guest(Receiver):
         self._code = theirs.code
         self.candidate.joined_ms = joined_ms
         self._owner.edition = self._owner.edition.renewed_by(theirs)
-        self._owner.check()
+        self._owner.check()  # the process's start waits for its first report
 
     def on_claim(self, edition: Sequence[Any]) -> None:
         self._owner.hand_over(Edition(*edition))
 
     def on_jobs(self, is_willing: bool, is_busy: bool, done: int) -> None:
         candidate = self.candidate
-        candidate.is_willing = is_willing and self._code == self._owner.edition.code
+        has_owners_code = self._code == self._owner.edition.code  # during a deploy, only one version runs jobs
+        candidate.is_willing = is_willing and has_owners_code
         candidate.is_busy = is_busy
         candidate.done = done
         candidate.silent_s = 0.0
@@ -297,9 +301,11 @@ class Guest(Receiver):
         if member == forwarding.member:
             forwarding.port.serve(f"{member} {stream}", member, frame, partial(self._answer, stream))
             return
-        if self._streams.get(member) != stream:
+        last_stream = self._streams.get(member)
+        if last_stream != stream:
             # The process has a new connection to that member, so nothing awaits the answers of its last one.
-            forwarding.relayed.pop(self._streams.get(member, 0), None)
+            if last_stream is not None:
+                forwarding.relayed.pop(last_stream, None)
             self._streams[member] = stream
             forwarding.relayed[stream] = self._relay
         was_sent = forwarding.transport.send_call(CALLS, member, stream, 0, frame)
@@ -327,7 +333,7 @@ class Guest(Receiver):
         for stream in self._streams.values():
             self._forwarding.relayed.pop(stream, None)
         self._owner.guests.remove(self)
-        self._owner.assign_jobs()
+        self._owner.assign_jobs()  # it may have been the runner, or the one that the next runner waits for
 
     def report(self) -> None:
         """Send a report with the next `flush`."""
@@ -341,14 +347,17 @@ class Guest(Receiver):
             return
         is_reading = not self._pipe.backlog_bytes
         index = self._node.applied_index
-        messages = self._from_feed() if is_reading else []
+        messages: list[Message] = []
+        if is_reading:
+            messages += self._from_feed()
         # Results go even to a process that is not reading. The index must precede them, or it might read its copy
         # without a write that has returned (contract H4).
         if index > self._told_index and (is_reading or self._outbox):
             self._told_index = index
             messages.append(("applied", index))
         if self._is_report_due and is_reading:
-            messages.append(self._next_report())
+            report = self._next_report()
+            messages.append(report)
         messages += self._outbox
         self._outbox = []
         if messages:
@@ -401,11 +410,12 @@ class Guest(Receiver):
             return GONE
         if self._pipe.backlog_bytes > self._forwarding.frame_bytes:
             return FULL
-        self._relay(self._forwarding.member, Part(stream, self._node.commit_index, 0, len(frame), frame))
+        part = Part(stream, self._node.commit_index, 0, len(frame), frame)
+        self._relay(self._forwarding.member, part)
         return SENT
 
     def _relay(self, member: str, part: Part) -> None:
-        if self._pipe.backlog_bytes < MAX_BACKLOG_BYTES:
+        if self._pipe.backlog_bytes < MAX_BACKLOG_BYTES:  # otherwise the process times out, as for a lost frame
             self._awaited_index = max(self._awaited_index, part.commit_index)
             self._outbox.append(("results", member, part))
             self._flush_soon()

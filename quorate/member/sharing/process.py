@@ -158,13 +158,17 @@ class Process:
         else:
             checker = "its thread"
             checked_ms, reason = owner.readiness
+        # A checker that is blocked or stopped cannot say so, and its last result would stand for ever.
         limit_ms = 1000 * IDLE_POLL_S + 2 * self.settings.election_timeout_ms
         if checked_ms and self.launcher.clock.now_ms() - checked_ms > limit_ms:
             return f"{checker} has not run for two election timeouts"
         if not self.health.has_started:
             return "it waits for the process that runs the member; check that none is stopped"
         # A yield and a lost leader are too urgent to wait for the next check.
-        return node.yield_reason or reason or ("no leader is known" if node.leader is None else "")
+        reason = node.yield_reason or reason
+        if not reason and node.leader is None:
+            return "no leader is known"
+        return reason
 
     @property
     def staleness_s(self) -> float | None:
@@ -189,8 +193,9 @@ class Process:
 
     def own(self, runtime: MemberRuntime) -> Owner:
         """Use a member that has just been launched in this process."""
-        is_takeover = self._joined_ms is not None
-        owner = Owner(runtime, self.edition, self._jobs, self.note_joined(), is_takeover=is_takeover, wake=self.wake)
+        is_takeover = self._joined_ms is not None  # before `note_joined` sets it
+        joined_ms = self.note_joined()
+        owner = Owner(runtime, self.edition, self._jobs, joined_ms, is_takeover=is_takeover, wake=self.wake)
         self.state = Owning(self, owner)
         self.health = Working()
         self.editions.note_launch()
@@ -200,6 +205,7 @@ class Process:
 
     async def run(self) -> None:
         """Stay connected until `end`, or until the member has failed or left its cluster."""
+        # An owner takes its step even if it is over already: only that step releases the ports and the lock.
         while isinstance(self.state, Owning) or not self.is_over:
             await self.state.step()
         self.state = Ended(self)
@@ -256,7 +262,7 @@ class Process:
 
     def set_health(self, health: Health) -> None:
         self.health = health
-        self._links.has_failed = isinstance(health, Failed)
+        self._links.has_failed = isinstance(health, Failed)  # every call checks it, and a flag is cheaper to ask
 
     def fail(self, reason: str, cause: BaseException | None) -> None:
         """Record a failure, and end. Only an outdated process carries on, to attach when newer code turns up."""
@@ -310,9 +316,13 @@ class Process:
     async def find_replica(self, deadline: Deadline) -> NodeActor | Copy | None:
         """Wait for a `replica`; return None if the read should ask the owner instead."""
         pause_s = READ_POLL_S
-        while (replica := self.replica()) is None:
+        while True:
+            replica = self.replica()
+            if replica is not None:
+                return replica
             self.core.check_open()
-            if self.state.owner is None and self.node.has_replayed:
+            could_ask_owner = self.state.owner is None and self.node.has_replayed
+            if could_ask_owner:
                 if not self.has_caught_up:
                     raise ReadFailed(NO_ANSWER)
                 if not self._expects_copy():
@@ -322,12 +332,11 @@ class Process:
                 continue  # `replica` now raises
             await self.launcher.loop.sleep(pause_s)
             pause_s = min(1.5 * pause_s, 20 * READ_POLL_S)
-        return replica
 
     async def read_at_owner(self, query: Any, deadline: Deadline) -> Any:
         """Run a query on the owner's state, which is at least as new as any that this process has seen."""
         while deadline.left_s:
-            await self.find_replica(deadline)
+            await self.find_replica(deadline)  # only to wait out a takeover, or to raise why nothing may be read
             asked = self.state
             had_replayed = self.node.has_replayed
             try:
@@ -412,13 +421,17 @@ class Seeking(State):
         now_s = process.launcher.loop.now_s()
         if self._since_s is None:
             self._since_s = now_s
-        if self._may_lock(now_s, self._since_s) and process.rendezvous.lock():
-            self._launch(is_takeover=is_takeover)
-            return
+        if self._may_lock(now_s, self._since_s):
+            has_lock = process.rendezvous.lock()
+            if has_lock:
+                self._launch(is_takeover=is_takeover)
+                return
         pipe = process.rendezvous.connect()
-        if pipe is not None:
-            process.state = Attaching(process, self._since_s)
-            process.attachment.attach(pipe, process.edition, process.note_joined())
+        if pipe is None:
+            return  # an owner listens only once it has launched the member
+        process.state = Attaching(process, self._since_s)
+        joined_ms = process.note_joined()
+        process.attachment.attach(pipe, process.edition, joined_ms)
 
     def _may_lock(self, now_s: float, since_s: float) -> bool:
         """Whether to compete for the member. An outdated process would undo a deploy, so it waits (contract H11)."""
@@ -434,7 +447,7 @@ class Seeking(State):
                 process.wake, may_accept_changes=may_accept_changes, is_takeover=is_takeover
             )
         except BaseException:
-            process.rendezvous.unlock()
+            process.rendezvous.unlock()  # another process may do better
             raise
         owner = process.own(runtime)
         process.rendezvous.listen(owner.accept)
@@ -454,7 +467,7 @@ class Attaching(State):
     def on_report(self) -> None:
         attached = Attached(self.process)
         self.process.state = attached
-        attached.on_report()
+        attached.on_report()  # the first report may already call for a claim, or carry a failure
 
     def on_disconnected(self) -> None:
         process = self.process
@@ -464,7 +477,7 @@ class Attaching(State):
         if refusal and not process.is_over:
             error = in_use(process.settings.data_dir, refusal)
             process.fail(str(error), error)
-            process.close()
+            process.close()  # even if it is outdated, which `fail` leaves open: it would only be refused again
 
 
 class Attached(State):
@@ -611,6 +624,7 @@ class Owning(State):
             if runtime.failure is not None:
                 process.fail(runtime.why_failed(), runtime.failure)
             process.state = Seeking(process)
+            # The others seek as soon as they are disconnected, and should find the lock free.
             process.rendezvous.unlock()
             self.owner.close()
 

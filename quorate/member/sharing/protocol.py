@@ -6,7 +6,7 @@ meet here during a reload, so unknown kinds and fields of `View` are ignored. An
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
@@ -72,7 +72,7 @@ class View:
     leader: str | None = None
     encoded_configuration: bytes = b""
     feature_level: int = 0
-    routes: dict[str, Sequence[Any]] = field(default_factory=dict)
+    routes: Mapping[str, Sequence[Any]] = field(default_factory=dict)
     hello: dict[str, Any] = field(default_factory=dict)
     has_state: bool = True
     has_replayed: bool = False

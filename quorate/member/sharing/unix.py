@@ -53,7 +53,8 @@ class UnixRendezvous:
             self._inode = found.st_dev, found.st_ino
             if self._inode in _directories:
                 raise in_use(directory, "another member of this process; use one Member object throughout a program")
-            self._descriptor = forks.withhold(os.open(directory, os.O_RDONLY))
+            descriptor = os.open(directory, os.O_RDONLY)
+            self._descriptor = forks.withhold(descriptor)  # a child's copy would keep the lock after this process exits
             _directories.add(self._inode)
         except OSError:
             return  # the storage reports this, with the remedy
@@ -84,7 +85,7 @@ class UnixRendezvous:
             listener.listen(SOMAXCONN)
         except OSError as error:
             logger.warning("other processes cannot share this member: no Unix socket in {}: {}", self._directory, error)
-            self.unlock()
+            self.unlock()  # so that the others fail at the storage's lock, instead of waiting for this socket
             return
 
         async def serve() -> None:
@@ -102,6 +103,7 @@ class UnixRendezvous:
         self._listening.callback(stop_serving)
 
     def unlock(self) -> None:
+        # The socket's file goes first. Once the lock is free, that path may be the next owner's.
         with suppress(OSError):  # the directory is gone
             self._listening.close()
         with suppress(OSError, ValueError):
