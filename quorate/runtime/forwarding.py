@@ -46,7 +46,9 @@ class MemberConnections(ABC):
     def __init__(self, network: Network, member: str, frame_bytes: int) -> None:
         self.answered_index = 0
         self.is_closed = False
-        self.member, self.network, self.frame_bytes = member, network, frame_bytes
+        self.member = member
+        self.network = network
+        self.frame_bytes = frame_bytes
         self._connections: dict[str, MemberConnection] = {}
         self._leader: str | None = None
         self._is_removed = False
@@ -83,29 +85,37 @@ class MemberConnections(ABC):
         """Return the connection to a member, which may be this one. It is not necessarily ready."""
         connection = self._connections.get(member)
         if connection is None:
-            members = () if self.actor is None else self.actor.configuration.members
-            for name, old in list(self._connections.items()):
-                if name not in members and not old.is_busy:
-                    self._connections.pop(name).close()
-            connection = self._connections[member] = MemberConnection(self, member)
+            self._drop_former_members()  # here, since only a new connection makes the table grow
+            connection = MemberConnection(self, member)
+            self._connections[member] = connection
         connection.refresh()
         return connection
+
+    def _drop_former_members(self) -> None:
+        members = () if self.actor is None else self.actor.configuration.members
+        for name, connection in list(self._connections.items()):
+            if name not in members and not connection.is_busy:
+                del self._connections[name]
+                connection.close()
 
     def follow_role(self) -> None:
         """Stop waiting for a former leader, which may be paused or cut off, so that sessions retry at the new one."""
         leader = None if self.actor is None else self.actor.leader
         if leader != self._leader:
-            former, self._leader = self._leader, leader
+            former = self._leader
+            self._leader = leader
             if former in self._connections and former != self.member:
                 self._connections[former].abandon(PROPOSE, f"{former} lost its leadership before it answered")
-        if self.actor is not None and self.actor.is_removed != self._is_removed:
-            self._is_removed = not self._is_removed
-            for connection in list(self._connections.values()) if self._is_removed else ():
+        was_removed = self._is_removed
+        self._is_removed = self.actor is not None and self.actor.is_removed
+        if self._is_removed and not was_removed:  # the leader does not answer a former member
+            for connection in list(self._connections.values()):
                 connection.abandon(CHANGE, f"{self.member} was removed before it got an answer")
 
     def disconnect(self, why: str = "the client was closed") -> None:
         """Fail all pending requests."""
-        connections, self._connections = self._connections, {}
+        connections = self._connections
+        self._connections = {}  # first, since the callback of a failed request may ask for a new connection
         for connection in connections.values():
             connection.close(why)
 
@@ -163,7 +173,8 @@ class Forwarding(MemberConnections):
 
     def _answer_own(self, stream: int, _: object, frame: bytes) -> str:
         # Deferred, because a callback may send the next request, and the port is not reentrant.
-        self.network.loop.call_soon(partial(self.receive_results, self.member, Part(stream, 0, 0, len(frame), frame)))
+        part = Part(stream, 0, 0, len(frame), frame)
+        self.network.loop.call_soon(partial(self.receive_results, self.member, part))
         return SENT
 
     def relay(self) -> Callable[[Any], None] | None:
@@ -186,16 +197,18 @@ class Forwarding(MemberConnections):
         """Handle another member's requests or answers."""
         sender = header.sender
         if header.kind != CALLS:
-            self.relayed.get(part.stream, self.receive_results)(sender, part)
+            receive_results = self.relayed.get(part.stream, self.receive_results)
+            receive_results(sender, part)
         else:
             is_joining = sender not in self._node.configuration.members
             answer = partial(self._answer, sender, part.stream)
-            self.port.serve(f"{sender} {part.stream}", sender, part.data, answer, is_joining)
+            self.port.serve(f"{sender} {part.stream}", sender, part.data, answer, is_joining=is_joining)
 
     def _answer(self, member: str, stream: int, _: object, frame: bytes) -> str:
         self._answers += 1
         number = self._answers if self._node.feature_level >= NUMBERED_LEVEL else 0
-        if not self.transport.send_call(RESULTS, member, stream, self._node.commit_index, frame, number):
+        was_sent = self.transport.send_call(RESULTS, member, stream, self._node.commit_index, frame, number)
+        if not was_sent:
             return FULL  # the port retries for a while, within its limits for clients that do not read
         self._node.announce_commit()  # the caller waits until it has applied its commands
         return SENT
@@ -244,7 +257,8 @@ class MemberConnection(NodeConnection):
     def abandon(self, kind: int, reason: str) -> None:
         """Fail the pending requests of one kind. A former leader still answers a transfer or a membership change."""
         numbers = [number for number, pending in self._pending.items() if pending[0] == kind]
-        for _, reply, _ in [self._pending.pop(number) for number in numbers]:
+        abandoned = [self._pending.pop(number) for number in numbers]  # all first, since a reply may send a retry
+        for _, reply, _ in abandoned:
             reply(OutcomeUnknown(reason), None)
 
     def receive_part(self, part: Part) -> None:
@@ -255,14 +269,16 @@ class MemberConnection(NodeConnection):
         if len(frame) < part.total:
             of = (part.number, part.total, part.commit_index)
             if not part.offset:
-                self._parts, self._parts_of = bytearray(), of
+                self._parts = bytearray()
+                self._parts_of = of
             if part.offset != len(self._parts) or of != self._parts_of:
                 self._parts.clear()
                 return
             self._parts += frame
             if len(self._parts) < part.total:
                 return
-            frame, self._parts = bytes(self._parts), bytearray()
+            frame = bytes(self._parts)
+            self._parts = bytearray()
         self._forwarding.answered_index = max(self._forwarding.answered_index, part.commit_index)
         self._receive(frame)
 

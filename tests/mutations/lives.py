@@ -22,7 +22,7 @@ LIVES = (
     _bug("a young cluster never yields", "yielding", "if age_s <= YOUNG_S and", "if False and", _RANDOM),
     _bug("an old cluster yields to an initial member", "yielding", "if age_s <= YOUNG_S and", "if"),
     _bug("a displaced minority never yields", "yielding", "elif report.is_live and", "elif False and"),
-    _bug("a cluster yields to a younger one", "yielding", " and report.age_ms >= 1000 * age_s", ""),
+    _bug("a cluster yields to a younger one", "yielding", " or report.age_ms < 1000 * age_s", ""),
     _bug("only the members that met the other cluster yield", "yielding", "self._census.send(member)", "pass"),
     _bug("a voter is removed without a replacement", "absence", "max(MIN_VOTERS, size)", "MIN_VOTERS"),
     _bug("a voter that responds is removed", "absence", "absent_ms.get(id, 0) >= after_ms", "id in absent_ms", _RANDOM),

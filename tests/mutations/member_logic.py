@@ -45,7 +45,7 @@ MEMBER_LOGIC = (
         "if True:",
     ),
     _bug("a joining member stays a learner", _JOINING, "is_granted = False  #", "return True  #"),
-    _bug("a restart abandons a join", _JOINING, "for step in (_ADD, _PROMOTE) if", "for step in () if"),
+    _bug("a restart abandons a join", _JOINING, "for step in (_ADD, _PROMOTE):", "for step in ():"),
     _bug(
         "a job starts beside one of the previous tenure",
         "quorate/member/leadership",

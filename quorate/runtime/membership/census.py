@@ -45,8 +45,16 @@ class Census:
     def send(self, member: str, address: str = "", nonce: int = 0, *, is_question: bool = False) -> None:
         """Send this member's report."""
         actor = self._actor
+        # An empty member sends what it would bootstrap, so that the others can tell whether their settings agree.
         configuration = actor.configuration if actor.configuration.members else self.initial
-        report = Report(configuration, actor.is_current, self._origin.known_ms, actor.yield_reason, is_question, nonce)
+        report = Report(
+            configuration,
+            is_live=actor.is_current,
+            age_ms=self._origin.known_ms,
+            reason=actor.yield_reason,
+            is_question=is_question,
+            nonce=nonce,
+        )
         self._transport.send_report(member, address, report)
 
     def meet(self, header: Header) -> None:
@@ -61,6 +69,7 @@ class Census:
             if len(self.seen_s) < MAX_PEERS:
                 self.seen_s.setdefault(sender, now_s)
         elif header.cluster != self._actor.cluster and header.address:
+            # Each of its frames comes through here, so the questions are limited.
             self._asked_s = {id: at_s for id, at_s in self._asked_s.items() if now_s < at_s + self._interval_s}
             if sender not in self._asked_s and len(self._asked_s) < MAX_PEERS:
                 self._asked_s[sender] = now_s
@@ -72,4 +81,4 @@ class Census:
             self.send(header.sender, header.address, report.nonce)
         elif report.nonce == self._nonce and not self._actor.cluster:
             self.answers[header.sender] = report
-            self.seen_s.pop(header.sender, None)
+            self.seen_s.pop(header.sender, None)  # it does send reports, so its frames need not stand in for one

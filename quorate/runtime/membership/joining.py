@@ -69,7 +69,10 @@ class Joining:
 
         # The line names the incarnation, so a step that another disk has recorded does not count.
         self._recorded = file.read()
-        self._step = next((step for step in (_ADD, _PROMOTE) if self._recorded == self._line(step)), None)
+        self._step: str | None = None
+        for step in (_ADD, _PROMOTE):
+            if self._recorded == self._line(step):
+                self._step = step
         self._role = Change(settings.name, VOTER)  # what it asks for once it has been added
         self._was_member = False  # whether it has followed a leader as a member since it started
         self._is_leaving = False
@@ -94,7 +97,9 @@ class Joining:
         while True:
             try:
                 if not self._is_leaving:
-                    must_join = self._step is not None or await self._must_join()
+                    must_join = self._step is not None  # an unfinished join resumes, whatever the settings say now
+                    if not must_join:
+                        must_join = await self._must_join()
                     if must_join:
                         await self._join()
                         continue
@@ -168,8 +173,9 @@ class Joining:
         if clusters:
             self.problem = "it waits for the leader of its cluster"  # who binds an initial member by itself
             return not all(self._is_bound(each) or self._is_awaited(each) for each in clusters)
-        if any(self._loop.now_s() > seen_s + 2 * self._timeout_s for seen_s in self._census.seen_s.values()):
-            return True  # members of earlier releases send no reports
+        now_s = self._loop.now_s()
+        if any(now_s > seen_s + 2 * self._timeout_s for seen_s in self._census.seen_s.values()):
+            return True  # a peer has a cluster, but does not answer: members of earlier releases send no reports
         if not actor.configuration.members:
             await self._bootstrap()
         return False
@@ -206,7 +212,7 @@ class Joining:
             self.problem = f"it refuses to bootstrap a cluster: {problem}"
             self._warn(self.problem)
             return
-        await self._file.write(line)
+        await self._file.write(line)  # before the node can vote, so that `has_decided` holds after any crash
         self._recorded = line
         # Each member's entry for itself is the one that it listens at; another's may have a typo.
         addresses = dict(initial.addresses)
@@ -296,7 +302,8 @@ class Joining:
         name = self._settings.name
         add = Change(name, LEARNER, self._transport.book.own, actor.incarnation, witness=actor.machine is None)
         known = dict.fromkeys([*self._peers, *actor.configuration.members])
-        others = cycle([id for id in known if id != name] or [name])
+        candidates = [id for id in known if id != name]
+        others = cycle(candidates or [name])  # it may know no leader, so it asks round robin until one is named
         target = next(others)
         self.is_newcomer = True
         while not self._is_added and not self._is_leaving:
@@ -353,11 +360,12 @@ class Joining:
     async def _ask(self, member: str, change: Change, wait_s: float = ANSWER_S) -> Exception | None:
         """Request a change from a member, and return its error, if any."""
         future = self._loop.future()
-        self._parts.forwarding.connection(member).ask(ChangeMembership([change], future.answer))
+        connection = self._parts.forwarding.connection(member)
+        connection.ask(ChangeMembership([change], future.answer))
         try:
             await self._loop.outcome(future, wait_s)
         except (QuorateError, TimedOut) as error:
-            if self._step is not None:
+            if self._step is not None:  # `leave` asks too, and raises its errors instead
                 self._note(member, error)
             return error
         return None

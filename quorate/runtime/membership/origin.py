@@ -86,7 +86,7 @@ class Origin:
         has_changed = await self._loop.wait(self._changed, timeout_s)
         if not has_changed:
             return
-        self._changed.clear()
+        self._changed.clear()  # before the write, so that a change during it is stored too
         stored = {
             "cluster": self._actor.cluster,
             "known_s": self._known_s,

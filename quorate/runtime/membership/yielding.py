@@ -72,7 +72,7 @@ class Yielding:
 
     def judge(self, header: Header, report: Report) -> None:
         """Draw conclusions from a report, if both members have a cluster."""
-        if not (header.cluster and self._actor.cluster):
+        if not header.cluster or not self._actor.cluster:
             return
         if header.cluster == self._actor.cluster:
             self._adopt_reason(report)
@@ -96,16 +96,20 @@ class Yielding:
         other = report.configuration
         age_s = origin.age_s
         # The report has a lower bound of that cluster's age, and the origin an upper bound of this one's.
-        if age_s is not None and report.age_ms >= 1000 * age_s and not origin.holder:
-            if age_s <= YOUNG_S and _never_joined(sender, own):
-                cause = f"its initial member {sender} holds the data of an older cluster"
-                origin.set_reason(_YIELDS.format(cause, f"remove {sender} from it with remove_member"), sender)
-            elif report.is_live and other is not None and _is_displaced(own, other):
-                cause = f"an older cluster has a leader, and has other data directories for {', '.join(own.voters)}"
-                origin.set_reason(_YIELDS.format(cause, "stop the other cluster"))
-                self._confirmed_s = self._now_s()
-                self._is_fresh = True
-            self._apply()
+        if age_s is None or report.age_ms < 1000 * age_s:
+            return
+        if origin.holder:
+            return  # that reason needs no confirmation, so it must not be replaced by one that expires
+        if age_s <= YOUNG_S and _never_joined(sender, own):
+            cause = f"its initial member {sender} holds the data of an older cluster"
+            remedy = f"remove {sender} from it with remove_member"
+            origin.set_reason(_YIELDS.format(cause, remedy), holder=sender)
+        elif report.is_live and other is not None and _is_displaced(own, other):
+            cause = f"an older cluster has a leader, and has other data directories for {', '.join(own.voters)}"
+            origin.set_reason(_YIELDS.format(cause, "stop the other cluster"))
+            self._confirmed_s = self._now_s()
+            self._is_fresh = True
+        self._apply()
 
     def _apply(self) -> None:
         """Make the node yield for this member's own reason, or else for a relayed one, or no longer."""
@@ -124,7 +128,7 @@ class Yielding:
         """Log that two clusters have met, once the other has had time to yield, and then every `RELOG_S`."""
         now_s = self._now_s()
         if len(self._log_at_s) > MAX_PEERS:
-            self._log_at_s.clear()
+            self._log_at_s.clear()  # the ids come from the network, so their number needs a limit
         if header.cluster not in self._log_at_s:
             self._log_at_s[header.cluster] = now_s + DECISION_TIMEOUTS * self._timeout_s
         if now_s >= self._log_at_s[header.cluster]:
