@@ -10,9 +10,11 @@ import importlib
 import inspect
 import sys
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
-from typing import Any, TypeGuard
+from typing import Any, NoReturn, TypeGuard
 
+from quorate.actors.errors import NotReadable
 from quorate.layout import SHORT_NAMES
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.capabilities import Capabilities
@@ -111,6 +113,31 @@ def with_sessions(
     if takes_snapshots(machine):
         return SnapshotSessionMachine(machine, limits, wanted, side)
     return SessionMachine(machine, limits, wanted, side)
+
+
+class Reader:
+    """The methods with which a local read queries a machine. They are looked up once, since each call shows in a read.
+
+    Args:
+        read: runs the queries in place of the machine's own method, if it has one.
+
+    Attributes:
+        read: runs a query; raises `NotReadable` if the machine has no such method.
+    """
+
+    def __init__(self, machine: StateMachine | None, read: Callable[[Any], Any] | None = None) -> None:
+        can = Capabilities(machine)
+        self.encode_result = can.encode_result
+        self.decode_result = can.decode_result
+        self.read: Callable[[Any], Any]
+        if can.read is None:
+            self.read = partial(_refuse_query, type(machine).__name__)
+        else:
+            self.read = can.read if read is None else read
+
+
+def _refuse_query(machine: str, query: object) -> NoReturn:
+    raise NotReadable(machine)
 
 
 def store_beside(machine: StateMachine) -> KeyValue | None:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorate.actors.debugging import insides
 from quorate.actors.errors import NodeStopped
-from quorate.actors.machine import store_beside
+from quorate.actors.machine import Reader, store_beside
 from quorate.actors.machine_guard import MachineGuard
 from quorate.actors.machine_stack import MachineStack, Monitors, build_stack
 from quorate.actors.ports import Clock, Notes, Observer, Storage, Transport, Wall
@@ -138,6 +138,7 @@ class NodeActor(GeventActor, NodeView):
         self._sessions = self._stack.sessions
         self._replay = self._stack.replay
         self.machine: Any = machine
+        self.reader = Reader(machine)
         self.state_lock = StateLock()
         self._note_stored()
         self._restorer = runner.restorer(self.actor_ref, self.state_lock)

@@ -9,19 +9,17 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Coroutine
 from functools import partial
-from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Protocol, TypeGuard
 
 from quorate.actors.arguments import as_bytes
 from quorate.actors.client.deadline import Deadline
-from quorate.actors.errors import NotReadable
+from quorate.actors.machine import Reader
 from quorate.actors.runtime import background
 from quorate.actors.runtime.loop import run
 from quorate.actors.supervision.state_lock import READER_WAIT_S, StateLock
 from quorate.client.dispatch.background import BLOCKED, LATE_S
 from quorate.raft.errors import ReadFailed, UsageError
-from quorate.raft.machines import kv_commands, result_codec
-from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.session_commands import StoreBytes
 
@@ -36,13 +34,13 @@ class Replica(Protocol):
     """What a local read needs: of this process's node, of its copy of the state, or of a stand-in that asks the owner.
 
     Attributes:
-        machine: the user's state machine.
+        reader: queries the user's state machine.
         store: the key-value store, if the node knows which part of the state that is.
         state_lock: keeps a read from seeing part of a command.
     """
 
     @property
-    def machine(self) -> Any: ...
+    def reader(self) -> Reader: ...
 
     @property
     def store(self) -> _Readable | None: ...
@@ -80,15 +78,23 @@ class _OwnersState:
     """Stands in for the node in an attached process that has no copy: each query asks the owner."""
 
     def __init__(self, process: Process) -> None:
-        def read(query: Any) -> Any:
-            return _in_background(partial(process.read_at_owner, query))
+        self.reader = Reader(process.machine, read=partial(_ask_owner, process))
+        self.store = _OwnersStore(process)
+        self.state_lock = StateLock()  # never contended: the owner answers between two commands
 
-        can = Capabilities(process.machine)
-        self.machine = SimpleNamespace(
-            read=None if can.read is None else read, encode_result=can.encode_result, decode_result=can.decode_result
-        )
-        self.store = SimpleNamespace(read=lambda query: read(StoreBytes(query)))
-        self.state_lock = StateLock()
+
+class _OwnersStore:
+    """Stands in for the key-value store in such a process."""
+
+    def __init__(self, process: Process) -> None:
+        self._process = process
+
+    def read(self, query: bytes) -> Any:
+        return _ask_owner(self._process, StoreBytes(query))
+
+
+def _ask_owner(process: Process, query: Any) -> Any:
+    return _in_background(partial(process.read_at_owner, query))
 
 
 def _in_background(function: Callable[[Deadline], Coroutine[Any, Any, Any]]) -> Any:
@@ -108,7 +114,8 @@ class LocalQuery:
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         request = self.encode(*args, **kwargs)
         node = self.state.node()
-        return self.decode(node, node.state_lock.read(self.answer, node, request))
+        answer = node.state_lock.read(self.answer, node, request)
+        return self.decode(node, answer)  # outside the lock, which the node may be waiting for
 
     def encode(self, /, *args: Any, **kwargs: Any) -> Any:
         """Return the request for these arguments."""
@@ -131,13 +138,14 @@ class _TypedQuery(LocalQuery):
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         request = self._declared.encode(args, kwargs)  # directly: each further call shows in a read's time
         node = self.state.node()
-        return self._declared.answer(node.state_lock.read(self.answer, node, request))
+        answer = node.state_lock.read(self.answer, node, request)
+        return self._declared.answer(answer)
 
     def encode(self, /, *args: Any, **kwargs: Any) -> bytes:
         return self._declared.encode(args, kwargs)
 
     def answer(self, node: Replica, request: bytes) -> Any:
-        return node.machine.read(request)
+        return node.reader.read(request)
 
     def decode(self, node: Replica, answer: bytes) -> Any:
         return self._declared.answer(answer)
@@ -148,16 +156,11 @@ class _Read(LocalQuery):
         return query
 
     def answer(self, node: Replica, request: Any) -> Any:
-        machine = node.machine
-        # Not through `Capabilities`: each further call shows in a read's time.
-        if not callable(getattr(machine, "read", None)):
-            raise NotReadable(type(machine).__name__)
-        encode = getattr(machine, "encode_result", result_codec.encode)
-        return encode(machine.read(request))
+        result = node.reader.read(request)
+        return node.reader.encode_result(result)
 
     def decode(self, node: Replica, answer: bytes) -> Any:
-        decode = getattr(node.machine, "decode_result", result_codec.decode)
-        return decode(answer)
+        return node.reader.decode_result(answer)
 
 
 class _Get(LocalQuery):
@@ -165,7 +168,9 @@ class _Get(LocalQuery):
         return kv_commands.get(as_bytes("key", key))
 
     def answer(self, node: Replica, request: bytes) -> Any:
-        store = node.machine if node.store is None else node.store  # the machine may be a wrapper of the store
+        store = node.store
+        if store is None:  # the machine is a wrapper of the store
+            return node.reader.read(request).value
         return store.read(request).value
 
     def decode(self, node: Replica, answer: bytes | None) -> bytes | None:

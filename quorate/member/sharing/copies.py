@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from quorate.actors.machine import Reader
 from quorate.actors.supervision.node_view import NodeView
 from quorate.actors.supervision.state_lock import StateLock
 from quorate.raft.entries import COMMAND, Entry
@@ -84,6 +85,7 @@ class Copy:
         self, machine: Any, sessions: SessionMachine, chunks: Sequence[bytes], index: int, skipped: dict[int, int]
     ) -> None:
         self.machine = machine
+        self.reader = Reader(machine)
         self.index = index
         self.store = machine if isinstance(machine, KeyValue) else None
         self.state_lock = StateLock()
