@@ -74,12 +74,13 @@ class MemberLinks(RemoteLinks):
 
     def move(self, forwarding: MemberConnections) -> None:
         """Continue through this process's own node, or through that of another process."""
-        assert forwarding.actor is not None, "the node has started"
         # The new node must still apply the writes that were answered through the last one (contract H3).
         forwarding.answered_index = max(forwarding.answered_index, self._forwarding.answered_index)
         self._forwarding = forwarding
         self._actor = forwarding.actor
         self._leader = forwarding.actor.leader
+        # Only the owner has the node's mailbox and its client port.
+        self._own_node = forwarding.actor if isinstance(forwarding, Forwarding) else None
         self._port = forwarding.port if isinstance(forwarding, Forwarding) else None
         self._actor.signals.role.add(self._follow_node)
         self._actor.signals.down.add(self._note_failure)
@@ -230,8 +231,9 @@ class MemberLinks(RemoteLinks):
 
     def _tell(self, message: ProposeAll | ReadAll, batch: _Batch) -> bool:
         """Put requests into the node's mailbox, and time them; return False if the node has stopped."""
+        assert self._own_node is not None
         try:
-            self._actor.tell_all([message])
+            self._own_node.tell_all([message])
         except ActorDeadError:
             return False
         batches = self._batches

@@ -10,13 +10,15 @@ import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, Protocol
 
 from quorate.actors.supervision.node import NodeActor
+from quorate.actors.supervision.signals import NodeSignals
 from quorate.client.connections.node import About, Argument, NodeConnection, Reply
 from quorate.client.links import ANSWER_S
 from quorate.raft.errors import OutcomeUnknown
 from quorate.raft.machines.session_commands import CLOSING_LEVEL
+from quorate.raft.membership import Configuration
 from quorate.transport_zmq.errors import InvalidAddress
 from quorate.transport_zmq.server.client_port import ClientPort
 from quorate.transport_zmq.sockets.address import Address, is_board
@@ -33,6 +35,44 @@ TOO_OLD = (
     "it has not confirmed that it accepts calls from other members; if it runs Quorate 0.1, upgrade it, "
     "or transfer the leadership to a newer member"
 )
+
+
+class MemberNode(Protocol):
+    """What a process knows of its member's node, whether it runs that or gets reports. `NodeView` documents each."""
+
+    signals: NodeSignals
+
+    @property
+    def cluster(self) -> int: ...
+
+    @property
+    def configuration(self) -> Configuration: ...
+
+    @property
+    def leader(self) -> str | None: ...
+
+    @property
+    def feature_level(self) -> int: ...
+
+    @property
+    def is_removed(self) -> bool: ...
+
+    @property
+    def yield_reason(self) -> str: ...
+
+    @property
+    def has_state(self) -> bool: ...
+
+    @property
+    def has_replayed(self) -> bool: ...
+
+    @property
+    def current_ms(self) -> int | None: ...
+
+    @property
+    def applied_index(self) -> int: ...
+
+    def has_applied(self, index: int) -> bool: ...
 
 
 class MemberConnections(ABC):
@@ -55,8 +95,8 @@ class MemberConnections(ABC):
 
     @property
     @abstractmethod
-    def actor(self) -> NodeActor | None:
-        """The node; None before it starts."""
+    def actor(self) -> MemberNode:
+        """The member's node."""
 
     @abstractmethod
     def route(self, member: str) -> int:
@@ -92,7 +132,7 @@ class MemberConnections(ABC):
         return connection
 
     def _drop_former_members(self) -> None:
-        members = () if self.actor is None else self.actor.configuration.members
+        members = self.actor.configuration.members
         for name, connection in list(self._connections.items()):
             if name not in members and not connection.is_busy:
                 del self._connections[name]
@@ -100,14 +140,14 @@ class MemberConnections(ABC):
 
     def follow_role(self) -> None:
         """Stop waiting for a former leader, which may be paused or cut off, so that sessions retry at the new one."""
-        leader = None if self.actor is None else self.actor.leader
+        leader = self.actor.leader
         if leader != self._leader:
             former = self._leader
             self._leader = leader
             if former in self._connections and former != self.member:
                 self._connections[former].abandon(PROPOSE, f"{former} lost its leadership before it answered")
         was_removed = self._is_removed
-        self._is_removed = self.actor is not None and self.actor.is_removed
+        self._is_removed = self.actor.is_removed
         if self._is_removed and not was_removed:  # the leader does not answer a former member
             for connection in list(self._connections.values()):
                 connection.abandon(CHANGE, f"{self.member} was removed before it got an answer")
@@ -224,9 +264,7 @@ class MemberConnection(NodeConnection):
             address = Address.parse(forwarding.address(member))
         except InvalidAddress:
             address = Address(member, 0)
-        super().__init__(
-            forwarding.network, address, [], lambda *_: getattr(forwarding.actor, "cluster", 0), lambda: None
-        )
+        super().__init__(forwarding.network, address, [], lambda *_: forwarding.actor.cluster, lambda: None)
         self.member = member
         self._route = 0
         self._parts = bytearray()

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from enum import Enum, auto
 from functools import partial
-from types import SimpleNamespace
 from typing import Any
 
 from quorate.actors.client.deadline import Deadline
@@ -21,7 +20,7 @@ from quorate.raft.members.tenure import Tenure
 from quorate.raft.membership import Configuration
 from quorate.runtime.forwarding import MemberConnections
 from quorate.runtime.settings import Settings
-from quorate.transport_zmq.statistics import Statistics
+from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.wire.calls import Part
 from quorate.transport_zmq.wire.client_answers import error_in
 from quorate.transport_zmq.wire.client_codec import Answer
@@ -51,7 +50,7 @@ class Copying(Enum):
 
 
 class ReportedNode(View):
-    """The member's node, as the owner has last reported it. It has what calls and local reads need of a `NodeView`.
+    """The `MemberNode` of an attached process: the node as the owner has last reported it.
 
     Attributes:
         applied_index: the highest that any owner has reported. No local read may show an earlier state.
@@ -89,8 +88,7 @@ class Attachment(MemberConnections, Receiver):
     def __init__(
         self, settings: Settings, launcher: Launcher, code: bytes, jobs: BaseJobs, on_change: Callable[[], object]
     ) -> None:
-        # The connections need only these parts of a network, since their frames travel through the pipe.
-        network: Any = SimpleNamespace(loop=launcher.loop, statistics=Statistics(), security=None)
+        network = Network(loop=launcher.loop)  # the frames travel through the pipe, so it opens nothing to close
         super().__init__(network, settings.name, ClientLimits.of(settings.config).frame_bytes)
         self.node = ReportedNode(settings.name)
         self.pipe: Pipe | None = None
@@ -179,7 +177,7 @@ class Attachment(MemberConnections, Receiver):
     # Calls
 
     @property
-    def actor(self) -> Any:
+    def actor(self) -> ReportedNode:
         return self.node
 
     def route(self, member: str) -> int:

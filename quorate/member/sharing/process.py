@@ -35,11 +35,11 @@ from quorate.member.links import MemberLinks
 from quorate.raft.driver.requests import STALE
 from quorate.raft.errors import MemberRemoved, ReadFailed, UsageError
 from quorate.raft.machines.capabilities import Capabilities
-from quorate.runtime.forwarding import MemberConnections
+from quorate.runtime.forwarding import MemberConnections, MemberNode
 from quorate.runtime.settings import Settings
 from quorate.transport_zmq.errors import CannotListen
 
-from .attachment import Attachment, ReportedNode
+from .attachment import Attachment
 from .editions import Editions
 from .health import Failed, Health, Starting, Working
 from .owner import IDLE_POLL_S, Owner
@@ -110,7 +110,7 @@ class Process:
         self._woken = launcher.loop.event()
 
         self.attachment = Attachment(settings, launcher, edition.code, jobs, self._follow_owner)
-        self.node: NodeActor | ReportedNode = self.attachment.node
+        self.node: MemberNode = self.attachment.node
         self.moved = Signal()
         self._links = MemberLinks(self.attachment, machine, lambda: self.failure)
         self.core = Core(self._links)
@@ -239,7 +239,6 @@ class Process:
 
     def move(self, connections: MemberConnections) -> None:
         """Send calls through this process's own node from now on, or through its attachment."""
-        assert connections.actor is not None, "the node has started"
         self.node = connections.actor
         self._links.move(connections)
         self.moved.fire()
