@@ -1,7 +1,7 @@
 """Builds a member from its settings and its ports. Daemons, embedded members, Maelstrom and the simulator call this.
 
 A part gets what it needs when it is created, so the order below is that of the dependencies. What flows the other way
-is a subscription: a part listens to the node's `signals` or its `Events`, and a port that receives is `attach`ed.
+is a subscription: a part listens to the node's `signals` or its `Events`.
 """
 
 from __future__ import annotations
@@ -197,9 +197,17 @@ def _build(
     if log is not None:
         log.position = lambda: node.position
 
+    # Not at construction, since the node and both receivers are built on the transport. Nor in `open`, which the node
+    # calls as it would for any transport.
     peers.attach(node, on_call=forwarding.receive, on_report=membership.receive)
-    clients.attach(state.facts, diagnostics.set_log_level, diagnostics.dump, forwarding.relay)
-    clients.open(node, site.machine)
+    clients.open(
+        node,
+        site.machine,
+        facts=state.facts,
+        set_log_level=diagnostics.set_log_level,
+        dump=diagnostics.dump,
+        relay=forwarding.relay,
+    )
     http = _serve_http(settings, site, state, streams, resources)
     if http is not None:
         node.signals.batch.add(streams.notify)

@@ -233,26 +233,27 @@ class ClientPort:
                 self._network, self._listen, limits.frame_bytes, limits.connections, self._receive
             )
 
-    def attach(
+    def open(
         self,
-        facts: Callable[[], dict[str, Any]],
-        set_log_level: Callable[[str | None], str],
-        dump: Callable[[], bytes],
-        relay: Callable[[], Forward | None],
+        actor: NodeActor,
+        machine: StateMachine | None,
+        *,
+        facts: Callable[[], dict[str, Any]] | None = None,
+        set_log_level: Callable[[str | None], str] | None = None,
+        dump: Callable[[], bytes] | None = None,
+        relay: Callable[[], Forward | None] | None = None,
     ) -> None:
-        """Answer for a member that was built after the port began to listen. The arguments are the constructor's."""
-        self.facts = facts
-        self.set_log_level = set_log_level
-        self.dump = dump
-        self.relay = relay
-
-    def open(self, actor: NodeActor, machine: StateMachine | None) -> None:
         """Send requests to a node from now on; opens the port like `listen`.
 
         Args:
             machine: the node's state machine, whose `encode_result` encodes results; None for a witness.
+            facts, set_log_level, dump, relay: replace the constructor's, for parts that are built around the node.
         """
         self.listen()
+        self.facts = facts or self.facts
+        self.set_log_level = set_log_level or self.set_log_level
+        self.dump = dump or self.dump
+        self.relay = relay or self.relay
         self._actor = actor
         self._machine = machine
         self.translator = Translator(Capabilities(machine).encode_result)
