@@ -3,6 +3,9 @@
 They are plain classes, because the core imports nothing. An implementation need not inherit from them; it only needs
 the same methods. No method may block, except for a write that is faster to complete inline than to report
 asynchronously. No method may call back into the actor: later results arrive as messages in the actor's mailbox.
+
+MicroPython has no protocols, so an implementation leaves an optional method out, and the actor asks `hasattr`. On a
+server it thereby probes only Quorate's own layers: they reach the user's machine through `machines.capabilities`.
 """
 
 
