@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable
+from functools import lru_cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -594,6 +595,7 @@ BY_NAME = {option.name: option for option in OPTIONS}
 _MENTION = re.compile(r"`[^`]*`|(?<!\w)'[^']*'|quorate [a-z ]+--\S+|(?<![\w/.-])(--)?([a-z]+(?:-[a-z]+)*)(?![\w/-])")
 
 
+@lru_cache(maxsize=32)  # a member that is not ready says why again and again
 def as_keywords(message: str) -> str:
     """Rewrite the options in a message as an embedded member's keywords: `--data-dir` becomes `data_dir`."""
 
