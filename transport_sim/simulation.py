@@ -170,6 +170,7 @@ class Simulation:
 
     def _use(self, cluster: Cluster) -> None:
         self.cluster = cluster
+        cluster.setting.application.stopwatch.is_on = bool(self._user_test)  # no other run reports its times
         if self._meter is not None:
             self._meter.install(cluster)
         self.scheduler = cluster.scheduler
@@ -221,7 +222,6 @@ class Simulation:
         if not user_test and "rolling-restart" in self._kinds:
             setting = draw_typed(root.fork("typed"), setting, profile)
         application = setting.application
-        application.stopwatch.is_on = bool(user_test)
         is_typed = not user_test and application.has_side_store
         if store_workload or is_typed:
             application.make_store = oracle.side_store

@@ -7,6 +7,7 @@ clusters share their records of the nodes.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from operator import attrgetter
 from typing import Any, NamedTuple
 
 from quorate.raft.entries import CONFIGURATION, Entry
@@ -69,9 +70,11 @@ class _Router:
         self._part = part
 
     def __getattr__(self, name: str) -> Callable[..., Any]:
+        method_of = attrgetter(f"{self._part}.{name}")
+
         def route(host: Host, *arguments: object) -> Any:
-            part = getattr(self._checks.of(host, *arguments[:1]), self._part)
-            return getattr(part, name)(host, *arguments)
+            checks = self._checks.of(host, arguments[0] if arguments else None)
+            return method_of(checks)(host, *arguments)
 
         setattr(self, name, route)
         return route

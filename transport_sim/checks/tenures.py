@@ -84,8 +84,8 @@ class TenureChecker:
         """Call a function that may update a host's tenures, check them, and return the current one."""
         node = host.node
         member = self._members[host.id]
-        now = max(host.now_ms, node.now)
         before = member.tenure
+        now = node.now if before is None else max(host.now_ms, node.now)  # most members have no tenure to time
         last_index = node.log.last_index
         has_expired = before is not None and now >= member.expires_ms
         update()
