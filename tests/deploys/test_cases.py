@@ -62,6 +62,7 @@ BUGS = {
 
 
 @pytest.mark.long
+@pytest.mark.recorded_seed
 @pytest.mark.parametrize("bug", BUGS)
 def test_planted_bug_is_caught(bug):
     def run(seed):

@@ -2,6 +2,7 @@
 
 import json
 import os
+from itertools import chain
 from pathlib import Path
 
 import pytest
@@ -12,18 +13,40 @@ SEEDS = range(40)
 RECORDS = Path(__file__).with_name("seeds.json")
 
 
-def first_run(simulate, reached, seeds=SEEDS):
+def first_seed(finds, seeds=SEEDS, record=None):
+    """Return the first seed for which `finds(seed)` holds.
+
+    Args:
+        record: for a long search, its name in seeds.json. That seed is tried first. Mark the test `recorded_seed`, so
+            that `make record` updates it.
+    """
+    records = json.loads(RECORDS.read_text())
+    recorded = [records[record]] if record in records else []
+    for seed in chain(recorded, (seed for seed in seeds if seed not in recorded)):
+        if finds(seed):
+            if record and os.environ.get("QUORATE_RECORD"):
+                RECORDS.write_text(json.dumps(records | {record: seed}, indent=1, sort_keys=True) + "\n")
+            return seed
+    raise AssertionError(f"no seed in {seeds} finds what the test looks for")
+
+
+def first_run(simulate, reached, seeds=SEEDS, record=None):
     """Return the first simulation for which `reached(simulation)` holds after its run. Every run must pass.
 
     Args:
         simulate: returns the `Simulation` for a seed.
+        record: as for `first_seed`.
     """
-    for seed in seeds:
+    simulation = None
+
+    def reaches(seed):
+        nonlocal simulation
         simulation = simulate(seed)
         simulation.run().check()
-        if reached(simulation):
-            return simulation
-    raise AssertionError(f"no seed in {seeds} reaches the state")
+        return reached(simulation)
+
+    first_seed(reaches, seeds, record)
+    return simulation
 
 
 def first_violation(simulate, seeds=SEEDS):
@@ -40,21 +63,19 @@ def first_find(plant, run, seeds=SEEDS, record=None):
     Args:
         plant: puts the bug into the `pytest.MonkeyPatch` that it is given.
         run: runs a seed, and raises `AssertionError` if a check fails.
-        record: for a rare bug, its name in seeds.json. That seed is tried first, and `make record` updates it.
+        record: as for `first_seed`.
     """
-    records = json.loads(RECORDS.read_text())
-    recorded = [records[record]] if record in records else []
-    for seed in dict.fromkeys([*recorded, *seeds]):
+    error = None
+
+    def fails(seed):
+        nonlocal error
         with pytest.MonkeyPatch.context() as monkeypatch:
             plant(monkeypatch)
             error = _failure(run, seed)
-        if error is None:
-            continue
-        run(seed)
-        if record and os.environ.get("QUORATE_RECORD"):
-            RECORDS.write_text(json.dumps(records | {record: seed}, indent=1, sort_keys=True) + "\n")
-        return error
-    raise AssertionError(f"no seed in {seeds} finds the planted bug")
+        return error is not None
+
+    run(first_seed(fails, seeds, record))
+    return error
 
 
 def _failure(run, seed):

@@ -13,6 +13,7 @@ from quorate.transport_sim.workloads.embedded import EmbeddedMembers
 from quorate.transport_zmq.wire import calls
 from quorate.transport_zmq.wire.frame import Header, split
 from tests.support.scenario import Scenario
+from tests.support.seeds import first_seed
 
 E = 1000
 
@@ -143,13 +144,17 @@ def test_leader_that_closes_hands_over_before_it_stops(cluster, programs):
 
 @pytest.mark.long
 @pytest.mark.contract("H3", "H4", "H6", "H7")
+@pytest.mark.recorded_seed
 def test_run_in_which_a_member_replaces_itself_is_repeatable(monkeypatch):
     monkeypatch.setattr(simulation, "EMBEDDED_SHARE", 1)
-    for seed in range(40):
+    digests = {}
+
+    def replaces_itself(seed):
         run = Simulation(seed, nodes=3, seconds=6)
-        result = run.run()
-        result.check()
-        if result.faults["self-replacement"] and run.embedded.acknowledged:
-            assert Simulation(seed, nodes=3, seconds=6).run().digest == result.digest
-            return
-    pytest.fail("no member has replaced itself")
+        result = run.run().check()
+        digests[seed] = result.digest
+        return result.faults["self-replacement"] and run.embedded.acknowledged
+
+    seed = first_seed(replaces_itself, record="a member replaces itself")
+
+    assert Simulation(seed, nodes=3, seconds=6).run().digest == digests[seed]

@@ -3,6 +3,7 @@
 import pytest
 
 from quorate import InvalidConfig, Machine, Simulation, command, shrink
+from tests.support.seeds import first_seed
 
 
 class Reports(Machine):
@@ -90,8 +91,12 @@ def test_job_that_blocks_until_its_tenure_ends_fails_the_run():
 
 @pytest.mark.long
 @pytest.mark.contract("H7", "H8")
+@pytest.mark.recorded_seed
 def test_stale_job_is_found_and_a_fence_keeps_it_out():
-    seed = next(seed for seed in range(100) if reporting(seed, Reports, second_process=False).run().violation)
+    def fails(seed):
+        return reporting(seed, Reports, second_process=False).run().violation
+
+    seed = first_seed(fails, range(100), record="a stale job publishes")
 
     small = shrink(reporting(seed, Reports, second_process=False), seconds=1, jobs=1)
 

@@ -11,6 +11,7 @@ from quorate.runtime.options import AUTO
 from quorate.transport_sim.replay.users_runs import UsersRecipe, shrink
 from tests.deploys.deploys import Deploys
 from tests.lives.lives import Lives
+from tests.support.seeds import first_seed
 from tests.workers.programs import Calls, Jobs
 from tests.workers.queues import Queues
 from tests.workers.schedules import Schedules
@@ -49,6 +50,7 @@ def test_members_come_and_go_under_busy_workers():
 
 
 @pytest.mark.long
+@pytest.mark.recorded_seed
 def test_bug_in_the_assembly_is_found_and_its_seed_shrinks():
     load_node = assembly._load_node
 
@@ -60,7 +62,7 @@ def test_bug_in_the_assembly_is_found_and_its_seed_shrinks():
 
     with pytest.MonkeyPatch.context() as monkeypatch:
         monkeypatch.setattr(assembly, "_load_node", accept_any_replay)
-        seed = next(seed for seed in range(300) if deploying(seed).run().violation)
+        seed = first_seed(lambda seed: deploying(seed).run().violation, range(300), record="any replay is accepted")
         small = shrink(deploying(seed), seconds=600, jobs=1)
 
         assert small.shrunk.decisions_after <= 3
