@@ -1,6 +1,5 @@
 """A crash at each disk operation of a long workload loses no acknowledged write (D1, D3, D5)."""
 
-import copy
 import os
 
 import pytest
@@ -33,27 +32,36 @@ def go_on(disk):
     assert (again.base, again.snapshot, again.cluster) == (restored.base, restored.snapshot, restored.cluster)
 
 
+def check_recovery(disk, script):
+    """Open what a crash has left and continue on it. Return what was found, and how much of a download was there."""
+    found = view(Store(disk, SEGMENT_BYTES))
+    # Once it is opened it stays as it is, whenever the power fails next.
+    disk.crash(RandomSource(0), 0.0)
+    assert view(Store(disk, SEGMENT_BYTES)) == found
+    go_on(disk)
+    return found, finish_download(Store(disk, SEGMENT_BYTES), disk, script)
+
+
 @pytest.mark.contract("D1", "D3", "D5", "N2", "N3")
 @pytest.mark.long
 def test_crash_at_any_operation_loses_no_acknowledged_write():
     disk = FaultyDisk()
     life = Life(SEED, disk)
     crashes = continued = 0
+    recoveries = {}  # many crashes leave the same bytes
 
     def crash(operation):
         nonlocal crashes, continued
         for attempt, (kept, tears) in enumerate(CRASHES):
-            after = copy.deepcopy(disk, {id(crash): lambda operation: None})
+            after = disk.copy()
             after.crash(RandomSource(crashes * len(CRASHES) + attempt), kept, tears)
             crashes += 1
-            store = Store(after, SEGMENT_BYTES)
-            assert view(store) in [seen(stored) for stored in life.possible], f"crash {crashes} before {operation[:3]}"
-            # Once it is opened it stays as it is, whenever the power fails next.
-            after.crash(RandomSource(crashes), 0.0)
-            assert view(Store(after, SEGMENT_BYTES)) == view(store)
-            go_on(after)
-            there = finish_download(Store(after, SEGMENT_BYTES), after, life.script)
-            continued += there > 0
+            files = tuple((name, after.read(name, 0, after.size(name))) for name in after.names())
+            if files not in recoveries:
+                recoveries[files] = check_recovery(after, life.script)
+            found, downloaded = recoveries[files]
+            assert found in [seen(stored) for stored in life.possible], f"crash {crashes} before {operation[:3]}"
+            continued += downloaded > 0
 
     disk.before = crash
     for _ in range(STEPS):

@@ -1,15 +1,15 @@
 """Changed, missing or extra bytes are reported as corruption, and no data is lost silently (contract D1)."""
 
-import copy
 import functools
 import os
+import re
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from quorate.raft.storage.errors import DamagedStorage, NewerFormat, NoDataDirectory, StorageError
-from quorate.raft.storage.segment import BATCH_BYTES, file_name, number_of, place, read_batch
+from quorate.raft.storage.segment import BATCH_BYTES, BATCH_MAGIC, file_name, number_of, place, read_batch
 from quorate.raft.storage.store import Store
 from quorate.transport_sim.world.faulty_disk import FaultyDisk
 from tests.storage.life import IDENTITY, SEGMENT_BYTES, Life, finish_download, seen, view
@@ -54,10 +54,8 @@ def named(disk):
     """Up to where the newest intact header of the last segment says that it is durable."""
     number = max(number for number in map(number_of, disk.names()) if number is not None)
     content = disk.read(file_name(number), 0, disk.size(file_name(number)))
-    headers = [
-        read_batch(content[at : at + BATCH_BYTES], place(IDENTITY.incarnation, number, at))
-        for at in range(len(content))
-    ]
+    starts = [match.start() for match in re.finditer(re.escape(BATCH_MAGIC), content)]
+    headers = [read_batch(content[at : at + BATCH_BYTES], place(IDENTITY.incarnation, number, at)) for at in starts]
     return number, max((header[2] for header in headers if header is not None), default=0)
 
 
@@ -67,7 +65,7 @@ def named(disk):
 @pytest.mark.long
 def test_corruption_is_reported_or_harmless(rot):
     life, name, content = rot
-    disk = copy.deepcopy(life.disk)
+    disk = life.disk.copy()
     disk.replace(name, content)
     number, synced = named(disk)
     try:
@@ -104,9 +102,9 @@ def test_any_flipped_log_byte_before_a_sync_mark_is_detected(seed):
         getattr(life.disk, operation[0])(*operation[1:])
     name = file_name(position[0])
     end = position[1] - BATCH_BYTES  # the mark itself covers what is before it
-    expected = view(Store(copy.deepcopy(life.disk), SEGMENT_BYTES))
+    expected = view(Store(life.disk.copy(), SEGMENT_BYTES))
     for at in range(0, end, 7):
-        disk = copy.deepcopy(life.disk)
+        disk = life.disk.copy()
         disk.flip(name, at, 0x10)
         with pytest.raises((DamagedStorage, NewerFormat)) as caught:
             Store(disk, SEGMENT_BYTES)
@@ -118,8 +116,8 @@ def test_any_flipped_log_byte_before_a_sync_mark_is_detected(seed):
 @pytest.mark.parametrize("copy_at", [0, 4096])
 @pytest.mark.parametrize("offset", range(0, 40, 3))
 def test_corrupt_hard_state_copy_is_repaired_from_the_intact_copy(copy_at, offset):
-    disk = copy.deepcopy(lived(0).disk)
-    expected = view(Store(copy.deepcopy(disk), SEGMENT_BYTES))
+    disk = lived(0).disk.copy()
+    expected = view(Store(disk.copy(), SEGMENT_BYTES))
     disk.flip("ballot", copy_at + offset, 0x41)
 
     assert view(Store(disk, SEGMENT_BYTES)) == expected
@@ -128,7 +126,7 @@ def test_corrupt_hard_state_copy_is_repaired_from_the_intact_copy(copy_at, offse
 
 
 def test_hard_state_without_an_intact_copy_stops_the_node():
-    disk = copy.deepcopy(lived(0).disk)
+    disk = lived(0).disk.copy()
     for at in (5, 4096 + 5):
         disk.flip("ballot", at, 0x41)
 
@@ -145,7 +143,7 @@ def test_empty_directory_is_not_a_data_directory():
 @pytest.mark.parametrize("seed", range(5))
 def test_corrupt_snapshot_falls_back_to_the_previous_one_and_its_log(seed):
     life = lived(seed)
-    disk = copy.deepcopy(life.disk)
+    disk = life.disk.copy()
     names = sorted(name for name in disk.names() if name.endswith(".snap"))
     assert len(names) == 2
     disk.flip(names[-1], 200, 1)
