@@ -63,7 +63,8 @@ def test_undescribable_commands_are_shown_as_truncated_bytes():
         result.check()
         shown = {line["command"] for line in lines if line.get("event") == "call"}
         assert any(text.startswith("b'\\xff") and len(text) == 200 and text.endswith("…") for text in shown)
-    assert "b'job 1'" in {line["command"] for line in recorded(Queue, submit)[1] if line.get("event") == "call"}
+        if machine is Queue:
+            assert "b'job 1'" in shown
 
 
 def test_failure_report_shows_the_command():

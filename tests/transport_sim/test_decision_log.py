@@ -1,5 +1,7 @@
 """The random decisions of a run are independent, each has a key, and each can be suppressed."""
 
+from functools import cache
+
 import pytest
 
 from quorate import Simulation
@@ -11,6 +13,12 @@ def run(seed, only=None, seconds=3, **settings):
     lines = []
     simulation = Simulation(seed, seconds=seconds, only=only, trace=lines.append, **settings)
     return simulation, simulation.run(), lines
+
+
+@pytest.fixture(scope="module")
+def whole_run():
+    """`run` with all decisions, which simulates each seed only once."""
+    return cache(run)
 
 
 def first_of(rng, count=50):
@@ -73,16 +81,16 @@ def test_only_allowed_decisions_take_effect():
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_decision_keys_are_unique_within_a_run(seed):
-    simulation, _, _ = run(seed)
+def test_decision_keys_are_unique_within_a_run(seed, whole_run):
+    simulation, _, _ = whole_run(seed)
     assert len(simulation.decisions) > 50
     assert len(set(simulation.decisions)) == len(simulation.decisions)
 
 
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.long
-def test_replay_with_all_decisions_gives_the_same_run(seed):
-    simulation, result, lines = run(seed)
+def test_replay_with_all_decisions_gives_the_same_run(seed, whole_run):
+    simulation, result, lines = whole_run(seed)
     again, same, same_lines = run(seed, only=simulation.decisions)
     assert same == result
     assert same_lines[1:] == lines[1:]
@@ -102,8 +110,8 @@ def test_replay_without_decisions_has_no_faults_or_commands_before_healing(seed)
 
 @pytest.mark.parametrize("place", [0.1, 0.5, 0.9])
 @pytest.mark.long
-def test_omitting_a_decision_does_not_affect_earlier_events(place):
-    simulation, _, lines = run(2)
+def test_omitting_a_decision_does_not_affect_earlier_events(place, whole_run):
+    simulation, _, lines = whole_run(2)
     keys = simulation.decisions
     key = keys[int(len(keys) * place)]
 

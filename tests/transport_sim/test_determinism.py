@@ -13,7 +13,7 @@ from quorate.transport_sim.soaking.runner import Plan, run_seeds
 ROOT = Path(__file__).resolve().parents[2]
 PRINT_DIGESTS = """
 from transport_sim import Simulation
-for seed in range(8):
+for seed in range(5, 8):  # traces/test_recording.py compares the first five
     result = Simulation(seed, seconds=5, storage=None if seed < 6 else "real").run()
     print(seed, result.digest, result.events, sorted(result.faults.items()))
 """
@@ -35,7 +35,7 @@ def digests(hash_seed, program=PRINT_DIGESTS):
 @pytest.mark.system
 def test_a_seed_gives_the_same_digest_in_different_processes():
     first = digests("0")
-    assert len(first.splitlines()) == 8
+    assert len(first.splitlines()) == 3
     assert digests("random") == first
 
 

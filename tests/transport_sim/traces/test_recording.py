@@ -1,7 +1,11 @@
 """A real run records everything that docs/trace.md describes, and the events are consistent."""
 
 import json
+import os
+import pickle
 import re
+import subprocess
+import sys
 from collections import Counter
 from pathlib import Path
 
@@ -14,9 +18,15 @@ from quorate.transport_sim.traces.recording import STATE, trace_file
 
 pytestmark = pytest.mark.long  # its tests share five recorded runs
 
-DOCUMENT = Path(__file__).resolve().parents[3] / "docs" / "trace.md"
+ROOT = Path(__file__).resolve().parents[3]
+DOCUMENT = ROOT / "docs" / "trace.md"
 SEEDS = range(5)
 MAX_SEEDS = 120  # until every event was seen; rare ones take some
+RUN_WITHOUT_A_TRACE = f"""
+import pickle, sys
+from quorate import Simulation
+pickle.dump([Simulation(seed, seconds=5).run() for seed in {SEEDS}], sys.stdout.buffer)
+"""
 
 
 def described():
@@ -27,14 +37,28 @@ def described():
 
 
 @pytest.fixture(scope="module")
-def runs(tmp_path_factory):
+def emitted():
+    """The lines that each of `runs` has passed to its writer, by seed."""
+    return {seed: [] for seed in SEEDS}
+
+
+def tee(write, lines):
+    def trace(line):
+        lines.append(line)
+        write(line)
+
+    return trace
+
+
+@pytest.fixture(scope="module")
+def runs(tmp_path_factory, emitted):
     """Runs of several seeds with all faults: simulation, result, file, header, events and end of each."""
     folder = tmp_path_factory.mktemp("recorded")
     found = []
     for seed in SEEDS:
         path = folder / f"{seed}.ndjson"
         with trace_file(path) as write:
-            simulation = Simulation(seed, seconds=5, trace=write)
+            simulation = Simulation(seed, seconds=5, trace=tee(write, emitted[seed]))
             result = simulation.run()
         with opened(path) as trace:
             events = list(trace.events())
@@ -43,9 +67,11 @@ def runs(tmp_path_factory):
 
 
 @pytest.mark.long
-def test_recording_does_not_change_a_run(runs):
-    for seed, (_, result, *_) in zip(SEEDS, runs, strict=True):
-        assert Simulation(seed, seconds=5).run() == result
+def test_run_is_the_same_without_recording_and_in_another_process(runs):
+    environment = {**os.environ, "PYTHONHASHSEED": "random", "PYTHONPATH": str(ROOT)}
+    printed = subprocess.check_output([sys.executable, "-c", RUN_WITHOUT_A_TRACE], env=environment)
+
+    assert pickle.loads(printed) == [result for _, result, *_ in runs]
 
 
 def test_header_records_the_settings_of_the_run(runs):
@@ -175,8 +201,6 @@ def test_recorded_decisions_match_the_run_and_precede_their_faults(runs):
 
 
 @pytest.mark.long
-def test_lines_round_trip_through_json(runs):
+def test_lines_round_trip_through_json(runs, emitted):
     for seed, (_, _, path, *_) in zip(SEEDS, runs, strict=True):
-        lines = []
-        Simulation(seed, seconds=5, trace=lines.append).run()
-        assert [json.loads(text) for text in path.read_text(encoding="utf-8").splitlines()] == lines
+        assert [json.loads(text) for text in path.read_text(encoding="utf-8").splitlines()] == emitted[seed]
