@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli.main import SIM_COMMANDS
+from quorate.cli.main import SIM_COMMANDS, main
 from quorate.transport_sim.checks.situations import SITUATIONS
 from quorate.transport_sim.faults.fault_profile import CLIMATES
 from quorate.transport_sim.faults.kinds import KINDS
@@ -49,6 +49,19 @@ def quorate(*arguments, folder=ROOT, stdout=subprocess.PIPE, **environment):
     return subprocess.run(
         command, cwd=folder, env=environment, stdout=stdout, stderr=subprocess.PIPE, text=True, check=False
     )
+
+
+@pytest.fixture
+def in_process(monkeypatch, capsys):
+    """Like `quorate`, but calls the entry point here, which saves importing the simulator each time."""
+
+    def run(*arguments):
+        monkeypatch.setattr(sys, "argv", ["quorate", *arguments])
+        with pytest.raises(SystemExit) as ended:
+            main()
+        return subprocess.CompletedProcess(arguments, ended.value.code, *capsys.readouterr())
+
+    return run
 
 
 @pytest.fixture(scope="module")
@@ -178,8 +191,8 @@ def test_violation_exits_1_and_prints_the_replay_command(broken, faults):
         (["surplus"], "unexpected extra argument"),
     ],
 )
-def test_usage_error_exits_2_with_a_message(arguments, complaint):
-    ran = quorate("sim", "run", *arguments)
+def test_usage_error_exits_2_with_a_message(arguments, complaint, in_process):
+    ran = in_process("sim", "run", *arguments)
 
     assert ran.returncode == 2
     assert complaint in ran.stderr
@@ -240,8 +253,8 @@ def test_help_points_to_the_demo():
 
 
 @pytest.mark.parametrize("name", SIM_COMMANDS)
-def test_help_of_every_command_preserves_line_breaks_in_examples(name):
-    ran = quorate("sim", name, "--help")
+def test_help_of_every_command_preserves_line_breaks_in_examples(name, in_process):
+    ran = in_process("sim", name, "--help")
 
     assert ran.returncode == 0
     assert "\\b" not in ran.stdout

@@ -78,12 +78,16 @@ def work(client):
         yield client.sleep(0.1)
 
 
+def each_violation(machine, seeds=range(6), **settings):
+    for seed in seeds:
+        result = Simulation(seed, 3, seconds=4, machine=machine, clients=[work, work], **settings).run()
+        assert result.unchecked == ""
+        if result.violation is not None:
+            yield result.violation
+
+
 def violations(machine, seeds=range(6), **settings):
-    results = [
-        Simulation(seed, 3, seconds=4, machine=machine, clients=[work, work], **settings).run() for seed in seeds
-    ]
-    assert {result.unchecked for result in results} == {""}
-    return [result.violation for result in results if result.violation is not None]
+    return list(each_violation(machine, seeds, **settings))
 
 
 def test_deterministic_machine_passes():
@@ -101,7 +105,7 @@ def test_deterministic_machine_passes():
 )
 @pytest.mark.contract("S5")
 def test_dependence_on_the_hash_seed_is_detected_and_explained(machine, told):
-    violation = violations(machine)[0]
+    violation = next(each_violation(machine))
     assert violation.invariant == "machine"
     message = violation.message
     assert told in message
@@ -134,8 +138,8 @@ def test_local_classes_and_lambdas_are_checked_too():
 
     assert violations(Local) == []
     assert violations(lambda: Local()) == []
-    assert violations(Wrong)
-    assert violations(lambda: Wrong())
+    assert any(each_violation(Wrong))
+    assert any(each_violation(lambda: Wrong()))
 
 
 def test_typed_machines_of_test_modules_are_checked_too():

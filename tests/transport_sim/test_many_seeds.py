@@ -1,5 +1,6 @@
 """Many 8-second runs of five nodes under all faults find no violation. `make nightly` runs a thousand."""
 
+import cProfile
 import os
 
 import pytest
@@ -8,7 +9,6 @@ from quorate import Simulation
 from quorate.transport_sim.checks.situations import SITUATIONS
 from quorate.transport_sim.faults.kinds import KINDS
 from quorate.transport_sim.soaking.runner import Plan, run_seeds
-from tests.support.work import Work
 
 PLAN = Plan(nodes=5, faults=tuple(KINDS), seconds=8)
 FIRST_SEEDS = 60  # three for each focus
@@ -41,7 +41,8 @@ def test_further_seeds_pass_under_all_faults():
 def test_function_calls_per_event_are_bounded():
     Simulation(0, 5, seconds=1).run()  # so that imports are not counted
 
-    with Work() as work:
+    with cProfile.Profile() as profile:
         events = Simulation(1, 5, seconds=1).run().events
 
-    assert work.calls / events < 600, "an event takes about 270 calls, checks included"
+    calls = sum(entry.callcount for entry in profile.getstats())
+    assert calls / events < 600, "an event takes about 270 calls, checks included"

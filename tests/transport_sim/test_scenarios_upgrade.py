@@ -135,13 +135,15 @@ def test_random_runs_upgrade_their_members():
     too_old = 0
     for seed in range(400):
         run = Simulation(seed, 5, seconds=5)
-        if not run.cluster.programs.differ or len(rises) == 4 and too_old:
+        if not run.cluster.programs.differ:
             run.close()
             continue
         result = run.run()
         result.check()
         too_old += result.faults["old-program"]
         rises |= {membership.feature_level for membership in run.checker.memberships.all}
+        if len(rises) == 4 and too_old:
+            break
 
     assert rises == {1, 2, 3, LATEST}
     assert too_old

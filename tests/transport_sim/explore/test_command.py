@@ -61,7 +61,7 @@ def test_small_exploration_completes_and_resumes_from_its_checkpoint(tmp_path):
 
 def test_checkpoint_with_other_bounds_is_a_usage_error(tmp_path):
     file = tmp_path / "walk"
-    explore(*SMALL, "--checkpoint", str(file))
+    explore(*SMALL, "--max-states", "300", "--checkpoint", str(file))
 
     ran = explore("--checkpoint", str(file), "--max-crashes", "2")
     assert ran.exit_code == 2
@@ -73,7 +73,7 @@ def test_checkpoint_with_other_bounds_is_a_usage_error(tmp_path):
 
 
 def test_unwritable_checkpoint_is_a_usage_error(tmp_path):
-    ran = explore(*SMALL, "--checkpoint", str(tmp_path / "nowhere" / "walk"))
+    ran = explore(*SMALL, "--max-states", "300", "--checkpoint", str(tmp_path / "nowhere" / "walk"))
 
     assert ran.exit_code == 2
     assert "cannot be written" in ran.stderr
