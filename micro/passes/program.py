@@ -2,8 +2,16 @@
 
 import ast
 from collections.abc import Iterable, Iterator
+from typing import Any
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
+
+# For each type of node, the fields that may hold other nodes. `Load` and `Store` do not count.
+_BRANCHES = {
+    kind: [field for field in kind._fields if field not in ("ctx", "id", "attr", "arg", "kind", "type_comment")]
+    for kind in vars(ast).values()
+    if isinstance(kind, type) and issubclass(kind, ast.AST)
+}
 
 
 class Module:
@@ -25,7 +33,9 @@ class Module:
             if getattr(node, "body", None) == [] or (isinstance(node, ast.Try) and not node.handlers):
                 block = node.finalbody if isinstance(node, ast.Try) and node.body else node.body  # type: ignore[attr-defined]
                 block[:] = block or [ast.Pass()]
-        return ast.unparse(ast.fix_missing_locations(self.tree)) + "\n"
+            if isinstance(node, ast.stmt):
+                node.lineno = 0  # new statements have none, but `ast.unparse` reads it
+        return ast.unparse(self.tree) + "\n"
 
 
 Program = dict[str, Module]
@@ -60,10 +70,13 @@ def walk(tree: ast.AST) -> list[ast.AST]:
     """Return a node and all nodes below it, like `ast.walk` but several times faster."""
     nodes = [tree]
     for node in nodes:
-        for value in vars(node).values():
+        for field in _BRANCHES[type(node)]:
+            value: Any = getattr(node, field, None)
             if type(value) is list:
-                nodes += [each for each in value if isinstance(each, ast.AST)]
-            elif isinstance(value, ast.AST) and not isinstance(value, ast.expr_context):
+                for each in value:
+                    if type(each) in _BRANCHES:
+                        nodes.append(each)
+            elif type(value) in _BRANCHES:
                 nodes.append(value)
     return nodes
 
