@@ -15,7 +15,7 @@
 
 extern uint8_t _estack[], heap[], upload[];
 
-static gc_info_t heap_info;
+static size_t free_blocks, largest_gap_blocks; // after the last collection
 static bool is_measuring;
 
 MP_REGISTER_ROOT_POINTER(void *ballast);
@@ -23,7 +23,7 @@ MP_REGISTER_ROOT_POINTER(void *ballast);
 // Occupies the heap until exactly `shared.free_bytes` are left.
 static void load_ballast(void) {
     gc_collect();
-    MP_STATE_VM(ballast) = m_malloc0(heap_info.free - shared.free_bytes);
+    MP_STATE_VM(ballast) = m_malloc0(free_blocks * BLOCK_BYTES - shared.free_bytes);
     shared.smallest_gap_bytes = shared.free_bytes;
     is_measuring = true;
 }
@@ -44,15 +44,40 @@ int main(int argc, char **argv) {
     host_halt(pyexec_file_if_exists("main.py") & PYEXEC_FORCED_EXIT ? "soft reset" : "main.py ended");
 }
 
+// Like gc_info, but several times faster. Inlined, it would enlarge the frame of gc_collect, which tests measure.
+static MP_NOINLINE void count_free_blocks(void) {
+    const uint8_t *table = MP_STATE_MEM(area).gc_alloc_table_start; // two bits a block, which are 0 if it is free
+    const uint8_t *end = table + MP_STATE_MEM(area).gc_alloc_table_byte_len;
+    size_t total = 0, largest = 0, gap = 0;
+    for (; table < end; table++) {
+        unsigned used = (*table | *table >> 1) & 0x55;
+        if (used == 0) {
+            gap += 4;
+        } else if (used != 0x55 || gap) {
+            for (int block = 0; block < 4; block++, used >>= 2) {
+                if (used & 1) {
+                    total += gap;
+                    largest = MAX(largest, gap);
+                    gap = 0;
+                } else {
+                    gap++;
+                }
+            }
+        }
+    }
+    free_blocks = total + gap;
+    largest_gap_blocks = MAX(largest, gap);
+}
+
 void gc_collect(void) {
     gc_collect_start();
     gc_helper_collect_regs_and_stack();
     gc_collect_end();
-    gc_info(&heap_info);
+    count_free_blocks();
     if (is_measuring) {
-        shared.used_bytes = shared.free_bytes - MIN(heap_info.free, shared.free_bytes);
+        shared.used_bytes = shared.free_bytes - MIN(free_blocks * BLOCK_BYTES, shared.free_bytes);
         shared.peak_bytes = MAX(shared.peak_bytes, shared.used_bytes);
-        shared.smallest_gap_bytes = MIN(shared.smallest_gap_bytes, heap_info.max_free * BLOCK_BYTES);
+        shared.smallest_gap_bytes = MIN(shared.smallest_gap_bytes, largest_gap_blocks * BLOCK_BYTES);
     }
 }
 

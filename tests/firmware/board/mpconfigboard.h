@@ -26,5 +26,9 @@
 #define MICROPY_PY_OS_URANDOM (1)
 #define MICROPY_PY_OS_INCLUDEFILE "urandom.h"
 
+// Unlike ports/rp2, where this static array overflows and each collection then marks the heap again. The result is the
+// same, but under emulation that is much of the tests' time.
+#define MICROPY_ALLOC_GC_STACK_SIZE (4096)
+
 void host_wait_ms(int32_t timeout_ms);
 #define MICROPY_INTERNAL_WFE(timeout_ms) host_wait_ms(timeout_ms)
