@@ -1,7 +1,8 @@
 """Builds MicroPython's `qemu` port for the board in `board/`, with and without Quorate frozen in.
 
 Results are kept in `.firmware/` under a hash of their inputs, so checkouts can share that folder. The interpreter is
-compiled once; after a change to Quorate, only the frozen modules are.
+compiled once; after a change to Quorate, only the frozen modules are. The `.mpy` files of `micro.build` are kept there
+too, and need none of the programs that `fetch` brings.
 """
 
 import fcntl
@@ -12,6 +13,7 @@ import subprocess
 import sys
 import time
 from contextlib import contextmanager
+from importlib.metadata import version
 from pathlib import Path
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -20,6 +22,11 @@ FETCHED = (CHECKOUT / ".firmware").resolve()
 SOURCE = FETCHED / "micropython"
 PROGRAMS = ("qemu-system-arm", "arm-none-eabi-gcc", "make")
 KEEP_S = 7 * 24 * 3600
+BUILD = """
+import pathlib, sys, micro.build
+folder, *clients = map(pathlib.Path, sys.argv[1:])
+micro.build.build(folder, clients, {tracing})
+"""
 
 
 def missing():
@@ -38,13 +45,16 @@ def firmware(frozen=None):
         return image
 
 
-def compiled(checkout=CHECKOUT):
-    """Return what `make boards` builds, by its path on a board."""
-    with _cached("boards", _hash_of_quorate(checkout)) as folder:
-        if not (folder / "package.json").exists():
-            command = [sys.executable, "-m", "micro.build", folder]
+def modules(clients=(), tracing=False, checkout=CHECKOUT):
+    """Return a folder, only to be read, with what `micro.build.build` writes. `clients` are paths in the checkout."""
+    compilers = f"{sys.implementation.cache_tag}-{version('mpy-cross')}"
+    key = f"{compilers}-{_hash_of_quorate(checkout)}-{_hash(checkout, *clients)}-{tracing}"
+    with _cached("boards", key) as folder:
+        built = folder / "built"
+        if not (built / "package.json").exists():
+            command = [sys.executable, "-c", BUILD.format(tracing=tracing), built, *clients]
             subprocess.run(command, cwd=checkout, env={**os.environ, "PYTHONPATH": str(checkout)}, check=True)
-        return library(folder)
+        return built
 
 
 def library(folder):

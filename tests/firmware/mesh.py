@@ -113,7 +113,9 @@ def settings_of(id, **more):
 
 def installation(route, checkout=build.CHECKOUT):
     """Return the firmware and the files for a route: "mpy", for compiled files on a stock firmware, or "frozen"."""
-    return (build.firmware(checkout), {}) if route == "frozen" else (build.firmware(), build.compiled(checkout))
+    if route == "frozen":
+        return build.firmware(checkout), {}
+    return build.firmware(), build.library(build.modules(checkout=checkout))
 
 
 @contextmanager

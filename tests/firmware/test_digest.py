@@ -2,21 +2,19 @@
 
 import pytest
 
-import micro.build
 from tests.firmware import build
 from tests.firmware.emulator import KB, Network
 from tests.micropython.scenarios.clusters import CLUSTERS, recorded, text
 
-REPLAY = build.CHECKOUT / "tests/micropython/replay.py"
+REPLAY = "tests/micropython/replay.py"
 MAIN = b"import replay\nreplay.main('scenario.txt')\n"
 
 
 @pytest.fixture(scope="module")
-def core(tmp_path_factory):
+def core():
     """The core as it is built for boards, plus the events and the names that the replay needs."""
-    folder = tmp_path_factory.mktemp("core")
-    micro.build.build(folder, [REPLAY], tracing=True)
-    return {**build.library(folder), "replay.py": REPLAY.read_bytes()}
+    folder = build.modules([REPLAY], tracing=True)
+    return {**build.library(folder), "replay.py": (build.CHECKOUT / REPLAY).read_bytes()}
 
 
 @pytest.mark.parametrize("name", CLUSTERS)

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from micro.build import build
+from tests.firmware.build import modules
 from tests.micro.packages import CHECKOUT
 from tests.micropython.interpreters import find, none_found
 
@@ -18,7 +18,7 @@ def board():
 
 def compile_with(folder, *programs, tracing=False):
     """Build into a folder, add some files of the checkout with all that they need, and return the folder."""
-    build(folder, [CHECKOUT / file for file in programs], tracing)
+    shutil.copytree(modules(programs, tracing), folder, dirs_exist_ok=True)
     for file in programs:
         (folder / file).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(CHECKOUT / file, folder / file)
