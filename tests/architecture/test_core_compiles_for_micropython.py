@@ -1,7 +1,8 @@
 """MicroPython's own compiler accepts every file that boards run."""
 
 import subprocess
-import sys
+
+from mpy_cross import mpy_cross
 
 from tests.architecture.sources import boards, core, offenders, storage_and_machines
 
@@ -10,7 +11,7 @@ def compile_for_micropython(file, folder):
     """Returns what the compiler had to say; nothing when it succeeded."""
     compiled = folder / "compiled.mpy"
     compiled.unlink(missing_ok=True)
-    command = [sys.executable, "-m", "mpy_cross", str(file), "-o", str(compiled)]
+    command = [mpy_cross, str(file), "-o", str(compiled)]
     ran = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     if ran.returncode == 0 and compiled.stat().st_size > 0:
         return ""
