@@ -125,7 +125,7 @@ def test_snapshot_download_resumes_after_the_member_is_killed(on_disk, tmp_path)
         until(lambda: snapshots(cluster, leader).newest is not None)
 
         cluster.restart(away)
-        until(lambda: received(cluster, away) > 3_000_000)
+        until(lambda: received(cluster, away) > 3_000_000, pause_s=0.01)
         cluster.kill(away)
         kept = stored(cluster, away).download.size_bytes
         assert kept > 2_900_000, "but for the piece that was not full"

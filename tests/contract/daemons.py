@@ -46,6 +46,7 @@ class DaemonCluster(RealTime, Cluster):
     """
 
     capabilities = frozenset({Capability.KEEPS_REMOVED})
+    poll_s = None  # each poll is a request to every daemon
 
     def __init__(self, folder, encrypted=False):
         super().__init__()

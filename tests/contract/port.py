@@ -17,7 +17,6 @@ from quorate.raft.quorum import majority
 from tests.support.waiting import until
 
 T = 30.0  # seconds after which a test calls something lost; only a broken cluster takes so long
-LOOK_S = 0.02  # how often a test looks whether what it waits for has come about
 
 LEADER = "leader"
 VOTERS = 3
@@ -70,10 +69,12 @@ class Cluster(ABC):
     Attributes:
         capabilities: what it can do beside what all can.
         election_timeout_s: of every member.
+        poll_s: the pause between two polls of a condition; None for pauses that grow.
     """
 
     capabilities: frozenset[Capability] = frozenset()
     election_timeout_s: float
+    poll_s: float | None = 0.02
 
     def __init__(self):
         self._reigns = {}  # term: who led it
@@ -99,7 +100,7 @@ class Cluster(ABC):
         def failure():
             return f"{what}; seen: {list(self.look().values())}"
 
-        return until(condition, failure, timeout_s, pause_s=LOOK_S, sleep=self.sleep, clock=self.now_s)
+        return until(condition, failure, timeout_s, pause_s=self.poll_s, sleep=self.sleep, clock=self.now_s)
 
     def write_until(self, condition, what):
         """Keeps writing until the logs are compacted as `condition` expects.

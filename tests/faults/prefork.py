@@ -102,7 +102,7 @@ class PreforkService(Service):
                 assert status, f"{host.name} dropped a request while it recycled its workers"
             return owner not in host.pids()
 
-        until(is_recycled, f"for the owner on {host.name} to be recycled", 2 * WITHIN_S)
+        until(is_recycled, f"for the owner on {host.name} to be recycled", 2 * WITHIN_S, pause_s=0.01)
 
     def kill_owner(self, host):
         self._kill(host, self._owner(host))

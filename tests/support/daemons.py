@@ -162,7 +162,6 @@ def ready(*daemons):
         until(
             lambda daemon=daemon: daemon.is_ready or not daemon.runs,
             lambda daemon=daemon: f"is {daemon.id} ready:\n{daemon.logged[-3000:]}",
-            pause_s=0.05,  # each request takes CPU time from the daemons that are starting
         )
         assert daemon.runs, daemon.logged[-3000:]
     return daemons[0]
