@@ -43,6 +43,7 @@ class Cluster(Daemons):
     def __init__(self, folder, closing, programs=()):
         super().__init__(folder, QUICK, programs)
         self._guard = None
+        self._readers = {}  # the guard's clients, by process
         self._missing = []
         closing(self)
 
@@ -128,17 +129,29 @@ class Cluster(Daemons):
         while True:
             for member in [*self.members.values()]:
                 if member.runs and member.is_ready:
-                    try:
-                        found = self.read(member, 1)
-                    except RaftError:
-                        continue  # it has said in time that it cannot serve
-                    if found != VALUE.encode():
-                        self._missing.append((member.id, found))
+                    self._check(member)
+            for process in [process for process in self._readers if process.poll() is not None]:
+                self._readers.pop(process).close()
             gevent.sleep(LOOK_S)
+
+    def _check(self, member):
+        # Connecting costs more than reading. But a client refuses another cluster, so each process gets its own.
+        process = member.process
+        if process not in self._readers:
+            self._readers[process] = Client(member.client_address, discover=False)
+        try:
+            found = self._readers[process].get(KEY, 1)
+        except RaftError:  # it has said in time that it cannot serve
+            self._readers.pop(process).close()
+            return
+        if found != VALUE.encode():
+            self._missing.append((member.id, found))
 
     def close(self):
         if self._guard is not None:
             self._guard.kill()
+        for reader in self._readers.values():
+            reader.close()
         super().close()
 
 
