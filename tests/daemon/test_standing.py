@@ -7,18 +7,12 @@ import pytest
 from quorate.actors.errors import Unavailable
 from quorate.client.client import Client
 from tests.support.daemon_cluster import trio
-from tests.support.daemons import Daemon, free_ports, quorate
+from tests.support.daemons import Daemon, free_ports
+from tests.support.operated import quorate
 from tests.support.waiting import until
 
 T = 30.0
 QUICK = ("--election-timeout-ms", "500", "--heartbeat-interval-ms", "100")
-
-
-def run(*arguments):
-    process = quorate(*arguments, stdout=-1, stderr=-1)
-    until(lambda: process.poll() is not None)
-    out, errors = process.communicate()
-    assert process.returncode == 0, out + errors
 
 
 def why_not(daemon):
@@ -44,7 +38,7 @@ def test_member_removed_while_down_reports_its_removal_and_can_be_re_added(servi
     *others, away = serving
     away.kill()
     asked = ("--endpoints", ",".join(daemon.client_address for daemon in others), "--timeout", T)
-    run("member", "remove", away.id, *asked)
+    quorate("member", "remove", away.id, *asked)
 
     away.start()
     until(lambda: "it was removed from the cluster" in why_not(away), away.logged)
@@ -53,7 +47,7 @@ def test_member_removed_while_down_reports_its_removal_and_can_be_re_added(servi
     with client, pytest.raises(Unavailable, match="this member was removed"):
         client.put("key", "other", 1)
 
-    run("member", "add", away.id, "--client-endpoint", away.client_address, *asked)
+    quorate("member", "add", away.id, "--client-endpoint", away.client_address, *asked)
     until(lambda: away.is_ready, away.logged)
 
 
@@ -63,14 +57,14 @@ def test_member_is_replaced_on_another_host_while_the_old_process_still_runs(ser
     *others, old = serving
     old.kill()
     asked = ("--endpoints", ",".join(daemon.client_address for daemon in others), "--timeout", T)
-    run("member", "remove", old.id, *asked)
+    quorate("member", "remove", old.id, *asked)
     old.start()  # its host has come back, and nobody has told it
     until(lambda: "it was removed from the cluster" in why_not(old), old.logged)
 
     (tmp_path / "other host").mkdir()
     new = closing(Daemon(old.id, tmp_path / "other host", free_ports(3), "", ("--join", *QUICK)).start())
     until(lambda: new.status, new.logged)
-    run("member", "add", new.id, "--client-endpoint", new.client_address, *part, *asked)
+    quorate("member", "add", new.id, "--client-endpoint", new.client_address, *part, *asked)
     until(lambda: new.is_ready, new.logged)
     until(lambda: "it was removed from the cluster" in why_not(old), old.logged)
 
@@ -88,12 +82,12 @@ def test_two_members_that_lost_their_disks_suggest_a_working_remedy(serving, tmp
         assert "`quorate recover` on the directory of a member that still has its data" in why_not(daemon)
 
     assert survivor.stop() == 0
-    run("recover", survivor.data, tmp_path / "recovered", "--yes")
+    quorate("recover", survivor.data, tmp_path / "recovered", "--yes")
     survivor.start(options=("--data-dir", tmp_path / "recovered" / survivor.id))
     until(lambda: survivor.is_ready, survivor.logged)
     asked = ("--endpoints", survivor.client_address, "--timeout", T)
     for daemon in lost:
-        run("member", "add", daemon.id, "--client-endpoint", daemon.client_address, *asked)
+        quorate("member", "add", daemon.id, "--client-endpoint", daemon.client_address, *asked)
         until(lambda daemon=daemon: daemon.is_ready, daemon.logged)
     with Client(",".join(daemon.client_address for daemon in lost)) as client:
         assert client.get("key", T) == b"value"

@@ -2,8 +2,12 @@
 
 import json
 import os
+import select
 import shutil
+from contextlib import ExitStack
+from functools import cache
 from pathlib import Path
+from subprocess import PIPE
 
 import pytest
 
@@ -20,9 +24,31 @@ PROGRAM = Path(__file__).with_name("typed_program.py")
 NEWER = TODAYS._replace(python=os.environ.get("QUORATE_NEWER_PYTHON", TODAYS.python))
 
 
+@pytest.fixture(scope="module")
+def add_items():
+    """A function that lets a new client of a program add 15 items, and returns the size of the catalog."""
+
+    @cache
+    def process_of(program):
+        process = stack.enter_context(program.start_file(PROGRAM, stdin=PIPE, stdout=PIPE))
+        stack.callback(process.kill)
+        return process
+
+    def add_items(program, endpoints, name):
+        process = process_of(program)
+        print(endpoints, name, file=process.stdin, flush=True)
+        until(lambda: select.select([process.stdout], [], [], 0)[0], f"has {program.name} added its items")
+        size = process.stdout.readline()
+        assert size, f"the client of {program.name} has failed; see its standard error"
+        return int(size)
+
+    with ExitStack() as stack:
+        yield add_items
+
+
 @pytest.mark.contract("T1", "M10")
 @pytest.mark.parametrize("snapshot_entries", [20, 100_000], ids=["with snapshots", "without"])
-def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, typed_release, tmp_path, closing):
+def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, typed_release, add_items, tmp_path, closing):
     shutil.copy(PROGRAM, tmp_path)
     options = ("--machine", "typed_program:Catalog", "--snapshot-entries", snapshot_entries)
     members = [closing(member) for member in trio(tmp_path, options)]
@@ -35,7 +61,7 @@ def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, typed_relea
     def write(*programs):
         until(lambda: all(member.is_ready for member in members), "are all members ready")
         for program in programs:
-            sizes.append(int(program.run_file(PROGRAM, endpoints, len(sizes)).splitlines()[-1]))
+            sizes.append(add_items(program, endpoints, len(sizes)))
 
     def roll(program, *clients):
         for member in members:
@@ -61,7 +87,9 @@ def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, typed_relea
 
 @pytest.mark.contract("T1", "M10")
 @pytest.mark.parametrize("snapshot_entries", [20, 100_000], ids=["with snapshots", "without"])
-def test_directories_open_whole_when_all_members_upgrade_together(snapshot_entries, typed_release, tmp_path, closing):
+def test_directories_open_whole_when_all_members_upgrade_together(
+    snapshot_entries, typed_release, add_items, tmp_path, closing
+):
     shutil.copy(PROGRAM, tmp_path)
     options = ("--machine", "typed_program:Catalog", "--snapshot-entries", snapshot_entries)
     members = [closing(member) for member in trio(tmp_path, options)]
@@ -74,7 +102,7 @@ def test_directories_open_whole_when_all_members_upgrade_together(snapshot_entri
         until(lambda: all(member.is_ready for member in members), "are all members ready")
         if program is TODAYS:
             until(lambda: {member.status["feature_level"] for member in members} == {FEATURE_LEVEL}, "the level")
-        assert int(program.run_file(PROGRAM, endpoints, number).splitlines()[-1]) == 15 * number
+        assert add_items(program, endpoints, number) == 15 * number
         assert [member.stop() for member in members] == [0, 0, 0]
     assert all(b"discount()" in max(member.data.glob("*.snap")).read_bytes() for member in members), "has a schema"
 

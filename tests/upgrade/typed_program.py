@@ -1,4 +1,7 @@
-"""A typed machine, and a client of it that runs under each release: ENDPOINTS NAME."""
+"""A typed machine, and a client of it that runs under each release.
+
+For each line "ENDPOINTS NAME" of its input, a new client adds items and prints the size of the catalog.
+"""
 
 import sys
 from dataclasses import dataclass
@@ -55,7 +58,7 @@ class Catalog(Machine):
         return len(self.items)
 
 
-def main(endpoints, name):
+def write(endpoints, name):
     item = Item({"a": "on", "b": None}, Decimal("1.50"), datetime(2026, 7, 1, tzinfo=ZoneInfo("Europe/Berlin")))
     with Catalog.client(endpoints) as catalog:
         for number in range(15):
@@ -63,8 +66,10 @@ def main(endpoints, name):
         try:
             catalog.add(f"{name} 0", item, timeout=60)
         except Taken:
-            print(catalog.size(timeout=60))
+            return catalog.size(timeout=60)
+    raise AssertionError("a key was taken twice")
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    for line in sys.stdin:
+        print(write(*line.split()), flush=True)
