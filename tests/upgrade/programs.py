@@ -95,7 +95,10 @@ def _install(commit, folder, python):
     _done(*git, "archive", "--output", archive, commit)
     _done("tar", "-xf", archive, "-C", sources)
     _done(sys.executable, "-m", "venv", "--without-pip", folder / "environment")
-    _done(sys.executable, "-m", "pip", "--python", python, "install", "--quiet", sources)
+    # A build environment and bytecode for modules that nobody imports would nearly double the time.
+    pip = (sys.executable, "-m", "pip", "--quiet")
+    _done(*pip, "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", folder, sources)
+    _done(*pip, "--python", python, "install", "--no-compile", *folder.glob("*.whl"))
 
 
 def _done(*command):
