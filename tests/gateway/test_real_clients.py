@@ -65,7 +65,8 @@ def test_generated_typescript_client_is_typed_and_works(url, tmp_path):
     assert generated.returncode == 0, generated.stderr
 
     sources = ("client.mts", "mistakes.mts")
-    compiled = run(NODE_MODULES / ".bin/tsc", "--strict", "--module", "nodenext", *sources, cwd=folder)
+    checks = ("--strict", "--skipDefaultLibCheck")  # only TypeScript's own declarations are skipped
+    compiled = run(NODE_MODULES / ".bin/tsc", *checks, "--module", "nodenext", *sources, cwd=folder)
     ran = run("node", "client.mjs", url, cwd=folder)
 
     lines = enumerate((folder / "mistakes.mts").read_text().splitlines(), 1)
