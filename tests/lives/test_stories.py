@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from quorate.actors.log import MUTED
 from quorate.actors.storage.ownership import ORIGIN
 from quorate.raft.changes import REMOVED, Change
 from quorate.raft.errors import InvalidChange, LastVoter, OutcomeUnknown
@@ -15,6 +16,8 @@ from quorate.transport_sim.service.service import Service, draw_plan
 from quorate.transport_sim.world.rng import RandomSource
 from tests.lives.life import E, Life
 from tests.lives.lives import YIELD_TIMEOUTS
+from tests.support.logs import captured_log
+from tests.workers.scripts import result
 
 THREE = ("n1", "n2", "n3")
 FIVE = (*THREE, "n4", "n5")
@@ -26,6 +29,15 @@ def life(request):
     plan.remove_absent_after_ms = getattr(request, "param", 0)
     with Service(RandomSource(0), plan) as service:
         yield service.workloads[0]
+
+
+@pytest.fixture
+def logged(life):
+    """What the members log, which a simulation otherwise mutes."""
+    token = MUTED.set(False)
+    with captured_log() as lines:
+        yield lines
+    MUTED.reset(token)
 
 
 removing = pytest.mark.parametrize("life", [3 * E], indirect=True, ids=[""])
@@ -48,6 +60,34 @@ def yielding(life):
 
 def remove(life, id, at):
     life.host(life.leader(life.cluster_of(at)).id).change([Change(id, REMOVED)], lambda *_: None)
+
+
+def put(life, id, value):
+    worker = life.sites[id].holder
+    result(worker, worker.calls.put("key", value))
+
+
+def get(life, id):
+    worker = life.sites[id].holder
+    return result(worker, worker.calls.get("key"))
+
+
+def close(life, *ids):
+    """Stop members gracefully."""
+    for id in ids:
+        life.sites[id].holder.close()
+    life.expect("H1", "they have closed", lambda: not any(life.sites[id].holder for id in ids))
+
+
+def expect_voters(life, id, ids):
+    """Run until a member knows that exactly these are the voters, each with a disk."""
+
+    def are_bound():
+        log = life.node(id).log
+        known = log.configurations.at(log.commit_index)
+        return {*known.voters} == {*known.incarnations} == {*ids} and not known.outgoing
+
+    life.expect("M18", f"the voters are {ids}", are_bound)
 
 
 # Bootstrapping and joining
@@ -89,17 +129,22 @@ def test_members_that_restart_before_the_first_commit_finish_the_bootstrap(life)
 
 
 @pytest.mark.contract("M18")
-def test_new_replicas_wait_for_the_old_one_and_join_it(life):
+@pytest.mark.parametrize("stop", [Life.stop, close], ids=["power loss", "closed"])
+def test_new_replicas_wait_for_the_old_one_and_join_it(life, stop):
     start(life, ["n1"])
-    life.stop("n1")
+    put(life, "n1", "value")
+    stop(life, "n1")
     life.start_member("n2", THREE)
     life.start_member("n3", THREE)
     life.run(10 * E)
+    assert all("empty: n1 " in life.why_not_ready(id) for id in ("n2", "n3"))
 
     start(life, ["n1"], THREE)
 
-    life.expect("M18", "three voters", lambda: voters(life, "n1") == THREE)
+    life.expect("M18", "three voters", lambda: voters(life, "n1") == THREE and life.are_ready(*THREE))
     assert len(life.born_us) == 1
+    assert [get(life, id) for id in ("n2", "n3")] == [b"value", b"value"]
+    expect_voters(life, "n2", THREE)
 
 
 @pytest.mark.contract("M18")
@@ -280,6 +325,45 @@ def test_cluster_that_is_no_longer_young_does_not_yield(life, monkeypatch):
     grow_beside_the_first(life, wait_ms=20_000)
 
     assert life.are_ready(*THREE)
+
+
+@pytest.mark.contract("M19")
+def test_cluster_that_is_no_longer_young_keeps_its_data_and_logs_an_error(life, logged, monkeypatch):
+    monkeypatch.setattr("quorate.runtime.membership.yielding.YOUNG_S", 0)
+    start(life, ["n1"], join=False)
+    put(life, "n1", "real")
+    close(life, "n1")
+    start(life, ["n2", "n3"], THREE, join=False)
+    put(life, "n2", "accident")
+
+    start(life, ["n1"], THREE, join=False)
+    life.run(YIELD_TIMEOUTS * E)
+
+    error = next(line for line in logged if f"n1 at {life.host('n1').address} belongs to another cluster" in line)
+    assert error.startswith("ERROR") and "Both keep serving" in error
+    assert life.are_ready(*THREE)
+    assert (get(life, "n1"), get(life, "n2")) == (b"real", b"accident")
+    assert not any("bootstrapped by accident, and has stopped serving" in line for line in logged)
+
+
+@pytest.mark.contract("M19")
+def test_displaced_member_replaces_its_lost_disk_by_the_printed_remedy(life):
+    start(life, ["n1"], join=False)
+    start(life, ["n2", "n3"], THREE, join=True)
+    put(life, "n1", "real")
+    for id in ("n3", "n2", "n1"):
+        close(life, id)
+    life.wipe("n1")
+    start(life, ["n1"], join=False)
+    life.restart("n2", "n3")
+    remedy = "start them with QUORATE_JOIN=auto and peers that include its members"
+    life.expect("M19", "n1 gives the remedy", lambda: remedy in (life.why_not_ready("n1") or ""))
+
+    life.wipe("n1")
+    start(life, ["n1"], THREE)
+
+    assert get(life, "n1") == b"real"
+    expect_voters(life, "n1", THREE)
 
 
 @pytest.mark.contract("M19")

@@ -4,6 +4,7 @@ import itertools
 import shutil
 
 from quorate import Member
+from tests.deploys.bank import compiled
 from tests.support.waiting import until
 
 
@@ -30,10 +31,8 @@ class Host:
         self._data = next(self._folders)
 
     def run(self, source, work=lambda calls: None, crashes=False, **settings):
-        names = {"__name__": "bank"}
-        exec(source, names)
         address = {"name": "n1", "peers": "n1=127.0.0.1:7101", "listen": "127.0.0.1:0", "election_timeout_ms": 300}
-        with Member(names["Bank"], data_dir=self._data, **address, **settings) as member:
+        with Member(compiled(source), data_dir=self._data, **address, **settings) as member:
             result = work(member.calls)
             if crashes:  # the next release gets the files as they are now
                 copy = next(self._folders)

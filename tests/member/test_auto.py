@@ -36,21 +36,6 @@ def test_members_wait_for_all_peers_and_one_that_loses_its_disk_replaces_itself(
     assert third.cas("k", "v", "its vote counts", timeout=T)
 
 
-def test_cluster_grows_from_one_although_the_first_member_starts_last(launch):
-    peers = free_peers(3)
-    alone = ready(launch("n1", {"n1": peers["n1"]}, **AUTO))
-    alone.put("k", "v", timeout=T)
-    alone.close()
-    new = [launch(name, peers, **AUTO) for name in ("n2", "n3")]
-    for member in new:
-        says(member, "empty: n1 ")
-
-    ready(launch("n1", peers, **AUTO), *new)
-
-    assert [member.get("k", timeout=T) for member in new] == [b"v", b"v"]
-    bound(new[0], *peers)
-
-
 def test_mistyped_name_is_reported_and_correcting_it_is_enough(launch):
     peers = free_peers(3)
     mistyped = {name.replace("n3", "n33"): address for name, address in peers.items()}

@@ -1,4 +1,4 @@
-"""An edited class either keeps what was acknowledged, or is refused and leaves the previous release able to start."""
+"""Deploys on a real member's files and clock. `tests/deploys/test_stories.py` tries each kind of edit."""
 
 import time
 from datetime import UTC, datetime, timedelta
@@ -6,61 +6,10 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from quorate import QuorateError
+from tests.deploys.bank import ADDITIONS, BANK, DOUBLED, HARMFUL
 from tests.member.releases import Host
 
 pytestmark = pytest.mark.contract("T4", "T5", "T6")
-
-BANK = """
-from dataclasses import dataclass
-from datetime import datetime
-from typing import Annotated
-from uuid import UUID
-from quorate import Machine, Was, command, query
-
-@dataclass
-class Payment:
-    size: int
-
-class Bank(Machine):
-    total: int
-    payments: list[Payment]
-
-    @command
-    def deposit(self, amount: int) -> int:
-        self.total += amount
-        self.payments.append(Payment(amount))
-        return self.total
-
-    @command
-    def stamp(self) -> tuple[datetime, UUID, float]:
-        return self.now(), self.uuid(), self.random()
-
-    @query
-    def balance(self) -> tuple[int, int]:
-        return self.total, sum(each.size for each in self.payments)
-"""
-WITHDRAW = "\n    @command\n    def withdraw(self, amount: int) -> None:\n        self.total -= amount\n"
-ADDITIONS = {
-    "command": BANK + WITHDRAW,
-    "field": BANK.replace("    total: int", "    total: int\n    owner: str = 'nobody'"),
-    "argument": BANK.replace("amount: int)", "amount: int, note: str = '')"),
-}
-HARMLESS = {
-    **ADDITIONS,
-    "record field": BANK.replace("    size: int", "    size: int\n    fee: int = 0"),
-    "renamed class": BANK.replace("Payment", "Transfer"),
-    "declared argument": BANK.replace("amount", "cents").replace("cents: int", "cents: Annotated[int, Was('amount')]"),
-    "declared field": BANK.replace("total", "held").replace("held: int", "held: Annotated[int, Was('total')]"),
-    "declared record field": BANK.replace("size", "n").replace(" n: int", " n: Annotated[int, Was('size')]"),
-    "refactoring": BANK.replace("self.total += amount", "self.total = amount + self.total"),
-}
-HARMFUL = {
-    "the command deposit": BANK.replace("def deposit", "def pay_in"),
-    "the argument amount": BANK.replace("amount", "cents"),
-    "the field total": BANK.replace("total", "held"),
-    "Payment.size": BANK.replace("size: int", "size: str"),
-}
-DOUBLED = BANK.replace("+= amount", "+= 2 * amount")
 
 
 @pytest.fixture(params=[False, True], ids=["closed", "crashed"])
@@ -79,29 +28,24 @@ def balance(calls):
     return calls.balance()
 
 
-@pytest.mark.parametrize("edit", HARMLESS)
-def test_harmless_edit_keeps_the_state(host, edit):
-    assert host.run(HARMLESS[edit], lambda calls: (calls.deposit(1), calls.balance())) == (301, (301, 301))
+def test_addition_keeps_the_state_and_can_be_rolled_back_until_it_is_used(host, crashes):
+    assert host.run(ADDITIONS["command"], lambda calls: calls.deposit(1), crashes) == 301
+    assert host.run(BANK, balance) == (301, 301)
 
-
-@pytest.mark.parametrize("part", HARMFUL)
-def test_harmful_edit_is_refused_by_name(host, part):
-    with pytest.raises(QuorateError, match=part):
-        host.run(HARMFUL[part])
-    assert host.run(BANK, balance) == (300, 300)
-
-
-@pytest.mark.parametrize("edit", ADDITIONS)
-def test_unused_addition_can_be_rolled_back(host, edit, crashes):
-    host.run(ADDITIONS[edit], lambda calls: calls.deposit(1), crashes)
-    assert host.run(BANK, lambda calls: calls.deposit(1)) == 302
-
-
-def test_used_addition_cannot_be_rolled_back(host, crashes):
-    host.run(ADDITIONS["command"], lambda calls: calls.withdraw(1), crashes)
+    host.run(ADDITIONS["command"], lambda calls: calls.withdraw(2), crashes)
     with pytest.raises(QuorateError, match="withdraw"):
         host.run(BANK)
-    assert host.run(ADDITIONS["command"], balance) == (299, 300)
+    assert host.run(ADDITIONS["command"], balance) == (299, 301)
+
+
+def test_harmful_edit_is_refused_unless_it_is_accepted(host):
+    renamed = HARMFUL["the field total"]
+    with pytest.raises(QuorateError, match="the field total"):
+        host.run(renamed)
+    assert host.run(BANK, balance) == (300, 300)
+
+    assert host.run(renamed, lambda calls: calls.deposit(1), accept_changes="schema") in (1, 301)
+    assert host.run(renamed, balance)[1] == 301
 
 
 def test_edited_body_never_rewrites_history_in_silence(host, crashes):
@@ -109,11 +53,6 @@ def test_edited_body_never_rewrites_history_in_silence(host, crashes):
         with pytest.raises(QuorateError, match="the result of deposit"):
             host.run(DOUBLED)
     assert host.run(DOUBLED, balance, accept_changes="results") == ((600, 300) if crashes else (300, 300))
-
-
-def test_cluster_of_one_can_accept_any_change(host):
-    assert host.run(HARMFUL["the field total"], lambda calls: calls.deposit(1), accept_changes="schema") in (1, 301)
-    assert host.run(HARMFUL["the field total"], balance)[1] == 301
 
 
 def test_clock_counts_downtime_and_random_values_do_not_repeat(host, crashes):

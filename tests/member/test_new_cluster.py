@@ -47,36 +47,20 @@ def test_call_from_before_the_first_election_fails_alone(tmp_path, monkeypatch):
         assert n2.calls.add(timeout=T) == 1
 
 
-@pytest.mark.contract("T4")
-def test_class_changes_without_the_last_member(tmp_path, peers):
-    @command
-    def reset(self) -> None:
-        self.count = 0
-
-    with running(create(tmp_path, 3, Tally, peers=peers)[:2]) as (n1, _):
-        n1.calls.add(timeout=T)
-
-    with running(create(tmp_path, 3, tally_with(reset=reset), peers=peers)[:2]) as (n1, _):
-        n1.calls.reset(timeout=T)
-        assert n1.calls.add(timeout=T) == 1
-
-
 @pytest.mark.contract("T4", "M15")
-@pytest.mark.parametrize("difference", ["command", "name"])
-def test_late_member_with_another_class_stops_and_joins_with_the_right_one(difference, tmp_path, peers):
+def test_late_member_with_another_class_stops_and_joins_with_the_right_one(tmp_path, peers):
     @command
     def reset(self) -> None:
         self.count = 0
 
     machine = tally_with(reset=reset)
-    other = Tally if difference == "command" else type("Other", (machine,), {})
     members = create(tmp_path, 3, machine, peers=peers)
     with running(members[:2]):
         members[0].calls.reset(timeout=T)
 
-        with create(tmp_path, 3, other, peers=peers)[2] as late:
+        with create(tmp_path, 3, Tally, peers=peers)[2] as late:
             failure = until(lambda: late.failure, "has the late member stopped")
-        assert ("reset" if difference == "command" else "Other") in str(failure)
+        assert "reset" in str(failure)
 
         with running(members[2:]):
             assert members[2].calls.add(timeout=T) == 1

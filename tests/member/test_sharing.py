@@ -165,17 +165,6 @@ def test_takeover_in_a_cluster_of_one_waits_for_no_election_timeout(worker):
     assert (first(ADD), second.is_owner) == (1, True)
 
 
-@pytest.mark.contract("H11")
-def test_other_settings_take_over_until_their_process_exits(worker):
-    timeout = "member.status(60)[0].node['election_timeout_ms']"
-    server, command = worker(), worker(election_timeout_ms=3000)
-    server.until(f"{timeout} == 3000")
-
-    command.exit()
-
-    server.until(f"{timeout} == 2000")
-
-
 @pytest.mark.contract("H9")
 def test_copy_that_diverges_is_reported_and_dropped(worker):
     owner, attached = (worker(TALLY.replace("+= 1", "+= os.getpid()")) for _ in range(2))

@@ -133,22 +133,6 @@ def test_displaced_minority_yields_while_the_real_cluster_runs(launch, tmp_path,
     assert ready(accident).get("k", timeout=T) == b"accident"
 
 
-def test_displaced_member_replaces_its_lost_disk_by_the_printed_remedy(launch, tmp_path):
-    peers, accident, *real = grown(launch, tmp_path)
-    accident.start()
-    ready(accident)  # it would not bootstrap once the others have refused it
-    for member in real:
-        member.start()
-    says(accident, "start them with QUORATE_JOIN=auto and peers that include its members")
-
-    accident.close()
-    (tmp_path / "n1").rename(tmp_path / "aside")
-    first = ready(launch("n1", peers, join="auto"))
-
-    assert first.get("k", timeout=T) == b"real"
-    bound(first, *peers)
-
-
 @pytest.mark.parametrize("made_by", ["restore", "recover"])
 def test_restored_or_recovered_cluster_never_yields(launch, tmp_path, logged, made_by):
     peers = free_peers(3)
@@ -170,19 +154,6 @@ def test_restored_or_recovered_cluster_never_yields(launch, tmp_path, logged, ma
     until(lambda: len({"ERROR n1 at" in line for line in logged if BOTH_SERVE in line}) == 2, "do both log an error")
     assert ready(new).cas("k", "v", "new", timeout=T)
     assert ready(*others).cas("k", "v", "old", timeout=T)
-    assert not any(YIELDS in line for line in logged)
-
-
-def test_cluster_that_is_no_longer_young_keeps_serving_and_logs_an_error(launch, logged, monkeypatch):
-    monkeypatch.setattr(yielding, "YOUNG_S", 0)
-    peers, *new = scaled_up(launch)
-
-    old = launch("n1", peers)
-
-    error = line_with(logged, f"n1 at {peers['n1']} belongs to another cluster")
-    assert error.startswith("ERROR") and BOTH_SERVE in error
-    assert ready(*new).get("k", timeout=T) == b"accident"
-    assert ready(old).get("k", timeout=T) == b"real"
     assert not any(YIELDS in line for line in logged)
 
 

@@ -4,35 +4,9 @@ import pytest
 
 from quorate.actors.client.deadline import Deadline
 from quorate.runtime.options import AUTO
-from quorate.transport_sim.service.environment import Plan
-from quorate.transport_sim.service.service import Service
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.rng import RandomSource
 from tests.workers.releases import Breaking, First, Second
-
-
-def scripted(members, **plan):
-    return Service(RandomSource(0), Plan(members, **plan))
-
-
-def start(site, release):
-    site.release = release
-    return site.start()
-
-
-def until_ready(service):
-    service.expect("H9", lambda: [each for each in service.workers if each.process.why_not_ready() or not each.is_open])
-
-
-def result(worker, coroutine, seconds=10):
-    results = []
-
-    async def run():
-        results.append(await coroutine)
-
-    worker.loop.spawn(run)
-    worker.service.expect("H9", lambda: not results and "the call has not returned", seconds)
-    return results[0]
+from tests.workers.scripts import result, scripted, start, until_ready
 
 
 @pytest.mark.contract("H4", "H10")
@@ -151,3 +125,22 @@ def test_member_that_leaves_closes_in_all_its_workers(caller):
 
         assert (site.workers, site.launches) == ([], 1)
         assert service.cluster.leader().node.configuration.members == ("n1", "n2")
+
+
+@pytest.mark.contract("H11")
+def test_other_settings_take_over_until_their_process_exits():
+    with scripted(1) as service:
+        site = service.sites["n1"]
+        server = site.start()
+        until_ready(service)
+        own_ms = site.runtime.settings.stop_timeout_ms
+
+        site.options = 1000
+        command = site.start()
+        until_ready(service)
+        assert (site.holder, site.runtime.settings.stop_timeout_ms) == (command, own_ms + 1000)
+
+        command.close()
+        service.expect("H11", lambda: site.holder is not server and "the server has not taken over")
+        until_ready(service)
+        assert site.runtime.settings.stop_timeout_ms == own_ms

@@ -1,0 +1,167 @@
+"""Scripted deploys: an edited class keeps what was acknowledged, or is refused and leaves the old one working."""
+
+from contextlib import contextmanager
+
+import pytest
+
+from quorate import QuorateError
+from quorate.actors.client.deadline import Deadline
+from quorate.transport_sim.workloads.ledger import Ledger
+from tests.deploys.bank import ADDITIONS, BANK, HARMFUL, HARMLESS, compiled
+from tests.workers.scripts import result, scripted
+
+
+class Bank:
+    """A service whose hosts each run one worker, with a release of the bank."""
+
+    def __init__(self, service):
+        self._service = service
+        self._ledger = Ledger("bank")
+        self._refusals = []
+        for site in service.sites.values():
+            site.excuses = self._excuse
+
+    def start(self, source, *ids, accept_changes=()):
+        """Start a release on some hosts, and wait until it is ready; raise the error with which it is refused."""
+        release = compiled(source)
+        workers = []
+        for id in ids or ["n1"]:
+            site = self._service.sites[id]
+            site.release = release
+            site.accept_changes = accept_changes
+            workers.append(site.start())
+
+        def why_not_ready():
+            return not self._refusals and [each for each in workers if each.process.why_not_ready()]
+
+        self._service.expect("T4", why_not_ready)
+        if self._refusals:
+            self._service.run(0)  # the worker exits
+            raise self._refusals.pop()
+
+    def stop(self, crashes=False):
+        for worker in self._service.workers:
+            if crashes:
+                worker.kill()
+            else:
+                worker.close()
+        self._service.expect("H1", lambda: [site for site in self._service.sites.values() if site.holder])
+
+    def call(self, name, *args, at="n1"):
+        worker = self._service.sites[at].holder
+        declared = worker.release._typed.calls[name]
+        command = self._ledger.new_command(declared.encode(args, {}))
+        _, answer = result(worker, worker.process.core.propose(command, Deadline(10)))
+        return declared.answer(answer)
+
+    def balance(self):
+        return self._service.cluster.host("n1").machine.inner.balance()
+
+    def _excuse(self, worker, error):
+        self._refusals.append(error)
+        return True
+
+
+@contextmanager
+def new_bank(members):
+    with scripted(members, machine=compiled(BANK)) as service:
+        yield Bank(service)
+
+
+@pytest.fixture(params=[False, True], ids=["closed", "crashed"])
+def crashes(request):
+    return request.param
+
+
+@pytest.fixture
+def bank(crashes):
+    """A cluster of one, which has taken three deposits and is down."""
+    with new_bank(1) as bank:
+        bank.start(BANK)
+        for _ in range(3):
+            bank.call("deposit", 100)
+        bank.stop(crashes)
+        yield bank
+
+
+@pytest.mark.contract("T4", "T5", "T6")
+@pytest.mark.parametrize("edit", HARMLESS)
+def test_harmless_edit_keeps_the_state(bank, edit):
+    bank.start(HARMLESS[edit])
+
+    assert (bank.call("deposit", 1), bank.balance()) == (301, (301, 301))
+
+
+@pytest.mark.contract("T4", "T5", "T6")
+@pytest.mark.parametrize("part", HARMFUL)
+def test_harmful_edit_is_refused_by_name(bank, part):
+    with pytest.raises(QuorateError, match=part):
+        bank.start(HARMFUL[part])
+
+    bank.start(BANK)
+    assert bank.balance() == (300, 300)
+
+
+@pytest.mark.contract("T4", "T5", "T6")
+@pytest.mark.parametrize("edit", ADDITIONS)
+def test_unused_addition_can_be_rolled_back(bank, edit, crashes):
+    bank.start(ADDITIONS[edit])
+    bank.call("deposit", 1)
+    bank.stop(crashes)
+
+    bank.start(BANK)
+
+    assert bank.call("deposit", 1) == 302
+
+
+@pytest.mark.contract("T4", "T5", "T6")
+def test_used_addition_cannot_be_rolled_back(bank, crashes):
+    bank.start(ADDITIONS["command"])
+    bank.call("withdraw", 1)
+    bank.stop(crashes)
+
+    with pytest.raises(QuorateError, match="withdraw"):
+        bank.start(BANK)
+
+    bank.start(ADDITIONS["command"])
+    assert bank.balance() == (299, 300)
+
+
+@pytest.mark.contract("T4", "T5", "T6")
+def test_cluster_of_one_can_accept_any_change(bank):
+    bank.start(HARMFUL["the field total"], accept_changes=("schema",))
+    assert bank.call("deposit", 1) in (1, 301)
+    bank.stop()
+
+    bank.start(HARMFUL["the field total"])
+
+    assert bank.balance()[1] == 301
+
+
+@pytest.mark.contract("M10", "T4")
+def test_class_of_a_new_cluster_changes_without_the_last_member():
+    with new_bank(3) as bank:
+        bank.start(BANK, "n1", "n2")
+        bank.call("deposit", 1)
+        bank.stop()
+
+        bank.start(ADDITIONS["command"], "n1", "n2")
+
+        bank.call("withdraw", 1)
+        assert bank.call("deposit", 1) == 1
+
+
+@pytest.mark.contract("M10", "T4", "M15")
+@pytest.mark.parametrize("difference", ["withdraw", "Other"], ids=["command", "name"])
+def test_late_member_with_another_class_stops_and_joins_with_the_right_one(difference):
+    source = ADDITIONS["command"]
+    renamed = f"{source}\nBank = type('Other', (Bank,), {{}})"
+    with new_bank(3) as bank:
+        bank.start(source, "n1", "n2")
+        bank.call("withdraw", 1)
+
+        with pytest.raises(QuorateError, match=difference):
+            bank.start(BANK if difference == "withdraw" else renamed, "n3")
+
+        bank.start(source, "n3")
+        assert bank.call("deposit", 2, at="n3") == 1

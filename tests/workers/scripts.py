@@ -1,0 +1,29 @@
+"""The steps of a scripted run of a `Service`."""
+
+from quorate.transport_sim.service.environment import Plan
+from quorate.transport_sim.service.service import Service
+from quorate.transport_sim.world.rng import RandomSource
+
+
+def scripted(members, **plan):
+    return Service(RandomSource(0), Plan(members, **plan))
+
+
+def start(site, release):
+    site.release = release
+    return site.start()
+
+
+def until_ready(service):
+    service.expect("H9", lambda: [each for each in service.workers if each.process.why_not_ready() or not each.is_open])
+
+
+def result(worker, coroutine, seconds=10):
+    results = []
+
+    async def run():
+        results.append(await coroutine)
+
+    worker.loop.spawn(run)
+    worker.service.expect("H9", lambda: not results and "the call has not returned", seconds)
+    return results[0]
