@@ -19,8 +19,9 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
+from tests.mutations.forks import run_module
 from tests.mutations.mutation import Mutation
-from tests.mutations.run import PYTEST, ROOT, apply, ask_hunter, first_failed, run_python
+from tests.mutations.run import PYTEST, ROOT, apply, ask_hunter, first_failed
 
 SEEDS = list(range(40))
 TESTS_TIMEOUT_S = 900
@@ -83,7 +84,7 @@ def by_tests(paths, mutation):
     with tempfile.TemporaryDirectory() as folder:
         apply(mutation, Path(folder), shared=True)
         try:
-            ran = run_python(folder, [*PYTEST, "--tier=fast", *paths], timeout_s=TESTS_TIMEOUT_S)
+            ran = run_module(folder, "pytest", [*PYTEST, "--tier=fast", *paths], TESTS_TIMEOUT_S)
         except subprocess.TimeoutExpired:
             return "the tests do not end"
     return (first_failed(ran) or f"pytest exits with {ran.returncode}: {ran.stderr}") if ran.returncode else ""

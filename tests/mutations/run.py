@@ -35,6 +35,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT))
 
+from tests.mutations.forks import run_module  # noqa: E402
 from tests.mutations.hunter import edited  # noqa: E402
 from tests.mutations.mutations import MUTATIONS, Mutation  # noqa: E402
 
@@ -46,7 +47,7 @@ REMEMBERED = Path(__file__).with_name("found.json")
 LAST_FAILED = ".pytest_cache/v/cache/lastfailed"
 PACKAGES = ("quorate", "raft", "micro", "actors", "transport_sim", "transport_zmq", "tests")
 # Only the first failure matters, and neither its traceback nor its smallest example.
-PYTEST = ("-P", "-m", "pytest", "-xq", "--tb=no", "--hypothesis-profile=hunt", "-pno:xdist", "-pno:anyio")
+PYTEST = ("-xq", "--tb=no", "--hypothesis-profile=hunt", "-pno:xdist", "-pno:anyio")
 OWN_ERRORS = (AttributeError, ImportError, NameError, SyntaxError, TypeError)  # of a bug that is badly written
 
 Record = int | str | list[str | int]  # a seed, a test, or a test and its salt
@@ -143,7 +144,7 @@ def _require_clean(seed: int) -> None:
 
 def ask_hunter(*request: object):
     """Call a function of `hunter.py` in a process of its own."""
-    ran = run_python(ROOT, ["-m", "tests.mutations.hunter", json.dumps(request)])
+    ran = run_module(ROOT, "tests.mutations.hunter", [json.dumps(request)], HUNT_TIMEOUT_S)
     if ran.returncode:
         raise RuntimeError(f"the hunter failed on {request!r}:\n{ran.stderr}")
     return json.loads(ran.stdout)
@@ -209,7 +210,7 @@ def _run_tests(mutation: Mutation, tests: str, salt: int) -> Catch:
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         apply(replace(mutation, edits=mutation.edits + salted(salt)), folder, shared=True)
-        ran = run_python(folder, [*PYTEST, tests])
+        ran = run_module(folder, "pytest", [*PYTEST, tests], HUNT_TIMEOUT_S)
         if ran.returncode == 0:
             return Catch(mutation, None)
         if ran.returncode == pytest.ExitCode.USAGE_ERROR and tests != mutation.test and mutation.test:
@@ -227,20 +228,6 @@ def first_failed(ran: subprocess.CompletedProcess[str]) -> str:
     """Return the first failure in pytest's summary. Captured logs before it may have lines that look the same."""
     summary = ran.stdout.rpartition("short test summary info")[2].splitlines()
     return next((line for line in summary if line.startswith(("FAILED ", "ERROR "))), "")
-
-
-def run_python(folder: Path, arguments: list[str], timeout_s=HUNT_TIMEOUT_S) -> subprocess.CompletedProcess[str]:
-    """Run Python with the sources in a folder."""
-    return subprocess.run(
-        [sys.executable, *arguments],
-        cwd=folder,
-        # Cached bytecode saves each process seconds; with wide lines pytest does not shorten errors.
-        env={**os.environ, "PYTHONPATH": str(folder), "PYTHONDONTWRITEBYTECODE": "", "COLUMNS": "500"},
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=timeout_s,
-    )
 
 
 def remembered() -> dict[str, Record]:
