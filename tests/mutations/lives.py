@@ -19,7 +19,7 @@ LIVES = (
     _bug("a deliberate removal is undone", "joining", "(not self._was_member or", "(True or"),
     _bug("leave returns before the removal", "joining", "if error is None:\n                    break", "break"),
     _bug("an older copy counts as the original", "joining", " <= self._actor.status().last_index", " < 1000"),
-    _bug("a young cluster never yields", "yielding", "if age_s <= YOUNG_S and", "if False and", _RANDOM),
+    _bug("a young cluster never yields", "yielding", "if age_s <= YOUNG_S and", "if False and"),
     _bug("an old cluster yields to an initial member", "yielding", "if age_s <= YOUNG_S and", "if"),
     _bug("a displaced minority never yields", "yielding", "elif report.is_live and", "elif False and"),
     _bug("a cluster yields to a younger one", "yielding", " or report.age_ms < 1000 * age_s", ""),
