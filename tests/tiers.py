@@ -159,10 +159,11 @@ def pytest_collection_modifyitems(config, items):
     if tier in (LONG, EXTENDED):
         order = [path for path in PATHS if PATHS[path] in (LONG, EXTENDED)]
         items.sort(key=lambda item: order.index(path) if (path := listed_path(item.path)) in order else len(order))
+        items.sort(key=lambda item: item.path == PLANTED_BUGS)  # many and short, so they even out the end
         for item in items:
             if item.path.relative_to(TESTS).as_posix().startswith(BACKGROUND):
                 item.add_marker(pytest.mark.background)
-            if item.path != PLANTED_BUGS:  # they share nothing, and are too many for one worker
+            if item.path != PLANTED_BUGS:  # they are too many for one worker
                 item.add_marker(pytest.mark.xdist_group(group_of(item.path)))
 
 

@@ -3,13 +3,18 @@
 import pytest
 
 from tests.mutations.mutations import MUTATIONS
-from tests.mutations.run import recorded_test, search
+from tests.mutations.run import recorded_test, remembered, search
+
+RECORDS = remembered()
 
 
 def case(mutation):
     test, _ = recorded_test(mutation)
-    only_computes = not mutation.test and not test
-    return pytest.param(mutation, id=mutation.name, marks=pytest.mark.background if only_computes else ())
+    if mutation.test or test:
+        return pytest.param(mutation, id=mutation.name)
+    # A worker runs each seed once without a bug, so the bugs that share a seed share a worker.
+    group = pytest.mark.xdist_group(f"seed {RECORDS.get(mutation.name)}")
+    return pytest.param(mutation, id=mutation.name, marks=[pytest.mark.background, group])
 
 
 @pytest.mark.parametrize("mutation", [case(mutation) for mutation in MUTATIONS])
