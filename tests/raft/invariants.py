@@ -19,6 +19,7 @@ class Invariants:
         self.reads = {}  # (node, ticket) -> how much was committed when the read was asked (L1, L2)
         self.seen = {}  # (index, term) -> the entry, and the term of the one before (S3)
         self.seen_by_witnesses = {}
+        self.matched = {}  # (id, "node" or "disk") -> the log when last compared with those (S3)
         self.noted = {}  # id -> (node, commit index) up to which its commits were noted (S8)
 
     def check(self):
@@ -58,9 +59,11 @@ class Invariants:
     def logs_match(self):
         # Two logs that have an entry of the same index and term are identical up to it just if everywhere, and at all
         # times, an entry of that index and term is the same and follows one of the same term.
-        logs = [(id, entries_of(node.log)) for id, node in self.cluster.nodes.items()]
-        logs += [(id, disk.entries) for id, disk in self.cluster.disks.items()]
-        for id, log in logs:
+        logs = [(id, "node", entries_of(node.log)) for id, node in self.cluster.nodes.items()]
+        logs += [(id, "disk", disk.entries) for id, disk in self.cluster.disks.items()]
+        for id, place, log in logs:
+            if self.matched.get((id, place)) == log:
+                continue
             seen = self.seen_by_witnesses if id in self.cluster.witnesses else self.seen
             term_before = 0
             for entry in log:
@@ -70,6 +73,7 @@ class Invariants:
                     f"S3: two logs agree at {entry.index} and differ there or before"
                 )
                 term_before = entry.term
+            self.matched[(id, place)] = list(log)
         for key in self.seen_by_witnesses.keys() & self.seen.keys():
             entry, term_before = self.seen[key]
             expected = (entry.without_payload(), term_before)
@@ -91,6 +95,8 @@ class Invariants:
 
     def all_apply_the_same(self, id):
         applied = self.cluster.applied[id]
+        if id not in self.cluster.witnesses and applied == self.applied[: len(applied)]:
+            return
         for position, entry in enumerate(applied, start=1):
             assert entry.index == position, f"S5: {id} applied {entry} as number {position}"
             if position > len(self.applied):
@@ -114,7 +120,8 @@ class Invariants:
         assert disk.term >= term, f"S6: the durable term of {id} moved backwards"
         if disk.term == term and vote is not None:
             assert disk.vote == vote, f"S6: {id} voted for {vote} and for {disk.vote} in term {term}"
-        for was in log:
+        to_compare = [] if disk.entries[: len(log)] == log else log
+        for was in to_compare:
             now = disk.entries[was.index - 1 : was.index]
             assert now, f"S6: the durable log of {id} shrank without a conflict"
             if now[0] != was:
@@ -174,12 +181,13 @@ class Invariants:
         last = self.committed[-1]  # who holds it holds all before it (S3)
         if not self.members_change:
             self.is_durable_on_a_quorum(last, self.cluster.configuration)
+        lacking = {id for id in self.cluster.disks if not self.holds(id, last)}
         for id, node in self.cluster.nodes.items():
             if not node.configuration.may_lead(id):
                 continue
             ignorant = []  # voters that would elect this member, and do not hold the entry
             for half in node.configuration.voter_sets:
-                would = [voter for voter in half if self.would_elect(voter, node) and not self.holds(voter, last)]
+                would = [voter for voter in half if voter in lacking and self.would_elect(voter, node)]
                 ignorant.append(2 * len(would) > len(half))
             assert not all(ignorant), f"S8: {id} could be elected by voters none of which holds {last}"
 
