@@ -25,7 +25,9 @@ def previous():
     return programs.released(programs.PREVIOUS)
 
 
-@pytest.fixture(scope="session", params=[programs.PREVIOUS, programs.LATEST], ids=lambda commit: commit[:7])
+@pytest.fixture(
+    scope="session", params=[programs.PREVIOUS, programs.THIRD, programs.FOURTH], ids=lambda commit: commit[:7]
+)
 def typed_release(request):
     """Each release that has typed machines."""
     return programs.released(request.param)

@@ -1,4 +1,4 @@
-"""The three releases and the working tree: each runs daemons, commands and clients of its own."""
+"""The releases and the working tree: each runs daemons, commands and clients of its own."""
 
 import fcntl
 import os
@@ -13,11 +13,12 @@ from tests.support.waiting import until
 
 FIRST = "229e916ab4f95871a5f853692a78b9f8b9e3dce2"
 PREVIOUS = "e54d83baa9ac4c1a5c87d1ea70e27261b4b25d1c"
-LATEST = "30ecb349311fee3de0a946494b3ab9c4f436858e"
+THIRD = "30ecb349311fee3de0a946494b3ab9c4f436858e"
+FOURTH = "e9f8ea8965a83543f90ce258f12b18c089e475c1"
 LEVEL = 1
 """The highest feature level that the first release supports."""
 PREVIOUS_LEVEL = 4
-LEVELS = {FIRST: LEVEL, PREVIOUS: PREVIOUS_LEVEL, LATEST: 5}
+LEVELS = {FIRST: LEVEL, PREVIOUS: PREVIOUS_LEVEL, THIRD: 5, FOURTH: 6}
 
 INSTALL_S = 300.0
 PIPES = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.contract("M18", "M10")
 
 @pytest.fixture
 def old(tmp_path, closing):
-    daemons = closing(Daemons(tmp_path, programs=dict.fromkeys(IDS, programs.released(programs.LATEST))))
+    daemons = closing(Daemons(tmp_path, programs=dict.fromkeys(IDS, programs.released(programs.THIRD))))
     daemons.start()
     daemons.ready()
     with Client(daemons.endpoints) as client:

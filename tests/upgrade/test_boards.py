@@ -10,7 +10,7 @@ from tests.support.boards import interpreter  # noqa: F401
 from tests.support.daemons import CHECKOUT, Daemon, free_ports, quorate, ready
 from tests.support.operated import QUICK
 from tests.support.waiting import T, until
-from tests.upgrade.programs import LATEST, PREVIOUS
+from tests.upgrade.programs import PREVIOUS, THIRD
 
 
 def test_previous_release_skips_a_board_and_reports_it(released, interpreter, tmp_path, closing):  # noqa: F811
@@ -108,7 +108,7 @@ def test_mesh_upgrades_board_by_board_under_writes(previous_modules, interpreter
 @pytest.mark.contract("M10")
 @pytest.mark.parametrize("new", [0, 2], ids=["old mesh", "new mesh with an old board"])
 def test_boards_of_30ecb34_upgrade_and_roll_back(new, interpreter, tmp_path, tmp_path_factory, closing):  # noqa: F811
-    modules = modules_of(LATEST, tmp_path_factory.mktemp("latest"))
+    modules = modules_of(THIRD, tmp_path_factory.mktemp("third"))
     boards = mesh_of_three(tmp_path, interpreter)
     for number, board in enumerate(boards):
         if number == 2:  # the first two have bootstrapped the mesh

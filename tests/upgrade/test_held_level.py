@@ -30,8 +30,8 @@ if __name__ == "__main__":
 UNSAVEABLE = BANK.replace("size: int", "size: int\n    def __post_init__(self): self.twice = 2 * self.size")
 SKIPPED = ("a call of deposit that its class cannot run", ("--accept-changes", "skipped"))
 CASES = {
-    "command": (programs.LATEST, BANK, BANK.replace("deposit", "pay_in"), *SKIPPED),
-    "argument": (programs.LATEST, BANK, BANK.replace("amount", "cents"), *SKIPPED),
+    "command": (programs.THIRD, BANK, BANK.replace("deposit", "pay_in"), *SKIPPED),
+    "argument": (programs.THIRD, BANK, BANK.replace("amount", "cents"), *SKIPPED),
     "attribute": (programs.PREVIOUS, UNSAVEABLE, UNSAVEABLE, "the state cannot be saved", ()),
 }
 

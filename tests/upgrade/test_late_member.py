@@ -1,4 +1,4 @@
-"""Clusters in which one initial member has not started yet, with each release (contract M10)."""
+"""Clusters in which one initial member has not started yet, with each release of a lower level (contract M10)."""
 
 import pytest
 
@@ -11,9 +11,10 @@ from tests.upgrade import programs
 pytestmark = pytest.mark.contract("M10")
 
 MAJORITY = ("n1", "n2")
+BEHIND = [commit for commit, level in programs.LEVELS.items() if level < FEATURE_LEVEL]
 
 
-@pytest.fixture(params=list(programs.LEVELS), ids=lambda commit: commit[:7])
+@pytest.fixture(params=BEHIND, ids=lambda commit: commit[:7])
 def release(request):
     return programs.released(request.param)
 
