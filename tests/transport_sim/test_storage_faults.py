@@ -107,8 +107,6 @@ def test_members_with_corrupt_disks_are_replaced():
     replaced = back = 0
     for seed in range(60):
         simulation = Simulation(seed, 3, ("crash", "bit-rot"), 15, climate="hostile", sync="always", storage="model")
-        if not simulation._profile.rot:
-            continue
         began = []
         begin = simulation._replacement.begin
 

@@ -469,10 +469,7 @@ def test_member_without_snapshot_space_votes_and_catches_up_later(seed, monkeypa
 def test_members_with_corrupt_disks_on_the_real_storage_are_replaced():
     replaced = rotten = 0
     for seed in range(60):
-        simulation = Simulation(seed, 3, ("crash", "bit-rot"), 15, climate="hostile", storage="real")
-        if not simulation._profile.rot:
-            continue
-        result = simulation.run()
+        result = Simulation(seed, 3, ("crash", "bit-rot"), 15, climate="hostile", storage="real").run()
         assert result.violation is None
         rotten += result.faults["bit-rot"]
         replaced += result.faults["lost-disk"]

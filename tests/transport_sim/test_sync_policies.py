@@ -385,12 +385,12 @@ def test_sync_policies_are_drawn_in_the_configured_proportions():
 def test_drawn_and_explicit_sync_policies_give_the_same_run(kind):
     seed = next(seed for seed in range(500) if Simulation(seed).cluster.setting.policy.text.startswith(kind))
     lines = []
-    drawn = Simulation(seed, seconds=0.5, trace=lines.append).run()
+    drawn = Simulation(seed, seconds=2, trace=lines.append).run()
     sync = lines[0]["sync"]
-    given = Simulation(seed, seconds=0.5, sync=sync).run()
+    given = Simulation(seed, seconds=2, sync=sync).run()
     assert sync.startswith(kind)
     assert given.digest == drawn.digest
-    assert Recipe(seed, 5, KINDS, 0.5, sync=sync).simulation().run().digest == drawn.digest
+    assert Recipe(seed, 5, KINDS, 2, sync=sync).simulation().run().digest == drawn.digest
     assert eval(given.replay, {"Simulation": Simulation}).digest == drawn.digest
 
 

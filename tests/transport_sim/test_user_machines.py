@@ -345,8 +345,6 @@ def test_process_is_restarted_after_an_uncaught_cluster_error():
 
     for simulation in simulations(Account, [naive]):
         simulation.run().check()
-        if len(begun) > 2 * len(SEEDS):
-            break
     assert len(begun) > 2 * len(SEEDS)
 
 
