@@ -209,6 +209,25 @@ def test_witness_may_be_ahead_of_the_sole_full_voter_after_a_power_loss(nodes):
         cluster.restart("n1")
 
 
+def test_witness_may_be_ahead_of_a_leader_that_loses_power_while_it_demotes_itself():
+    # The committed configuration needs no witness, but the joint one that n1 has does.
+    with (
+        pytest.raises(CommittedLost, match=r"no full voter has the entry \d+ that n2 has acknowledged"),
+        Scenario(witnesses=["n2"], sync=LONG) as cluster,
+    ):
+        settled(cluster)
+        cluster.run(2000)
+        cluster.demote("n1")
+        cluster.run_until(lambda: cluster.node("n1").configuration.outgoing)
+        cluster.isolate("n3")
+        cluster.run_until(lambda: cluster.node("n2").configuration.outgoing)
+        last = cluster.node("n1").log.last_index
+        cluster.propose()
+        cluster.run_until(lambda: cluster.host("n2").disk.end[1] > last)
+        cluster.crash("n1")
+        cluster.restart("n1")
+
+
 @pytest.mark.contract("S4", "S8")
 @pytest.mark.parametrize("sync", ["always", LONG])
 def test_write_lost_without_a_power_loss_is_a_violation(sync, monkeypatch):

@@ -114,8 +114,8 @@ class Durability:
             chain, known = self._states[witness].disk_chain, self._states[witness].disk_memberships
             incarnations = {*membership.incarnations, *(() if known is None else known.newest.incarnations)}
             bound = full & incarnations if incarnations else full
-            if is_quorum(bound, membership.voter_sets):
-                continue
+            if all(is_quorum(bound, each.voter_sets) for each in self.configurations()):
+                continue  # a candidate counts by its own newest configuration, which need not be committed
             took = any(chain[-1] in self._states[id].lost_power for id in bound)
             if took and not any(chain[-1] in self._states[id].disk_chain for id in bound):
                 raise CommittedLost(f"no full voter has the entry {len(chain) - 1} that {witness} has acknowledged")
