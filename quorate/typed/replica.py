@@ -254,7 +254,9 @@ class Replica:
         if is_exact and self.wall.saved():
             heading["wall"] = self.wall.saved()
         if is_exact and self.schema.generation:
-            heading |= {"schema": self.schema.saved(), "checksums": self.checksums.saved()}
+            heading["schema"] = self.schema.saved()
+            if self.schema.schema is not None:  # until then, they begin wherever this replica last restored a snapshot
+                heading["checksums"] = self.checksums.saved()
             if methods := {method for _, method, _ in alarms[1]}:
                 heading["signatures"] = signatures(self.schema, methods)
         if self.is_first and not is_trial:

@@ -184,6 +184,24 @@ def test_class_gives_no_backup_until_its_removal_has_taken_effect():
     assert b"".join(member.snapshot())
 
 
+@pytest.mark.contract("M16")
+def test_snapshots_of_equal_states_are_equal_while_a_rollout_delays_the_first_schema():
+    def without_schema(types):
+        return type(release(types)[0])()
+
+    replayed, restored = without_schema("Item = int"), without_schema("Item = int")
+    other = without_schema("Item = str")
+    replayed.apply(request(replayed, "add", 1))
+    restored.restore(replayed.snapshot())
+    amendment, _ = replayed.__quorate__.schema.decide([other.__quorate__.schema.wish()], True, may_wait=False)
+
+    for machine in (replayed, restored):
+        machine.__quorate__.change_schema(amendment)
+
+    assert replayed.__quorate__.schema.generation == 1
+    assert list(replayed.snapshot()) == list(restored.snapshot())
+
+
 def test_alarm_follows_a_declared_rename():
     old, _ = release(ALARMS, name="Bank")
     old.apply(request(old, "owe", 5))
