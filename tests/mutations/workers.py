@@ -25,6 +25,8 @@ WORKERS = (
         "self.runner = None",
     ),
     _bug("jobs start before the others have returned", "owner", "return not is_busy and ", "return "),
+    _bug("no entries are held for a restore", "owner", "self._feed.hold()", "pass", _SCRIPTED),
+    _bug("entries are held without a limit", "copies", " and self._held_bytes < MAX_HELD_BYTES", "", _SCRIPTED),
     _bug("the youngest process runs the jobs", "owner", "chosen = min(", "chosen = max("),
     _bug("a report counts as contact", "owner", "current_ms=node.current_ms", "current_ms=self.readiness.at_ms"),
     _bug("the old owner takes the member back", "process", " and has_turn\n", "\n"),

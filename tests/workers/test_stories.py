@@ -1,12 +1,23 @@
 """Scripted runs of workers, for what the random ones rarely or never reach."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from quorate.actors.client.deadline import Deadline
+from quorate.member.sharing import copies
 from quorate.runtime.options import AUTO
+from quorate.transport_sim.service.worker import Worker
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.workers.releases import Breaking, First, Second
 from tests.workers.scripts import result, scripted, start, until_ready
+
+COMPACTING = {
+    "election_timeout_ms": 400,
+    "heartbeat_interval_ms": 100,
+    "snapshot_entries": 5,
+    "snapshot_tail_entries": 2,
+}
 
 
 @pytest.mark.contract("H4", "H10")
@@ -144,3 +155,52 @@ def test_other_settings_take_over_until_their_process_exits():
         service.expect("H11", lambda: site.holder is not server and "the server has not taken over")
         until_ready(service)
         assert site.runtime.settings.stop_timeout_ms == own_ms
+
+
+def writing(service):
+    """Return the owner of a member that writes and compacts all the time, and a worker that asks for a copy."""
+    site = service.sites["n1"]
+    owner, reader = site.start(), site.start()
+    until_ready(service)
+
+    async def write():
+        while True:
+            await owner.calls.propose(b"x" * 100)
+            await owner.loop.sleep(0.01)
+
+    owner.loop.spawn(write)
+    service.run(0.1)
+    reader.loop.call_soon(reader.process.attachment.ask_for_copy)
+    return owner, reader
+
+
+@pytest.mark.contract("H9")
+@pytest.mark.parametrize("step", ["chunk", "restore"])
+def test_copy_needs_one_snapshot_although_the_log_is_compacted_meanwhile(step, monkeypatch):
+    monkeypatch.setattr(copies, "MESSAGE_BYTES", 200)
+    with scripted(1, config=COMPACTING) as service:
+        service.buffer_bytes = 300
+        _, reader = writing(service)
+        reader.site.traps[step] = Worker.freeze
+        service.expect("H9", lambda: reader.site.traps and "no snapshot has come")
+        snapshots = Mock(wraps=copies._snapshot)
+        monkeypatch.setattr(copies, "_snapshot", snapshots)
+
+        service.expect("H9", lambda: reader.process.attachment.readable is None and "there is no current copy", 5)
+
+        snapshots.assert_not_called()
+
+
+@pytest.mark.contract("H9")
+def test_owner_holds_a_limited_number_of_entries_for_a_paused_restore(monkeypatch):
+    monkeypatch.setattr(copies, "MAX_HELD_BYTES", 5000)
+    with scripted(1, config=COMPACTING) as service:
+        owner, reader = writing(service)
+        reader.site.traps["restore"] = lambda worker: setattr(worker, "is_frozen", True)
+        service.run(3)
+        [guest] = owner.process.owner.guests
+
+        assert 0 < len(guest._feed._held) <= 5000 // copies.ROW_BYTES
+
+        reader._thaw()
+        service.expect("H9", lambda: reader.process.attachment.readable is None and "there is no current copy")

@@ -1,7 +1,7 @@
 """An attached process's copy of the state: a snapshot of the owner's, followed by the entries that it applies.
 
 The owner reads those entries from its log as the process takes them, so it keeps nothing for one that is slow. If the
-log has been compacted meanwhile, it sends another snapshot.
+log has been compacted meanwhile, it sends another snapshot, and holds the later entries until the process has them.
 """
 
 from __future__ import annotations
@@ -24,33 +24,94 @@ from .protocol import Message
 NO_COPY = -1  # in place of a copy's index
 MESSAGE_ENTRIES = 512
 MESSAGE_BYTES = 1 << 17
+MAX_HELD_BYTES = 1 << 27  # of the entries that wait for one process to restore a snapshot
+ROW_BYTES = 256  # about what a held entry takes in memory, besides its data
+
+Row = tuple[int, int, int, int, bytes, int]  # a copy has no log, so an entry's fields follow its feature level
 
 
-def feed(node: NodeView, index: int) -> Iterator[Message | None]:
-    """Yield the messages for a copy at this index, or None while there is no news. A snapshot ends the feed."""
-    log = node.log
-    sessions = node.session_machine
-    assert sessions is not None
-    while True:
-        if not node.has_replayed or log.readable_index <= max(index, 0) or _is_lacking(sessions):
-            yield None
-        elif index < log.base_index:
-            break  # the log no longer has the next entry, or there is no copy yet
-        else:
-            count = min(log.readable_index - index, MESSAGE_ENTRIES)
-            entries = log.slice(index + 1, count, MESSAGE_BYTES)
-            index = entries[-1].index
-            at = log.configurations.at  # a copy has no log, so each row carries its feature level
-            yield "entries", [(at(e.index).feature_level, e.index, e.term, e.kind, e.data, e.stamp_ms) for e in entries]
-    yield from _snapshot(node, sessions)
+class Feed:
+    """The messages that one copy is yet to get."""
+
+    def __init__(self, node: NodeView) -> None:
+        assert node.session_machine is not None
+        self._node = node
+        self._sessions = node.session_machine
+        self._index = NO_COPY  # the last entry that has been sent or held
+        self._snapshot: Iterator[Message] | None = None  # stays until the copy has restored it
+        self._held: deque[Row] = deque()
+        self._held_bytes = 0
+
+    @property
+    def is_holding(self) -> bool:
+        """Whether the copy is catching up from a snapshot, so that `hold` must be called after each batch."""
+        return self._snapshot is not None or bool(self._held)
+
+    def follow(self, index: int) -> None:
+        """Continue after the entry that the copy has."""
+        self._snapshot = None
+        if index != self._index - len(self._held):
+            self._index = index
+            self._held.clear()
+            self._held_bytes = 0
+
+    def hold(self) -> None:
+        """Take the latest entries from the log before it is compacted, or a busy member's copy would never catch up."""
+        if not isinstance(self._sessions, SnapshotSessionMachine):
+            return  # a machine without snapshots keeps its whole log
+        while self._has_news() and self._index >= self._node.log.base_index and self._held_bytes < MAX_HELD_BYTES:
+            for row in self._read_log():
+                self._held.append(row)
+                self._held_bytes += _size_bytes(row)
+
+    def next_message(self) -> Message | None:
+        """Return the next message, or None while there is none."""
+        if self._snapshot is not None:
+            return next(self._snapshot, None)
+        if self._held:
+            return "entries", self._take_held()
+        if not self._has_news():
+            return None
+        if self._index >= self._node.log.base_index:
+            return "entries", self._read_log()
+        # The log no longer has the next entry, or there is no copy yet.
+        has_snapshots = isinstance(self._sessions, SnapshotSessionMachine)
+        self._index = self._node.log.readable_index if has_snapshots else 0
+        self._snapshot = _snapshot(self._sessions, self._index)
+        return next(self._snapshot)
+
+    def _has_news(self) -> bool:
+        node = self._node
+        return node.has_replayed and node.log.readable_index > max(self._index, 0) and not _is_lacking(self._sessions)
+
+    def _read_log(self) -> list[Row]:
+        log = self._node.log
+        count = min(log.readable_index - self._index, MESSAGE_ENTRIES)
+        entries = log.slice(self._index + 1, count, MESSAGE_BYTES)
+        self._index = entries[-1].index
+        at = log.configurations.at
+        return [(at(e.index).feature_level, e.index, e.term, e.kind, e.data, e.stamp_ms) for e in entries]
+
+    def _take_held(self) -> list[Row]:
+        rows: list[Row] = []
+        size_bytes = 0
+        while self._held and size_bytes < MESSAGE_BYTES:
+            row = self._held.popleft()
+            rows.append(row)
+            size_bytes += _size_bytes(row)
+        self._held_bytes -= size_bytes
+        return rows
 
 
-def _snapshot(node: NodeView, sessions: SessionMachine) -> Iterator[Message]:
+def _size_bytes(row: Row) -> int:
+    *_, data, _ = row
+    return ROW_BYTES + len(data)
+
+
+def _snapshot(sessions: SessionMachine, index: int) -> Iterator[Message]:
     """Yield the state in chunks. The copy restores it, and then asks for the entries after its index."""
-    index = 0  # a machine without snapshots keeps its whole log
     part = bytearray()
     if isinstance(sessions, SnapshotSessionMachine):
-        index = node.log.readable_index
         for chunk in sessions.snapshot():
             part += chunk
             while len(part) > MESSAGE_BYTES:

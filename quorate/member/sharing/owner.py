@@ -5,7 +5,7 @@ It never waits for any of them. One that does not read gets no more reports or e
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from operator import attrgetter
@@ -21,7 +21,7 @@ from quorate.transport_zmq.sockets.client_listener import FULL, GONE, SENT
 from quorate.transport_zmq.wire.calls import CALLS, Part
 from quorate.transport_zmq.wire.client_answers import of_error
 
-from .copies import checksums, feed
+from .copies import Feed, checksums
 from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Message, Pipe, Receiver, View
 
 if TYPE_CHECKING:
@@ -252,7 +252,7 @@ class Guest(Receiver):
         self._loop = owner.runtime.loop
         self._code = b""  # the fingerprint of its machine; empty until it has said hello
         self._streams: dict[str, int] = {}  # by member
-        self._feed: Iterator[Message | None] | None = None
+        self._feed: Feed | None = None
         self._outbox: list[Message] = []  # results, which wait for the next `flush`
         self._told: dict[str, Any] = {}  # the fields of the last report
         self._told_index = 0  # the last applied index that it was sent
@@ -290,7 +290,11 @@ class Guest(Receiver):
 
     def on_follow(self, index: int | None) -> None:
         """Feed the process's copy from this index on, or with None no longer."""
-        self._feed = None if index is None else feed(self._node, index)
+        if index is None:
+            self._feed = None
+        else:
+            self._feed = self._feed or Feed(self._node)
+            self._feed.follow(index)
         self._flush_soon()
 
     def on_calls(self, member: str, stream: int, frame: bytes) -> None:
@@ -363,7 +367,8 @@ class Guest(Receiver):
         if messages:
             self._pipe.send(*messages)
         # Listening costs every batch a call, so do it only while the process waits for entries.
-        if is_reading and (self._feed is not None or self._awaited_index > index):
+        is_waiting = is_reading and (self._feed is not None or self._awaited_index > index)
+        if is_waiting or (self._feed is not None and self._feed.is_holding):
             self._node.signals.batch.add(self._after_batch)
         else:
             self._node.signals.batch.discard(self._after_batch)
@@ -381,8 +386,9 @@ class Guest(Receiver):
         if self._feed is None or self._owner.runtime.failure is not None:
             return []
         try:
-            message = next(self._feed, None)
+            message = self._feed.next_message()
         except Exception as error:  # from the user's `snapshot`
+            self._feed = None
             message = "no_snapshot", describe(error)
         if message is None:
             return []
@@ -396,6 +402,8 @@ class Guest(Receiver):
         return [message]
 
     def _after_batch(self) -> None:
+        if self._feed is not None and self._feed.is_holding:
+            self._feed.hold()
         if self._node.applied_index > self._told_index:
             self._flush_soon()
 
