@@ -228,6 +228,28 @@ def test_witness_may_be_ahead_of_a_leader_that_loses_power_while_it_demotes_itse
         cluster.restart("n1")
 
 
+def test_witness_that_is_ahead_is_no_excuse_while_the_full_voters_are_a_majority():
+    with Scenario(nodes=4, witnesses=["n2"], sync=LONG) as cluster:
+        settled(cluster)
+        cluster.run(2000)
+        cluster.expect_success(cluster.demote("n4"))
+        cluster.run(3000)
+        cluster.isolate("n3")
+        cluster.expect_success(cluster.propose())
+        cluster.drop(AppendAccepted, sender="n2", matches=lambda _: "n4" in cluster.node("n2").configuration.voters)
+        cluster.promote("n4")
+        cluster.run_until(lambda: "n4" in cluster.node("n2").configuration.voters)
+        cluster.isolate("n4")
+        last = cluster.node("n1").log.last_index
+        cluster.propose()
+        cluster.run_until(lambda: cluster.host("n2").disk.end[1] > last)
+        cluster.crash("n1")
+        cluster.restart("n1")
+
+        assert cluster.node("n1").log.last_index < cluster.node("n2").log.last_index
+        cluster._cluster.checker.check_electable_member_exists()
+
+
 @pytest.mark.contract("S4", "S8")
 @pytest.mark.parametrize("sync", ["always", LONG])
 def test_write_lost_without_a_power_loss_is_a_violation(sync, monkeypatch):

@@ -106,16 +106,20 @@ class Durability:
         lack an entry that a witness holds, because the witness then refuses to vote for them.
         """
         index = len(self._committed) - 1
-        membership = self._memberships.newest
-        full = {id for half in membership.voter_sets for id in half if id not in membership.witnesses}
+        full = _full_voters(self._memberships.newest)
         if any(self._lost_power(id, index) for id in full) and not any(self._holds(id, index) for id in full):
             raise CommittedLost(f"committed entry {index} is no longer on any full voter")
+        for membership in self.configurations():  # a candidate counts votes by its newest one, committed or not
+            self._check_no_needed_witness_is_ahead(membership)
+
+    def _check_no_needed_witness_is_ahead(self, membership: Membership) -> None:
+        full = _full_voters(membership)
         for witness in membership.witnesses:
             chain, known = self._states[witness].disk_chain, self._states[witness].disk_memberships
             incarnations = {*membership.incarnations, *(() if known is None else known.newest.incarnations)}
             bound = full & incarnations if incarnations else full
-            if all(is_quorum(bound, each.voter_sets) for each in self.configurations()):
-                continue  # a candidate counts by its own newest configuration, which need not be committed
+            if is_quorum(bound, membership.voter_sets):
+                continue
             took = any(chain[-1] in self._states[id].lost_power for id in bound)
             if took and not any(chain[-1] in self._states[id].disk_chain for id in bound):
                 raise CommittedLost(f"no full voter has the entry {len(chain) - 1} that {witness} has acknowledged")
@@ -312,3 +316,7 @@ class Durability:
                 if memberships is not None and chain[last : last + 1] == self._committed[last:]:
                     known += memberships.since(last)
         return known
+
+
+def _full_voters(membership: Membership) -> set[str]:
+    return {id for half in membership.voter_sets for id in half if id not in membership.witnesses}
