@@ -1,5 +1,6 @@
 """Scripted runs of workers, for what the random ones rarely or never reach."""
 
+import weakref
 from unittest.mock import Mock
 
 import pytest
@@ -157,6 +158,10 @@ def test_other_settings_take_over_until_their_process_exits():
         assert site.runtime.settings.stop_timeout_ms == own_ms
 
 
+def freeze_until_thawed(worker):
+    worker.is_frozen = True
+
+
 def writing(service):
     """Return the owner of a member that writes and compacts all the time, and a worker that asks for a copy."""
     site = service.sites["n1"]
@@ -196,7 +201,7 @@ def test_owner_holds_a_limited_number_of_entries_for_a_paused_restore(monkeypatc
     monkeypatch.setattr(copies, "MAX_HELD_BYTES", 5000)
     with scripted(1, config=COMPACTING) as service:
         owner, reader = writing(service)
-        reader.site.traps["restore"] = lambda worker: setattr(worker, "is_frozen", True)
+        reader.site.traps["restore"] = freeze_until_thawed
         service.run(3)
         [guest] = owner.process.owner.guests
 
@@ -204,3 +209,18 @@ def test_owner_holds_a_limited_number_of_entries_for_a_paused_restore(monkeypatc
 
         reader._thaw()
         service.expect("H9", lambda: reader.process.attachment.readable is None and "there is no current copy")
+
+
+@pytest.mark.contract("H9")
+def test_owner_releases_the_entries_of_a_worker_that_dies_while_it_restores():
+    with scripted(1, config=COMPACTING) as service:
+        owner, reader = writing(service)
+        reader.site.traps["restore"] = freeze_until_thawed
+        service.run(1)
+        [guest] = owner.process.owner.guests
+        feed = weakref.ref(guest._feed)
+
+        reader.kill()
+        service.run(0.1)
+
+        assert feed() is None

@@ -1,7 +1,7 @@
 """An attached process's copy of the state: a snapshot of the owner's, followed by the entries that it applies.
 
 The owner reads those entries from its log as the process takes them, so it keeps nothing for one that is slow. If the
-log has been compacted meanwhile, it sends another snapshot, and holds the later entries until the process has them.
+log has been compacted meanwhile, it sends another snapshot, and holds the later entries until it can send them.
 """
 
 from __future__ import annotations

@@ -333,6 +333,7 @@ class Guest(Receiver):
         self._is_closed = True
         self._pipe.close()
         self._more.cancel()
+        self._feed = None  # its entries would otherwise wait for the garbage collector
         self._node.signals.batch.discard(self._after_batch)
         for stream in self._streams.values():
             self._forwarding.relayed.pop(stream, None)
