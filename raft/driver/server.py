@@ -177,7 +177,7 @@ def server_actor(
     if getattr(machine, "setup", None) is not None:
         duties.append(MachineSetup(node, machine.setup))
     if hasattr(machine, "state"):
-        machine.state.is_cheap = lambda: not snapshots.is_long
+        machine.state.is_cheap = snapshots.is_short
         duties.append(StateComparison(node, machine.state, sessions and sessions.digest_done))
     return (SharingActor if sessions is None else TypedActor)(
         lock,

@@ -79,7 +79,7 @@ class SnapshotScheduler:
             return
         if not self.is_allowed(not self._has_grown(1)):
             return
-        if not self.is_last and (self._should_wait(now) if self.is_long else self._is_early()):
+        if not self.is_last and (self._is_early() if self.is_short() else self._should_wait(now)):
             return  # each case has its own slots
         self._has_handed_over = False
         self._covered_bytes = self._node.log.applied_bytes
@@ -192,10 +192,9 @@ class SnapshotScheduler:
         """Record the restore time as the estimated duration of the first snapshot."""
         self._expected_ms = milliseconds
 
-    @property
-    def is_long(self) -> bool:
-        """Whether taking a snapshot is expected to block the node for a significant part of an election timeout."""
-        return SHORT_STALL_DIVISOR * max(self._lasted_ms, self._expected_ms) >= self._node.config.election_timeout_ms
+    def is_short(self) -> bool:
+        """Whether taking a snapshot is expected to block the node for only a small part of an election timeout."""
+        return SHORT_STALL_DIVISOR * max(self._lasted_ms, self._expected_ms) < self._node.config.election_timeout_ms
 
     def _should_wait(self, now: int) -> bool:
         """Whether to defer a snapshot: it is another member's slot, or this node should transfer leadership first."""

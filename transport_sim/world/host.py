@@ -601,7 +601,7 @@ class Host:
         snapshots = None if self.actor is None else self.actor.behaviour.snapshots
         if type(event) is ConfigurationChanged:
             self._world.leadership.observe(event)
-        elif type(event) is TransferBegun and snapshots is not None and snapshots.is_long:
+        elif type(event) is TransferBegun and snapshots is not None and not snapshots.is_short():
             self.changes += 1  # the node may transfer leadership before its next snapshot (contract N9)
         elif type(event) is SnapshotFailed and snapshots is not None and isinstance(snapshots.failure, InvariantError):
             raise snapshots.failure  # the node would treat the violation as a mere snapshot failure
