@@ -50,7 +50,8 @@ class Feed:
     def follow(self, index: int) -> None:
         """Continue after the entry that the copy has."""
         self._snapshot = None
-        if index != self._index - len(self._held):
+        sent_index = self._index - len(self._held)
+        if index != sent_index:  # a copy that has just restored the snapshot needs the held entries, and no other does
             self._index = index
             self._held.clear()
             self._held_bytes = 0
