@@ -22,11 +22,14 @@ if TYPE_CHECKING:
 BASE_LEVEL = 1
 """The level that every release supports, and that is assumed for a member that reports none."""
 
-FEATURE_LEVEL = 6
+FEATURE_LEVEL = 7
 """The highest level that this release supports. Raise it with the first change that older releases cannot handle."""
 
 SCHEMA_LEVEL = 6
 """The first level at which the log records a typed machine's schema."""
+
+RELEASE_LEVEL = 7
+"""The first level at which the log says which code applies a typed machine's entries."""
 
 HIGHEST_LEVEL = 10_000
 
