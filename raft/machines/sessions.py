@@ -180,7 +180,7 @@ class SessionMachine:
         """
         store, table = self._machine, self._table
         replies: list[Reply] = []
-        if type(store) is not KeyValue or self._level < FEATURE_LEVEL or self.skipped or not store._can_put_all(0, 0):
+        if type(store) is not KeyValue or self._level < SCHEMA_LEVEL or self.skipped or not store._can_put_all(0, 0):
             return replies
         while len(replies) < len(entries):
             first = entries[len(replies)]
