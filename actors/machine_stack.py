@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol, cast
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from quorate.actors.machine import store_beside, with_sessions
 from quorate.raft.machines.kv import KeyValue
@@ -36,6 +36,7 @@ class ReplayGuard(Protocol):
 
     sessions: SessionMachine
     typed: TypedMachine
+    label: str | None
 
     def apply(self, entry: Entry) -> object: ...
 
@@ -48,6 +49,8 @@ class ReplayGuard(Protocol):
     def allows_snapshot(self, is_extra: bool) -> bool: ...
 
     def why_not_ready(self) -> str: ...
+
+    def release_status(self) -> dict[str, Any] | None: ...
 
 
 class GuardedMachine(Protocol):
@@ -110,6 +113,7 @@ def build_stack(
     notes: Notes | None = None,
     accepted: Collection[str] = (),
     make_spare: Callable[[], SessionMachine] | None = None,
+    label: str | None = None,
 ) -> MachineStack:
     """Wrap a fresh state machine for a node; `machine` is None for a witness.
 
@@ -118,7 +122,7 @@ def build_stack(
         new_store: returns the key-value store to keep beside the machine, if any.
         skipped: the term of each entry that an operator has skipped, by index.
         monitors: None where real time means nothing, as in the simulator.
-        wall, notes, accepted, make_spare: for a typed machine; see `ReplayCheck`.
+        wall, notes, accepted, make_spare, label: for a typed machine; see `ReplayCheck`.
 
     Raises:
         SchemaDiffers: the class of a typed machine does not fit the schema in the notes.
@@ -149,5 +153,6 @@ def build_stack(
     if sessions.typed is not None:
         typed = cast(GuardedMachine, sessions.typed)
         replay = typed.replay_check(node, top, sessions, wall, notes, accepted, make_spare)
+        replay.label = label
         top = replay
     return MachineStack(top, sessions, store, guard, replay)

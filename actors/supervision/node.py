@@ -62,7 +62,7 @@ class NodeActor(GeventActor, NodeView):
         metrics: the node's metrics, if any. Their counters are updated only if they also receive the node's events.
         on_down: called with the exception if the node failed, or with None if it was stopped. Not called after `crash`.
         tracing: optional; notified of the entries that the node stores and applies.
-        notes, accepted, make_spare: for a typed machine; see `ReplayCheck`.
+        notes, accepted, make_spare, label: for a typed machine; see `ReplayCheck`.
         runner, wall: gevent and the system's wall clock if None. With another runner, start the node through that.
         new_store: see `store_beside`.
 
@@ -98,6 +98,7 @@ class NodeActor(GeventActor, NodeView):
         wall: Wall | None = None,
         new_store: Callable[[StateMachine], KeyValue | None] = store_beside,
         make_spare: Callable[[], SessionMachine] | None = None,
+        label: str | None = None,
     ) -> None:
         self._runner = runner = runner or GeventRunner()
         super().__init__()
@@ -134,6 +135,7 @@ class NodeActor(GeventActor, NodeView):
             notes=notes,
             accepted=accepted,
             make_spare=make_spare,
+            label=label,
         )
         self._sessions = self._stack.sessions
         self._replay = self._stack.replay

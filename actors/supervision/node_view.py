@@ -216,6 +216,11 @@ class NodeView:
         return {"name": version.name or None, "version": version.in_force, "newest": version.newest}
 
     @property
+    def release(self) -> dict[str, Any] | None:
+        """The code in force and who has other code, as in `/status`; None unless a typed machine's code is in force."""
+        return None if self._replay is None else self._replay.release_status()
+
+    @property
     def machine_failures(self) -> int:
         """The number of commands and alarms whose exception the state machine caught."""
         return 0 if self._sessions is None else self._sessions.failures

@@ -264,6 +264,7 @@ def _load_node(
         tracing=site.tracing,
         notes=resources.enter_context(closing(ports.directory.notes())),
         accepted=settings.accept_changes,
+        label=settings.release,
     )
 
 

@@ -29,6 +29,7 @@ LOG_LEVELS = ("error", "warning", "info", "debug", "trace")
 LOG_FORMATS = ("human", "text", "json")
 OFF = "off"
 AUTO = "auto"
+MAX_LABEL_BYTES = 128  # members report their labels to each other; any commit hash or image tag fits
 PATHS = ("DIR", "FILE")  # metavars of the options that take a path
 _YES = ("true", "yes", "on", "1")
 _NO = ("false", "no", "off", "0")
@@ -256,6 +257,13 @@ def class_name(text: str) -> str:
     if colon and name.isidentifier() and all(part.isidentifier() for part in module.split(".")):
         return text
     raise Unreadable("package.module:Class, for example quorate:KeyValue", text)
+
+
+def release_label(text: str) -> str | None:
+    """Validate the label of a release; None for an empty string."""
+    if text.isprintable() and len(text.encode()) <= MAX_LABEL_BYTES:
+        return text or None
+    raise Unreadable(f"printable text of at most {MAX_LABEL_BYTES} bytes, for example a commit hash", text)
 
 
 def integer(smallest: int, largest: int) -> Callable[[str], int]:
@@ -523,6 +531,14 @@ OPTIONS = (
         "quorate:KeyValue",
         "MODULE:CLASS",
         "Class of the state machine, the same on all members.",
+    ),
+    Option(
+        "release",
+        release_label,
+        "",
+        "LABEL",
+        "Label for this release of a typed machine, such as a commit hash, in the status and the metrics. "
+        "It is only shown: members compare their code, not their labels.",
     ),
     Option(
         "accept-changes",

@@ -99,6 +99,7 @@ class Settings:
     session_reply_bytes: int
     reply_bytes: int
     machine: str
+    release: str | None
     accept_changes: tuple[str, ...]
     stop_timeout_ms: int
     switch_interval_us: int

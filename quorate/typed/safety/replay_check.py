@@ -56,7 +56,12 @@ class ReplayCheck(MachineWrapper):
 
     Raises:
         SchemaDiffers: the class does not fit the schema in the notes.
+
+    Attributes:
+        label: the user's name for this member's release, if any. It is set before the node runs.
     """
+
+    label: str | None = None
 
     def __init__(
         self,
@@ -278,6 +283,10 @@ class ReplayCheck(MachineWrapper):
             raise ReadFailed("this member's class lacks a part that is still in force")
         chunks: Iterable[bytes] = self._snapshot()
         return chunks
+
+    def release_status(self) -> dict[str, Any] | None:
+        """Return what `NodeView.release` shows."""
+        return None
 
     def why_not_ready(self) -> str:
         """Return why the machine keeps this member from being ready, or ""."""
