@@ -62,7 +62,7 @@ class RealLauncher:
             code += typed.fingerprint
         elif self._settings.machine_class is not None:
             # A program without a machine need not load that package.
-            from quorate.typed.safety.bytecode import fingerprint
+            from quorate.typed.safety.fingerprints import fingerprint
 
             code += fingerprint(type(machine))  # type: ignore[arg-type]
         return code

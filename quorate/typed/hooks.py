@@ -20,8 +20,9 @@ from .encoding import LEVEL, Unacceptable
 from .errors import WrongState
 from .packing import pack, pack_state, unpack_request, unpacker
 from .replica import HELPERS, Replica, Replicated
-from .safety.bytecode import fingerprint, mentions
+from .safety.bytecode import mentions, noted_fingerprint
 from .safety.checksums import by_field, difference, state_table
+from .safety.fingerprints import whole_code
 from .safety.in_force import SchemaInForce
 from .safety.replay_check import ReplayCheck
 from .safety.schema import COMMANDS
@@ -54,11 +55,16 @@ class Hooks:
 
     @property
     def fingerprint(self) -> bytes:
-        """A hash of the machine's code, including that of the classes that only annotations name."""
+        """A hash of the machine's code, including its queries."""
+        return whole_code(self._machine._typed)
+
+    @property
+    def noted_fingerprint(self) -> bytes:
+        """The coarser hash in the notes, which stays the same across an upgrade of Quorate and its rollback."""
         own = self._machine._typed
         kinds = [each[0] for _, each in sorted(own.extraction.kinds.items())]
         classes = [cls for kind in kinds for cls in (*getattr(kind, "classes", ()), getattr(kind, "cls", None))]
-        return fingerprint(own.machine, own.extraction.schema.unlabelled(), *classes)
+        return noted_fingerprint(own.machine, own.extraction.schema.unlabelled(), *classes)
 
     @property
     def uses_clock(self) -> bool:

@@ -247,6 +247,9 @@ class TypedMachine(Protocol):
     def fingerprint(self) -> bytes: ...
 
     @property
+    def noted_fingerprint(self) -> bytes: ...
+
+    @property
     def uses_clock(self) -> bool: ...
 
     @property

@@ -15,7 +15,8 @@ A refused class has changed nothing, so the previous release still starts. Read 
     schema.py          a class's schema, as plain data
     compatibility.py   whether a class may run under a schema; `unions.py` has the hard case
     in_force.py        the replicated schema, and the entries that change it
-    bytecode.py        which fields a method may use, and whether the code has changed
+    bytecode.py        which fields a method may use
+    fingerprints.py    whether the code has changed; `referents.py` says what each object consists of
     replay_check.py    the notes, and the check of a replay
     second_replay.py   tells a command that merely returns the time from one that has changed
     checksums.py       what the members compare, and how one judges itself

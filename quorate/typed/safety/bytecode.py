@@ -1,4 +1,4 @@
-"""What a machine's bytecode reveals: whether its code has changed, and which fields each method may use.
+"""What a machine's bytecode reveals: which fields each method may use, and which names it can reach.
 
 Bytecode is what runs. The source may be missing, or a deploy may already have replaced it.
 """
@@ -52,7 +52,7 @@ def names_by_method(cls: type) -> dict[str, set[str]]:
 def alarm_methods(cls: type) -> list[str]:
     """Return the methods that code which sets or cancels alarms refers to without calling them."""
     names = names_by_method(cls)
-    codes = [code for name, method in _methods(cls) if names[name] & _ALARMS for code in _nested(method)]
+    codes = [code for name, method in _methods(cls) if names[name] & _ALARMS for code in nested(method)]
     steps = (step for code in codes for step in dis.get_instructions(code))
     # A call uses LOAD_METHOD in Python 3.11, and later a flag, which `argrepr` adds to the name.
     return sorted(names.keys() & {step.argrepr for step in steps if step.opname in ("LOAD_ATTR", "LOAD_SUPER_ATTR")})
@@ -68,7 +68,7 @@ def _names(method: CodeType) -> Iterator[str]:
     this = method.co_varnames[0] if method.co_argcount else None
     if this is None:
         yield ANYTHING
-    for code in _nested(method):
+    for code in nested(method):
         yield from code.co_names
         steps = (each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG")
         for step, following in pairwise(steps):
@@ -79,8 +79,8 @@ def _names(method: CodeType) -> Iterator[str]:
 
 
 @lru_cache(maxsize=16)
-def fingerprint(*things: object) -> bytes:
-    """Return a hash of some classes' code, and of the functions, classes and constants that this code refers to."""
+def noted_fingerprint(*things: object) -> bytes:
+    """Return the coarse hash of some classes' code that a member's notes hold. It is stored, so it must not change."""
     digest = hashlib.blake2b(digest_size=8)
     for piece in islice(_pieces(things), MAX_PIECES):
         digest.update(ascii(piece).encode())
@@ -114,9 +114,9 @@ def _referents(value: Any) -> Iterator[Any]:
         for cell in value.__closure__ or ():
             with suppress(ValueError):  # the variable is unbound
                 yield cell.cell_contents
-        names = sorted({name for code in _nested(value.__code__) for name in code.co_names})
+        names = sorted({name for code in nested(value.__code__) for name in code.co_names})
         for found in map(value.__globals__.get, names):
-            is_module = isinstance(found, ModuleType) and _is_users_module(found.__name__)
+            is_module = isinstance(found, ModuleType) and is_users_module(found.__name__)
             yield from map(vars(found).get, names) if is_module else (found,)
     elif isinstance(value, type):
         for base in filter(_is_users, value.__mro__):
@@ -141,17 +141,18 @@ def _functions(value: Any) -> list[FunctionType]:
     return [each for each in found if isinstance(each, FunctionType)]
 
 
-def _nested(code: CodeType) -> Iterator[CodeType]:
+def nested(code: CodeType) -> Iterator[CodeType]:
+    """Yield a code object and those inside it."""
     yield code
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
-            yield from _nested(constant)
+            yield from nested(constant)
 
 
 def _is_users(thing: Any) -> bool:
-    return _is_users_module(str(thing.__module__))
+    return is_users_module(str(thing.__module__))
 
 
-def _is_users_module(name: str) -> bool:
-    # The simulator's own machines play the part of a user's.
+def is_users_module(name: str) -> bool:
+    """Whether a module is the user's. The simulator's own machines play that part too."""
     return name.partition(".")[0] not in _LIBRARIES or name.startswith("quorate.transport_sim.")

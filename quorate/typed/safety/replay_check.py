@@ -218,7 +218,7 @@ class ReplayCheck(MachineWrapper):
 
     @cached_property
     def _fingerprint(self) -> bytes:
-        return self.typed.fingerprint
+        return self.typed.noted_fingerprint
 
     def _is_unrepeatable(self, command: str, noted: int, replayed: int) -> bool:
         """Whether the last command has returned another value because no two runs of it need agree."""
