@@ -159,4 +159,6 @@ def _lasting(status: dict[str, Any]) -> dict[str, Any]:
     lasting["connected"] = status.get("transport", {}).get("connected")
     followers = status.get("followers", ())
     lasting["followers"] = [{**follower, "silent_ms": None} for follower in followers]
+    if status.get("release"):
+        lasting["release"] = {**status["release"], "mixed_s": None}
     return lasting

@@ -118,6 +118,7 @@ class State:
             "disk_full": self._actor.status().disk_full,
             "snapshot_failure": self._snapshot_failure(),
             "diverged": list(self._actor.diverged),
+            "release": self._actor.release,
             "disk_bytes": _bytes_in(self._settings.data_dir),
             "refused_by": None if refused is None else refused.by,
             "sessions": self.sessions(),

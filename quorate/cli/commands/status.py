@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterator
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
 
 EVERY_S = 1.0
 SESSION_WARNING_RATIO = 0.9  # warn when this fraction of the session limit is in use
+CODE_DIGITS = 8  # of a fingerprint; --json has all of them
 _PROBLEMS = {
     "stuck": "makes no progress",
     "has_lost": "has lost data that it had acknowledged",
@@ -51,8 +53,9 @@ def command(client: Client, timeout: float, as_json: bool, watch: bool, cluster:
       contact  time since the node was last known to be up to date
       disk     size of its data directory
 
-    Schedules and problems follow below the table, including those of members that were not asked, as far as the
-    leader knows them. --watch with --json prints one object per second, one per line.
+    Below the table are a typed machine's release in force and any rollout, schedules, and problems, including those
+    of members that were not asked, as far as the leader knows them. --watch with --json prints one object per second,
+    one per line.
 
     \b
       quorate status --endpoints db1:7201,db2:7201,db3:7201
@@ -137,8 +140,33 @@ def _report(found: list[EndpointStatus], cluster: bool) -> Group:
             for id in sorted(unasked)
         ]
     newest = max(nodes, key=lambda node: (bool(node.get("schedules")), node.get("applied_index", 0)), default={})
-    lines = [*map(_schedule, newest.get("schedules", ())), *problems]
+    lines = [
+        *map(Text, map(one_line, _rollout(nodes, leading))),
+        *map(_schedule, newest.get("schedules", ())),
+        *problems,
+    ]
     return Group(table, *([""] if lines else []), *lines)
+
+
+def _rollout(nodes: list[dict[str, Any]], leading: dict[str, Any] | None) -> Iterator[str]:
+    """Yield lines on the release in force, the replicas with other code, and what a switch waits for."""
+    replicas = [node for node in nodes if node.get("release")]
+    if not replicas:
+        return
+    release = max(replicas, key=lambda node: (node is leading, node.get("applied_index", 0)))["release"]
+    mixed = f"; mixed for {timedelta(seconds=int(release['mixed_s']))}" if release["others"] else ""
+    yield f"release in force: {_release_name(release)}{mixed}"
+    provisional = {node["id"] for node in replicas if node["release"]["provisional"]}
+    for id, other in sorted(release["others"].items()):
+        state = "; its state is provisional" if id in provisional else ""
+        yield f"{id} has other code: {_release_name(other)}{state}"
+    if release["waits_for"]:
+        yield f"a switch waits for {release['waits_for']}"
+
+
+def _release_name(release: dict[str, Any]) -> str:
+    code: str = release["code"][:CODE_DIGITS]
+    return f"{release['label']} (code {code})" if release["label"] else code
 
 
 def _schedule(each: dict[str, Any]) -> Text:

@@ -23,6 +23,7 @@ export function assemble(sources, own) {
     commit: max(statuses, "commit_index"),
     end: led?.last_index ?? max(statuses, "last_index"),
     id: basis.cluster ?? null,
+    release: basis.release ?? statuses.find(({ release }) => release)?.release ?? null, // a witness reports none
   };
   cluster.members = ids(basis, live).map((id) => member(id, basis, cluster, sources));
   return cluster;

@@ -3,6 +3,7 @@
 import { assemble } from "./cluster.js";
 import { byId, element, link, printable, say } from "./dom.js";
 import { drawBars } from "./bars.js";
+import { drawRelease } from "./release.js";
 import { drawRing } from "./ring.js";
 import { fillTable } from "./table.js";
 import { Rate } from "./rate.js";
@@ -67,6 +68,7 @@ function drawAll(cluster, now) {
   document.body.classList.toggle("stale", cluster.stale);
   say(byId("cluster"), cluster.id ? `cluster ${cluster.id.slice(0, 8)}` : "");
   notice();
+  drawRelease(cluster);
   drawRing(cluster, now - flowedAt < FLOW_MS);
   figures(cluster);
   rate.draw(Date.now());

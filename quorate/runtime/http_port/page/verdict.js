@@ -3,6 +3,8 @@
 import { isLost, isWell } from "./cluster.js";
 import { row } from "./words.js";
 
+const STALLED_S = 15 * 60; // a rollout that stays mixed for this long is a problem, as in the log and the alert
+
 /** Returns the line and its severity: "well", "care" or "grave". */
 export function verdict(cluster) {
   if (!cluster.term && !cluster.members.length) return { weight: "care", words: "Connecting …" };
@@ -24,7 +26,7 @@ function electing({ term, members }) {
   return { weight: "grave", words: `No leader in term ${term}${who}` };
 }
 
-function troubled({ members }) {
+function troubled({ members, release }) {
   const found = [];
   const named = (test, is, are) => {
     const ids = members.filter(test).map(({ id }) => id);
@@ -35,6 +37,7 @@ function troubled({ members }) {
   named(({ node }) => node?.disk_full, "has a full disk", "have full disks");
   named(({ node }) => node?.refused_by, "is refused by the others", "are refused by the others");
   named(({ node }) => node?.removed, "was removed from the cluster", "were removed from the cluster");
+  named(({ id }) => release?.mixed_s >= STALLED_S && Object.hasOwn(release.others, id), "still has other code", "still have other code");
   const unread = members.filter(({ standing, source }) => standing === "heard" && isLost(source)).map(({ id }) => id);
   if (unread.length) found.push(`the page of ${row(unread)} cannot be reached`);
   return found;

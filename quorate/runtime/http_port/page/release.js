@@ -1,0 +1,30 @@
+// A typed machine's release in force, the replicas with other code, and what a switch waits for.
+
+import { byId, element } from "./dom.js";
+
+const CODE_DIGITS = 8;
+
+/** Fills the card, or hides it if no release is in force. */
+export function drawRelease({ release, members }) {
+  byId("release-card").hidden = release === null;
+  if (release === null) return;
+  const list = element("ul", {}, ...lines(release, members).map((line) => element("li", {}, line)));
+  // An unchanged list keeps its selection, so that a label can be copied.
+  if (byId("release").textContent !== list.textContent) byId("release").replaceChildren(...list.children);
+}
+
+function lines(release, members) {
+  const minutes = Math.floor(release.mixed_s / 60);
+  const found = [`In force: ${name(release)}${minutes ? `; mixed for ${minutes} min` : ""}`];
+  for (const { id, node } of members.filter(({ id }) => Object.hasOwn(release.others, id))) {
+    const state = node?.release?.provisional ? "; its state is provisional" : "";
+    found.push(`${id} has other code: ${name(release.others[id])}${state}`);
+  }
+  if (release.waits_for) found.push(`A switch waits for ${release.waits_for}`);
+  return found;
+}
+
+function name({ code, label }) {
+  const digits = code.slice(0, CODE_DIGITS);
+  return label ? `${label} (code ${digits})` : digits;
+}
