@@ -161,6 +161,25 @@ SECTIONS = {
             GAUGE,
             "Members whose state differed at the last consistency check (leader only).",
         ),
+        Metric("machine_heals_total", COUNTER, "Times that the replica differed from a majority, and took its state."),
+    ),
+    "Releases of a typed machine": (
+        Metric(
+            "release_info",
+            GAUGE,
+            "Always 1. The labels are the fingerprint and the `release` setting of the code in force, and of the "
+            "member's own.",
+            ("code", "label", "own_code", "own_label"),
+        ),
+        Metric("release_other_code_members", GAUGE, "Replicas whose code is not the one in force."),
+        Metric("release_mixed_seconds", GAUGE, "Time for which some replica has had other code; 0 if none has."),
+        Metric(
+            "release_provisional",
+            GAUGE,
+            "Whether the member's state comes from other code, and has not been verified since: 1 or 0.",
+        ),
+        Metric("release_switches_total", COUNTER, "Switches of the code in force that the member has applied."),
+        Metric("release_transfers_total", COUNTER, "States that the member has fetched from another replica."),
     ),
     "Key-value store": (
         Metric(

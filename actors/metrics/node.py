@@ -54,6 +54,13 @@ _COUNTED: dict[type, tuple[str, str]] = {
 }
 _TRANSFERS = "raft_leadership_transfers_total"
 
+# The counters among the fields of `Member.release`.
+_RELEASE_COUNTERS = {
+    "release_switches_total": "switches",
+    "release_transfers_total": "transfers",
+    "machine_heals_total": "heals",
+}
+
 # The core's reasons, listed here because its constants would cost memory on boards. A test keeps the lists complete.
 _EITHER_LOST = (
     "a higher term",
@@ -123,6 +130,10 @@ class Member(Protocol):
     def diverged(self) -> tuple[str, ...]:
         """The members whose state machine has diverged; known only to the leader."""
 
+    @property
+    def release(self) -> dict[str, Any] | None:
+        """The code in force and who has other code; None unless a typed machine's code is in force."""
+
 
 class NodeMetrics:
     """Collects one node's metrics, as an `Observer` and a `Source`. Counters persist across node restarts."""
@@ -136,7 +147,7 @@ class NodeMetrics:
         self._leader_changes = 0
         self._leader: str | None = None
         self._proposals = 0
-        self._earlier_failures = 0  # state machine failures before the last restart
+        self._earlier_counts = dict.fromkeys(("machine_failures_total", *_RELEASE_COUNTERS), 0)  # of earlier runs
         self._batches = Histogram("raft_batch_entries")
         self._commits = Histogram("raft_commit_duration_seconds")
         self._uncommitted: deque[tuple[int, float]] = deque(maxlen=MAX_BATCHES)  # (last index, batch start time)
@@ -154,12 +165,18 @@ class NodeMetrics:
 
     def end(self) -> None:
         """Detach from a stopped node; only counters are reported until it restarts."""
-        self._earlier_failures = self._failures
+        self._earlier_counts = self._machine_counts()
         self._member = self._node = None
 
-    @property
-    def _failures(self) -> int:
-        return self._earlier_failures + (0 if self._member is None else self._member.machine_failures)
+    def _machine_counts(self) -> dict[str, int]:
+        """Return the counters that the state machine keeps, summed over the node's restarts."""
+        counts = dict(self._earlier_counts)
+        if self._member is not None:
+            counts["machine_failures_total"] += self._member.machine_failures
+            if release := self._member.release:
+                for name, field in _RELEASE_COUNTERS.items():
+                    counts[name] += release[field]
+        return counts
 
     def observe(self, event: object) -> None:
         kind = type(event)
@@ -201,7 +218,8 @@ class NodeMetrics:
         yield Sample("server_proposals_total", self._proposals)
         yield Sample("raft_batch_entries", self._batches)
         yield Sample("raft_commit_duration_seconds", self._commits)
-        yield Sample("machine_failures_total", self._failures)
+        for name, count in self._machine_counts().items():
+            yield Sample(name, count)
         yield from self.commands.samples()
         if self._member is not None and self._node is not None:
             yield from self._of_running(self._member, self._node)
@@ -233,9 +251,19 @@ class NodeMetrics:
         yield Sample("mailbox_messages", len(member.actor_inbox))
         if member.store is not None:
             yield from _of_store(member.store)
+        if release := member.release:
+            yield from _of_release(release)
         if leads:
             yield Sample("machine_diverged_members", len(member.diverged))
             yield from _of_leader(status)
+
+
+def _of_release(release: dict[str, Any]) -> Iterator[Sample]:
+    labels = (release["code"], release["label"] or "", release["own_code"], release["own_label"] or "")
+    yield Sample("release_info", 1, labels)
+    yield Sample("release_other_code_members", len(release["others"]))
+    yield Sample("release_mixed_seconds", release["mixed_s"])
+    yield Sample("release_provisional", release["provisional"])
 
 
 def _of_store(store: KeyValue) -> Iterator[Sample]:

@@ -25,6 +25,7 @@ from .selection import selected
 EVERY_S = 10.0  # statsd's flush interval
 LAST_S = 1.0  # timeout for the final send
 PACKET_BYTES = 1432  # fits into one Ethernet frame
+_TRANSIENT_LABELS = frozenset({"follower", "code"})  # of gauges whose series come and go
 _NOT_IN_NAMES = re.compile("[^A-Za-z0-9_-]+")  # statsd would treat these characters as syntax, or drop them
 _NOT_IN_TAGS = re.compile("[^A-Za-z0-9_.-]+")
 
@@ -46,7 +47,7 @@ class StatsdSink:
         self._tags = tags
         self._names = names
         self._sent: dict[str, float] = {}  # counters, as last sent
-        self._followers: dict[tuple[str, str, tuple[str, ...]], Reading] = {}  # their gauges, as last sent
+        self._transient: dict[tuple[str, str, tuple[str, ...]], Reading] = {}  # gauges that come and go, as last sent
         self._sending: gevent.Greenlet[[], None] | None = None
 
     def begin(self) -> None:
@@ -75,16 +76,18 @@ class StatsdSink:
                         packets._send_stat(f"{PREFIX.strip('_')}.{name}{labels}", f"{value}{tags}", 1)
 
     def _readings(self) -> list[Reading]:
-        """Return the current readings, and a final 0 for each gauge of a member that is no longer a follower.
+        """Return the current readings, and a final 0 for each gauge of a former follower or release.
 
         The protocol cannot delete a gauge, and by default statsd repeats the last value: stuck or lagging forever.
         """
         readings = list(self._registry.read())
-        former = self._followers
-        self._followers = {
-            (each.metric.name, each.node, each.labels): each for each in readings if "follower" in each.metric.labels
+        former = self._transient
+        self._transient = {
+            (each.metric.name, each.node, each.labels): each
+            for each in readings
+            if _TRANSIENT_LABELS.intersection(each.metric.labels)
         }
-        return readings + [each._replace(value=0) for key, each in former.items() if key not in self._followers]
+        return readings + [each._replace(value=0) for key, each in former.items() if key not in self._transient]
 
     def _run(self) -> None:
         was_found = True

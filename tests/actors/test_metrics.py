@@ -385,6 +385,16 @@ def test_statsd_gauges_of_a_former_follower_end_at_zero(daemon):
 
 
 @pytest.mark.system
+def test_statsd_gauge_of_a_former_release_ends_at_zero(daemon):
+    registry = Registry()
+    sink = StatsdSink(registry, *daemon.getsockname())
+    registry.add("n1", Fixed(Sample("release_info", 1, ("aa", "", "bb", ""))))
+    assert received(daemon, sink) == ["quorate.release_info.n1.aa.bb:1|g"]
+    registry.add("n1", Fixed(Sample("release_info", 1, ("bb", "", "bb", ""))))
+    assert received(daemon, sink) == ["quorate.release_info.n1.bb.bb:1|g", "quorate.release_info.n1.aa.bb:0|g"]
+
+
+@pytest.mark.system
 def test_statsd_gets_only_the_chosen_metrics(daemon):
     times = Histogram("raft_commit_duration_seconds")
     times.observe(1.0)

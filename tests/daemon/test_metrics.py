@@ -32,7 +32,13 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
     found = scrape(leader)
     names = {name for name, *_ in found}
     known = {each.name + ("_count" if each.buckets else "") for each in METRICS.values()}
-    assert known - names == {"machine_command_duration_seconds_count"}, "the store does not time its commands"
+    assert known - names == {
+        "machine_command_duration_seconds_count",
+        "release_info",
+        "release_other_code_members",
+        "release_mixed_seconds",
+        "release_provisional",
+    }, "the store does not time its commands, and has no releases"
     assert found["client_requests_failed_total", "NoSpace"] == 0
     assert found["client_request_duration_seconds_count", "write"] >= 2, "the session and the put"
     assert found["server_ready",] == 1

@@ -46,8 +46,8 @@ CloudWatch agent.
 Counters are sent as increments, and only when they change; counters that measure seconds are sent as gauges. For a
 histogram, statsd gets the number of new observations, `…_count`, and their mean, `…_mean`.
 
-A member stops sending the metrics of a peer that was removed; the gauges of a former follower end with a 0. The statsd
-daemon repeats a gauge's last value forever unless you set its `deleteGauges`.
+A member stops sending the metrics of a peer that was removed; the gauges of a former follower or release end with a 0.
+The statsd daemon repeats a gauge's last value forever unless you set its `deleteGauges`.
 
 If you pay per metric, select the ones you need: `--statsd-metrics 'server_has_leader,disk_*'`.
 

@@ -137,6 +137,31 @@ tests:
           - { labels: 'ALERTS{alertname="QuorateReplicasDiverged", alertstate="firing", job="quorate", severity="critical"}', value: 1 }
       - { expr: ALERTS, eval_time: 15m, exp_samples: [] }
 
+  - name: a healed replica, for a quarter of an hour
+    interval: 15s
+    input_series:
+      - { series: 'quorate_machine_heals_total{job="quorate", instance="a", node="n1"}', values: "0x8 1x100" }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 1m, exp_samples: [] }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 4m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateReplicaHealed", alertstate="firing", job="quorate", instance="a", node="n1", severity="warning"}', value: 1 }
+      - { expr: ALERTS, eval_time: 20m, exp_samples: [] }
+
+  - name: a rollout that stays mixed for a quarter of an hour, across a restart
+    interval: 15s
+    input_series:
+      - { series: 'quorate_release_other_code_members{job="quorate", instance="a", node="n1"}', values: "1x20 stale _x8 1x50 0x20" }
+      - { series: 'quorate_release_other_code_members{job="quorate", instance="b", node="n2"}', values: "1x80 0x20" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m, exp_samples: [] }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 16m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateRolloutStalled", alertstate="firing", job="quorate", severity="warning"}', value: 1 }
+      - { expr: ALERTS, eval_time: 23m, exp_samples: [] }
+
   - name: refused frames, if they go on for ten minutes
     interval: 15s
     input_series:

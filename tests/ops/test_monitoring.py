@@ -21,6 +21,8 @@ __all__ = ["in_namespaces"]
 JOB = "quorate"
 CHOICE = {"$job": JOB, "$node": ".*", "$__rate_interval": "5m"}
 DIVERGED = "QuorateReplicasDiverged"
+HEALED = "QuorateReplicaHealed"
+STALLED = "QuorateRolloutStalled"
 ONLY_IN_TROUBLE = {"Error rate", "Refused frames and connections"}
 
 
@@ -101,7 +103,7 @@ def test_each_alert_fires_on_its_fault_and_resolves(watched):
         with cluster.frozen("n1"):
             fire(no_leader)
     end(flaps, no_leader, *at_risk)
-    assert {DIVERGED, *(name for name, _ in seen)} == {rule["name"] for rule in prometheus.rules()}
+    assert {DIVERGED, HEALED, STALLED, *(name for name, _ in seen)} == {rule["name"] for rule in prometheus.rules()}
 
 
 def test_diverged_replicas_show_in_status_and_fire_their_alert(tmp_path):

@@ -111,6 +111,26 @@ groups:
           description: "The state of {{ $value }} member(s) differs from that of others, so reads may disagree."
           runbook_url: docs/runbook.md#diverged-replicas
 
+      - alert: QuorateReplicaHealed
+        expr: increase(quorate_machine_heals_total[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} in {{ $labels.job }} had diverged, and has healed itself"
+          description: It took the state of a majority. The cause remains, and it stops if this keeps happening.
+          runbook_url: docs/runbook.md#healed-replica
+
+      - alert: QuorateRolloutStalled
+        # Not release_mixed_seconds, which a restart may reset.
+        expr: max by (job) (quorate_release_other_code_members) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The replicas of {{ $labels.job }} run different releases"
+          description: "{{ $value }} replica(s) do not have the code in force. Finish the rollout, or roll it back."
+          runbook_url: docs/runbook.md#stalled-rollout
+
       - alert: QuorateFramesRefused
         expr: increase(quorate_network_frames_refused_total[5m]) > 0
         for: 10m # a single attempt should not page anyone
