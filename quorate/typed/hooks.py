@@ -123,11 +123,20 @@ class Hooks:
             return True
         return checksum in _FLAGS and any(command in users for users in self._machine._typed.field_users.values())
 
-    def initial_copy(self) -> Replicated:
-        """Copy a machine that has applied nothing. Its class may need arguments, so it is not called."""
+    @property
+    def migrates(self) -> bool:
+        """Whether the class overrides `Machine.migrate`."""
+        return sum("migrate" in vars(cls) for cls in type(self._machine).__mro__) > 1
+
+    def blank(self) -> Replicated:
+        """Return another machine to restore a snapshot into. Its class may need arguments, so it is not called."""
         cls = type(self._machine)
-        copy = cls.__new__(cls)
-        fields = {name: getattr(self._machine, name) for name in cls._typed.attributes}
+        return cls.__new__(cls)
+
+    def initial_copy(self) -> Replicated:
+        """Copy a machine that has applied nothing."""
+        copy = self.blank()
+        fields = {name: getattr(self._machine, name) for name in copy._typed.attributes}
         vars(copy).update(deepcopy(fields))
         return copy
 

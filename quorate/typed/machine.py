@@ -144,6 +144,7 @@ class Machine:
         """Override this to convert the state when the cluster moves from version `before` to `version_in_force`.
 
         Every member calls it at the same log index. New fields need no migration: they start with their defaults.
+        It first runs on copies of the state, and the version does not rise if it raises there.
         """
 
     # For clients

@@ -126,7 +126,8 @@ class TypedActor(SharingActor):
         sessions = machine.sessions
         snapshots.is_allowed = machine.allows_snapshot
         self._wall_clock = WallClock(node, machine.wall, sessions.typed.uses_clock)
-        first = [self._wall_clock, machine, SchemaChanges(node, sessions, machine.may_report_class)]
+        schemas = SchemaChanges(node, sessions, machine.may_report_class, _may_raise(machine, ports[0]))
+        first = [self._wall_clock, machine, schemas]
         duties = first + duties + [ChecksumComparison(node, sessions)]
         super().__init__(lock, node, *ports, snapshots=snapshots, duties=duties, **features)
 
@@ -161,6 +162,11 @@ class TypedActor(SharingActor):
             raise
 
 
+def _may_raise(machine, clock):
+    """Return the trial of a typed machine's `migrate`; see `MachineVersions`."""
+    return lambda commands, now: machine.migration.allows(clock, commands, now)
+
+
 def server_actor(
     node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late, lock=None
 ) -> SharingActor:
@@ -173,7 +179,8 @@ def server_actor(
     duties: "list[object]" = []
     sessions = machine.sessions if hasattr(machine, "wall") else None  # see `TypedActor`
     if hasattr(machine, "version"):
-        duties.append(MachineVersions(node, machine.version, sessions and sessions.max_version))
+        limits = () if sessions is None else (sessions.max_version, _may_raise(machine, clock))
+        duties.append(MachineVersions(node, machine.version, *limits))
     if getattr(machine, "setup", None) is not None:
         duties.append(MachineSetup(node, machine.setup))
     if hasattr(machine, "state"):

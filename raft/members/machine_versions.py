@@ -62,13 +62,15 @@ class MachineVersions:
     Args:
         version: the state machine's `version` attribute (see `ports.StateMachine`).
         max_version: returns the highest version that may take effect at a feature level; None for no limit.
+        may_raise: given the commands that raise the version, and the time, returns whether the state can take them.
     """
 
-    def __init__(self, node: "Node", version, max_version=None) -> None:
+    def __init__(self, node: "Node", version, max_version=None, may_raise=None) -> None:
         node.extensions[MachineNote] = self
         self._node = node
         self._version = version
         self._max_version = max_version
+        self._may_raise = may_raise
         self._name: bytes = version.name.encode()
         self._notes: "dict[str, MachineNote]" = {}  # responses to the last poll
         self._term = 0  # the term in which this node last polled
@@ -177,6 +179,9 @@ class MachineVersions:
             highest = max([highest, min([version.newest] + [note.newest for note in alike])])
         if self._max_version is not None:
             highest = min(highest, self._max_version(self._node.configuration.feature_level))
+        needs_trial = highest > version.in_force and self._may_raise is not None
+        if needs_trial and not self._may_raise([version.command(highest)], now):
+            highest = version.in_force
         if version.is_agreed and highest <= version.in_force:
             return
         self._notes = {}

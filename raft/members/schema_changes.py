@@ -46,15 +46,17 @@ class SchemaChanges:
     Args:
         machine: the `SessionMachine` of a typed machine.
         is_verified: returns whether the class has passed the checks of its replay.
+        may_raise: see `MachineVersions`.
     """
 
-    def __init__(self, node: "Node", machine: "SessionMachine", is_verified) -> None:
+    def __init__(self, node: "Node", machine: "SessionMachine", is_verified, may_raise) -> None:
         assert machine.typed is not None
         node.extensions[SchemaNote] = self
         self._node = node
         self._machine = machine
         self._typed = machine.typed
         self._is_verified = is_verified
+        self._may_raise = may_raise
         self._wishes: "dict[str, bytes]" = {}  # responses to the last poll
         self._round: object = None  # the term and generation that the times below belong to
         self._began_ms = self._due_ms = self._pause_ms = 0
@@ -130,11 +132,19 @@ class SchemaChanges:
         if decision is None:
             return False
         payload, adopts = decision
+        commands = [set_schema(payload)]
+        if adopts and machine.version.newest > machine.version.in_force:
+            commands.append(machine.version.command(machine.version.newest))  # all members have this version
+            if not self._may_raise(commands, now):
+                # Act as if a member still lacked the class, so that it can be rolled back.
+                decision = self._typed.schema.decide(wishes, False, False)
+                if decision is None:
+                    return False
+                commands = [set_schema(decision[0])]
         self._wishes = {}
         try:
-            node.propose(set_schema(payload), now)
-            if adopts and machine.version.newest > machine.version.in_force:
-                node.propose(machine.version.command(machine.version.newest), now)  # all members have this version
+            for command in commands:
+                node.propose(command, now)
         except ProposalRefused:
             pass  # the next poll comes soon
         return True

@@ -104,7 +104,7 @@ def test_failed_commands_are_logged_counted_and_trigger_one_snapshot(logged):
 
 
 @pytest.mark.contract("T2")
-def test_an_error_in_migrate_stops_the_member(tmp_path):
+def test_an_error_in_migrate_refuses_the_start(tmp_path):
     class Second(Stock):
         name, version = "Stock", 2
 

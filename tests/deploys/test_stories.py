@@ -1,71 +1,10 @@
 """Scripted deploys: an edited class keeps what was acknowledged, or is refused and leaves the old one working."""
 
-from contextlib import contextmanager
-
 import pytest
 
 from quorate import QuorateError
-from quorate.actors.client.deadline import Deadline
-from quorate.transport_sim.workloads.ledger import Ledger
-from tests.deploys.bank import ADDITIONS, BANK, HARMFUL, HARMLESS, compiled
-from tests.workers.scripts import result, scripted
-
-
-class Bank:
-    """A service whose hosts each run one worker, with a release of the bank."""
-
-    def __init__(self, service):
-        self._service = service
-        self._ledger = Ledger("bank")
-        self._refusals = []
-        for site in service.sites.values():
-            site.excuses = self._excuse
-
-    def start(self, source, *ids, accept_changes=()):
-        """Start a release on some hosts, and wait until it is ready; raise the error with which it is refused."""
-        release = compiled(source)
-        workers = []
-        for id in ids or ["n1"]:
-            site = self._service.sites[id]
-            site.release = release
-            site.accept_changes = accept_changes
-            workers.append(site.start())
-
-        def why_not_ready():
-            return not self._refusals and [each for each in workers if each.process.why_not_ready()]
-
-        self._service.expect("T4", why_not_ready)
-        if self._refusals:
-            self._service.run(0)  # the worker exits
-            raise self._refusals.pop()
-
-    def stop(self, crashes=False):
-        for worker in self._service.workers:
-            if crashes:
-                worker.kill()
-            else:
-                worker.close()
-        self._service.expect("H1", lambda: [site for site in self._service.sites.values() if site.holder])
-
-    def call(self, name, *args, at="n1"):
-        worker = self._service.sites[at].holder
-        declared = worker.release._typed.calls[name]
-        command = self._ledger.new_command(declared.encode(args, {}))
-        _, answer = result(worker, worker.process.core.propose(command, Deadline(10)))
-        return declared.answer(answer)
-
-    def balance(self):
-        return self._service.cluster.host("n1").machine.inner.balance()
-
-    def _excuse(self, worker, error):
-        self._refusals.append(error)
-        return True
-
-
-@contextmanager
-def new_bank(members):
-    with scripted(members, machine=compiled(BANK)) as service:
-        yield Bank(service)
+from tests.deploys.bank import ADDITIONS, BANK, HARMFUL, HARMLESS
+from tests.deploys.scripted_bank import new_bank
 
 
 @pytest.fixture(params=[False, True], ids=["closed", "crashed"])

@@ -22,6 +22,7 @@ from .lives import LIVES
 from .locks import LOCKS
 from .member_logic import MEMBER_LOGIC
 from .members_and_reads import MEMBERS_AND_READS
+from .migrations import MIGRATIONS
 from .mirrors import MIRRORS
 from .moving import MOVING
 from .mutation import Mutation, in_actors, in_core
@@ -433,6 +434,7 @@ MUTATIONS = (
     *PROGRESS,
     *UPGRADES,
     *DEPLOYS,
+    *MIGRATIONS,
     *SESSIONS,
     *SIDE_STORE,
     *RACES,

@@ -26,6 +26,7 @@ from quorate.raft.errors import ReadFailed
 from quorate.raft.features import SCHEMA_LEVEL
 from quorate.raft.machines.session_commands import set_schema
 
+from .migration import Migration
 from .second_replay import SecondReplay
 
 if TYPE_CHECKING:
@@ -114,6 +115,8 @@ class ReplayCheck(MachineWrapper):
         changes = (each for each in stored if each.data[:1] == set_schema(b"") and each.kind == COMMAND)
         schemas = [each.data[1:] for each in changes if self._level_at(each.index) >= SCHEMA_LEVEL]
         typed.schema.foresee(schemas)
+        make_blank = make_spare or (lambda: with_sessions(typed.blank(), sessions.limits))
+        self.migration = Migration(node, sessions, partial(self._spare, make_blank, schemas))
         self._second: SecondReplay | None = None
         if self._expected:
             make_spare = make_spare or partial(with_sessions, typed.initial_copy(), sessions.limits)
@@ -271,7 +274,7 @@ class ReplayCheck(MachineWrapper):
 
     def may_report_class(self) -> bool:
         """Whether the class may become the schema. A first schema would make the loss of a skipped call permanent."""
-        return self.is_verified() and not self._has_skipped
+        return self.is_verified() and not self._has_skipped and not self.migration.is_unchecked
 
     def allows_snapshot(self, is_extra: bool) -> bool:
         """Whether a snapshot is safe. It would make the effects of a class that may yet be refused permanent."""
@@ -298,6 +301,8 @@ class ReplayCheck(MachineWrapper):
             level = node.features.offered if is_alone else node.configuration.feature_level
             if not self.is_verified() or (is_alone and self._is_replaying) or (is_alone and self._trial is not None):
                 return "it is replaying its log"
+            if self.migration.is_unchecked:
+                return "it is trying migrate on a copy of its state"
             if level >= SCHEMA_LEVEL and not schema.is_known:
                 return self._oversize or "it waits for the members to compare their classes"
             self._has_started = True
@@ -372,6 +377,7 @@ class ReplayCheck(MachineWrapper):
         """Return when to write the notes, or to save the state on trial, which shows early if a snapshot would fail."""
         node = self._node
         if self._is_replaying and self.is_verified():
+            self.migration.check()
             self._is_replaying, self._expected = False, {}
             self._second = None
             self._release_results()

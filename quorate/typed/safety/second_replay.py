@@ -78,15 +78,19 @@ class SecondReplay:
 
     def _start(self) -> SnapshotSessionMachine:
         spare = self._make()
-        typed = _typed(spare)
-        # The first replica logs failures, and takes part in the comparisons between members.
-        typed.silence()
-        typed.checksums.judge = lambda *verdict: False  # type: ignore[method-assign]
-        spare.state.is_outdated = lambda index, stamp_ms: True
+        isolate(spare)
         if self._snapshot:
             spare.restore(self._snapshot)
             self._snapshot = []
         return spare
+
+
+def isolate(spare: SnapshotSessionMachine) -> None:
+    """Leave it to the member's own replica to log failures, and to take part in the comparisons between members."""
+    typed = _typed(spare)
+    typed.silence()
+    typed.checksums.judge = lambda *verdict: False  # type: ignore[method-assign]
+    spare.state.is_outdated = lambda index, stamp_ms: True
 
 
 def _typed(spare: SnapshotSessionMachine) -> TypedMachine:
