@@ -14,14 +14,20 @@ import pytest
 from quorate import LocalCluster, restore
 from quorate.raft.features import FEATURE_LEVEL
 from tests.support.daemon_cluster import trio
-from tests.support.daemons import leader_of
+from tests.support.daemons import bootstrapper, leader_of, ready
 from tests.support.shell import Shell
 from tests.support.waiting import T, until
 from tests.upgrade.programs import TODAYS
 from tests.upgrade.typed_program import Catalog
 
 PROGRAM = Path(__file__).with_name("typed_program.py")
+NEVER = 100_000  # entries until a snapshot
 NEWER = TODAYS._replace(python=os.environ.get("QUORATE_NEWER_PYTHON", TODAYS.python))
+
+
+def is_upgraded(members):
+    """Whether all members are at today's level."""
+    return all(member.status["feature_level"] == FEATURE_LEVEL for member in members)
 
 
 @pytest.fixture(scope="module")
@@ -47,7 +53,7 @@ def add_items():
 
 
 @pytest.mark.contract("T1", "M10")
-@pytest.mark.parametrize("snapshot_entries", [20, 100_000], ids=["with snapshots", "without"])
+@pytest.mark.parametrize("snapshot_entries", [20, NEVER], ids=["with snapshots", "without"])
 def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, typed_release, add_items, tmp_path, closing):
     shutil.copy(PROGRAM, tmp_path)
     options = ("--machine", "typed_program:Catalog", "--snapshot-entries", snapshot_entries)
@@ -74,7 +80,7 @@ def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, typed_relea
     write(typed_release, TODAYS)
     typed_release.run("backup", tmp_path / "backup", "--endpoints", endpoints, "--timeout", T)
     roll(TODAYS, typed_release, TODAYS)
-    until(lambda: {member.status["feature_level"] for member in members} == {FEATURE_LEVEL}, "the level")
+    until(lambda: is_upgraded(members), "the upgrade")
     write(typed_release)
     roll(NEWER, NEWER)
 
@@ -86,7 +92,7 @@ def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, typed_relea
 
 
 @pytest.mark.contract("T1", "M10")
-@pytest.mark.parametrize("snapshot_entries", [20, 100_000], ids=["with snapshots", "without"])
+@pytest.mark.parametrize("snapshot_entries", [20, NEVER], ids=["with snapshots", "without"])
 def test_directories_open_whole_when_all_members_upgrade_together(
     snapshot_entries, typed_release, add_items, tmp_path, closing
 ):
@@ -101,10 +107,28 @@ def test_directories_open_whole_when_all_members_upgrade_together(
             member.start(**{**program.launch, "folder": tmp_path})
         until(lambda: all(member.is_ready for member in members), "are all members ready")
         if program is TODAYS:
-            until(lambda: {member.status["feature_level"] for member in members} == {FEATURE_LEVEL}, "the level")
+            until(lambda: is_upgraded(members), "the upgrade")
         assert add_items(program, endpoints, number) == 15 * number
-        assert [member.stop() for member in members] == [0, 0, 0]
+        if program is typed_release and snapshot_entries == NEVER:
+            for member in members:
+                member.kill()  # a clean stop may take a snapshot
+        else:
+            assert [member.stop() for member in members] == [0, 0, 0]
     assert all(b"discount()" in max(member.data.glob("*.snap")).read_bytes() for member in members), "has a schema"
+
+
+@pytest.mark.contract("T1", "M10")
+def test_lone_member_replays_a_directory_without_a_snapshot(typed_release, add_items, tmp_path, closing):
+    shutil.copy(PROGRAM, tmp_path)
+    member = closing(bootstrapper(tmp_path, "--machine", "typed_program:Catalog"))
+    ready(member.start(**{**typed_release.launch, "folder": tmp_path}))
+    assert add_items(typed_release, member.client_address, "old") == 15
+    member.kill()
+    assert not list(member.data.glob("*.snap"))
+
+    ready(member.start(folder=tmp_path))
+    until(lambda: is_upgraded([member]), "the upgrade")
+    assert add_items(typed_release, member.client_address, "new") == 30
 
 
 def test_call_finds_the_one_member_that_can_describe_the_machine(previous, tmp_path, closing):
