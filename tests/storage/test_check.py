@@ -95,6 +95,72 @@ def test_edited_body_is_found_in_a_directory_which_stays_unchanged(check, data):
     assert "changes the result of deposit; start the previous release" in output
 
 
+@pytest.mark.parametrize(
+    ("value", "problem"),
+    [("[self.total]", ""), ("[1 // (self.total - 300)]", "ZeroDivisionError"), ("['half']", "cannot be saved")],
+)
+def test_migrate_runs_on_a_copy_of_the_data(check, data, value, problem):
+    source = f"{SECOND}\n    shares: list[int]\n    def migrate(self, before):\n        self.shares = {value}\n"
+    before = contents(data)
+
+    code, output = check(source, data)
+
+    assert (code, contents(data)) == (1 if problem else 0, before)
+    assert problem in output
+
+
+DEFAULTS = f"""{BANK}
+    rate: float = 2.0
+    large: int = 2**60 + 1
+    rates: dict[str, list[float]] = {{"z": [1.0, -0.0, 1e20], "a": [0.5]}}
+    anything: Any = {{"z": 1.0, "é": [True, 3]}}
+    first: Payment = Payment(1, kind="{{}}")
+""".replace("import Annotated", "import Any, Annotated")
+
+
+def as_javascript(text):
+    def number(digits):
+        return int(float(digits)) if float(digits).is_integer() else float(digits)
+
+    return json.dumps(json.loads(text, parse_int=number, parse_float=number), ensure_ascii=False).encode()
+
+
+FORMATTERS = {
+    "sorted": lambda text: json.dumps(json.loads(text), sort_keys=True, indent=4).encode(),
+    "reversed": lambda text: json.dumps(json.loads(text, object_pairs_hook=lambda pairs: dict(pairs[::-1]))).encode(),
+    "JavaScript": as_javascript,
+    "Notepad": lambda text: text.replace("\n", "\r\n").encode("utf-8-sig"),
+    "PowerShell": lambda text: text.encode("utf-16"),
+}
+
+
+@pytest.mark.parametrize("formatter", FORMATTERS)
+def test_verdict_does_not_depend_on_the_format_of_the_file(check, formatter):
+    edits = [("= 2.0", "= 2.5"), ("60 + 1", "60 + 2"), ("[True", "[1"), ("total", "held")]
+    sources = [DEFAULTS, *(DEFAULTS.replace(*edit) for edit in edits)]
+    check(DEFAULTS, "--write")
+
+    def verdicts():
+        return [(code, output.splitlines()[-1]) for code, output in map(check, sources)]
+
+    before = verdicts()
+    assert before[0] == (0, "Bank is safe to deploy")
+    assert before[0] not in before[1:]
+
+    FILE.write_bytes(FORMATTERS[formatter](FILE.read_text()))
+
+    assert verdicts() == before
+
+
+def test_large_integer_of_an_earlier_release_may_have_been_rounded(check):
+    check(DEFAULTS, "--write")
+    recorded = json.loads(FILE.read_text())
+    recorded["parts"]["fields"]["large"] = {"type": "int", "default": 2**60 + 1}
+    FILE.write_bytes(as_javascript(json.dumps(recorded)))
+
+    assert check(DEFAULTS) == (0, "Bank is safe to deploy\n")
+
+
 def test_nondeterminism_is_a_problem_but_a_failed_call_is_not(check, monkeypatch, tmp_path):
     source = BANK.replace("{self.uuid()}", "{__import__('os').urandom(8)}")
     code, output = check(source, crashed(release(monkeypatch, source), tmp_path / "random"))

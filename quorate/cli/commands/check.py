@@ -14,7 +14,7 @@ import click
 from quorate.actors.log import loguru_logger
 from quorate.actors.storage.backup_file import opened_backup
 from quorate.actors.storage.member_backup import backup_directory
-from quorate.actors.storage.new_cluster import MachineFailed
+from quorate.actors.storage.new_cluster import MachineFailed, load
 from quorate.actors.storage.real_disk import DirectoryInUse, held
 from quorate.actors.text import one_line
 from quorate.cli.options import PathType
@@ -22,7 +22,8 @@ from quorate.raft.errors import MachineDiffers
 from quorate.typed.machine import Machine
 from quorate.typed.safety import schema_file
 from quorate.typed.safety.compatibility import Compatibility
-from quorate.typed.safety.schema import label
+from quorate.typed.safety.migration import migration_problem
+from quorate.typed.safety.schema import Schema, label
 
 from .offline import FILE, UNUSABLE, end, exit_on_error, imported_machine
 from .saved_state import reloaded
@@ -49,7 +50,8 @@ def command(machine: object, data: Path | None, file: Path | None, write: bool) 
     would allow is reported as unsafe.
 
     DATA is a backup or a stopped member's data directory; it is only read. The class loads a copy, and replays a
-    directory's log, whose results must be the same as before. With DATA, the schema file is optional.
+    directory's log, whose results must be the same as before. If its version is higher, it then runs migrate on the
+    copy. With DATA, the schema file is optional.
 
     \b
     Exit codes:
@@ -64,7 +66,8 @@ def command(machine: object, data: Path | None, file: Path | None, write: bool) 
         is_recorded = path.exists()
         if not (is_recorded or write or (data and not file)):
             end(UNUSABLE, f"{path} does not exist; create it from the deployed class with --write, or give --schema")
-        findings = list(_compare(machine, path)) if is_recorded else []
+        recorded = _read(machine, path) if is_recorded else None
+    findings = list(_compare(machine, *recorded)) if recorded else []
     findings += _replay(machine, data) if data else []
     for kind, text in dict.fromkeys(findings):
         click.echo(one_line(f"{kind}: {text}"))
@@ -73,7 +76,7 @@ def command(machine: object, data: Path | None, file: Path | None, write: bool) 
         sys.exit(UNSAFE)
     content = schema_file.encode(machine.name, machine._typed.extraction.schema)
     if is_recorded or data:
-        is_outdated = is_recorded and not write and path.read_text(encoding="utf-8") != content
+        is_outdated = recorded is not None and not write and schema_file.encode(*recorded) != content
         click.echo(f"{machine.name} is safe to deploy" + ("; record it with --write" if is_outdated else ""))
     if write:
         with exit_on_error(path, path):
@@ -81,11 +84,14 @@ def command(machine: object, data: Path | None, file: Path | None, write: bool) 
         click.echo(f"wrote {path}")
 
 
-def _compare(machine: type[Machine], path: Path) -> Iterator[Finding]:
+def _read(machine: type[Machine], path: Path) -> tuple[str, Schema]:
     try:
-        name, schema = schema_file.decode(path.read_bytes())
+        return schema_file.decode(path.read_bytes(), machine._typed.extraction.schema)
     except ValueError as error:
         end(UNUSABLE, f"{path} is not a valid schema file ({error}); restore it from version control")
+
+
+def _compare(machine: type[Machine], name: str, schema: Schema) -> Iterator[Finding]:
     if name != machine.name or not machine.oldest <= schema.version <= machine.version:
         yield "problem", str(MachineDiffers(name, schema.version, machine.name, machine.oldest, machine.version))
         return
@@ -115,6 +121,8 @@ def _replay(machine: type[Machine], data: Path) -> list[Finding]:
                 copy.seek(0)
             with opened_backup(copy if data.is_dir() else data) as backup:
                 reloaded(backup.pieces, make)
+                if make().__quorate__.migrates and (problem := migration_problem(load(make(), backup.pieces))):
+                    findings.append(("problem", problem))
         except DirectoryInUse:
             end(UNUSABLE, f"{data} belongs to a running member; stop it, or check a file from quorate backup")
         except MachineFailed as error:
