@@ -11,15 +11,20 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import BinaryIO
 
+from quorate.raft.entries import COMMAND
+from quorate.raft.machines.machine_version import name_in
 from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.session_commands import MACHINE
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.snapshot import Snapshot
 from quorate.raft.storage.recovery import recover
+from quorate.raft.storage.snapshots import SnapshotFile
 
 from . import first_limits, skipped
 from .backup_file import BackupFile, check_is_free, path_or_stream, write_backup
 from .bootstrap import ProgressCallback
 from .member_state import NothingToBackUp, check_is_full_member, described, member_state
+from .new_cluster import outline
 from .notes_file import ReadOnlyNotes
 from .real_disk import read_with_retries
 
@@ -69,6 +74,18 @@ def backup_directory(
     try:
         snapshot, content = member_state(disk, found, machine, settings, ReadOnlyNotes(directory), told)
         return write_backup(file, snapshot, content, force=force)
+    finally:
+        disk.close()
+
+
+def stored_machine(directory: Path) -> str:
+    """Return the name of the state machine whose data a member has stored; "" if it has recorded none."""
+    disk, found = read_with_retries(directory, recover)
+    try:
+        for entry in reversed(found.restored.entries):
+            if entry.kind == COMMAND and entry.data.startswith(bytes([MACHINE])):
+                return name_in(entry.data[1:])
+        return outline(SnapshotFile(disk, found.snapshots[-1]).pieces)[0] if found.snapshots else ""
     finally:
         disk.close()
 

@@ -8,7 +8,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
+from quorate.actors.storage.member_backup import stored_machine
 from quorate.actors.storage.ownership import identity_of
+from quorate.raft.storage.errors import StorageError
 from quorate.runtime.errors import InvalidSetting, variable
 from quorate.runtime.options import Unreadable, flag
 from quorate.runtime.settings import DEFAULT, NOWHERE, Given, Settings
@@ -44,7 +46,7 @@ def options(given: Mapping[str, Given], machine: object, selector: str) -> dict[
     texts = {
         "name": NAME,
         "peers": f"{NAME}=127.0.0.1:1",  # never bound or dialled
-        "data-dir": str(_default_directory(machine)),
+        "data-dir": str(_directory(machine)),
         "snapshot-bytes": str(SNAPSHOT_BYTES),
     }
     chosen = {name: Given(text, DEFAULT) for name, text in texts.items() if name in unset}
@@ -59,6 +61,36 @@ def finish(settings: Settings) -> Settings:
         bound = f"unset, or another directory: this one belongs to the real member {owner.node}"
         raise InvalidSetting("data-dir", str(settings.data_dir), bound, "in dev mode")
     return replace(settings, is_dev=True, config=settings.config.replaced(max_entry_bytes=MAX_ENTRY_BYTES))
+
+
+def _directory(machine: object) -> Path:
+    """Return the default directory or, if a typed machine's class was renamed, the one that has its state."""
+    own = _default_directory(machine)
+    if not (isinstance(machine, type) and hasattr(machine, "__quorate__")):
+        return own
+    name: str = machine.name  # type: ignore[attr-defined]
+    module = sys.modules.get(machine.__module__)
+    source = own.name.rpartition(".")[0]
+    abandoned = []
+    for each in sorted(own.parent.glob("*")):
+        its_source, _, its_class = each.name.rpartition(".")
+        if each != own and its_source == source and getattr(module, its_class, machine) is machine:
+            abandoned.append(each)
+    if not abandoned:
+        return own
+    # Its own directory may hold another machine, from a start between the rename and its declaration.
+    return next((each for each in (own, *abandoned) if _may_hold(each, name, if_unknown=each == own)), own)
+
+
+def _may_hold(directory: Path, name: str, if_unknown: bool) -> bool:
+    """Whether a directory has the state of the machine with this name."""
+    if not directory.is_dir():
+        return False
+    try:
+        stored = stored_machine(directory)
+    except (OSError, StorageError, ValueError):
+        return if_unknown  # the member reports the damage when it starts
+    return stored == name if stored else if_unknown
 
 
 def _default_directory(machine: object) -> Path:

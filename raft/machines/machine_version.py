@@ -160,6 +160,11 @@ def take_header(reader: "Reader") -> "tuple[bytes, str]":
     return head + data, _decode(data[8:])[2]
 
 
+def name_in(payload: bytes) -> str:
+    """Return the name of the machine in the payload of a `MACHINE` command."""
+    return _decode(payload)[2]
+
+
 def _encode(version: int, other: int, name: str) -> bytes:
     return version.to_bytes(4, "big") + other.to_bytes(4, "big") + name.encode()
 

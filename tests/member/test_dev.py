@@ -2,8 +2,10 @@
 
 import asyncio
 import queue
+import sys
 import threading
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 
@@ -73,6 +75,49 @@ def test_dev_mode_is_never_selected_by_accident(monkeypatch, variable, keywords,
     with pytest.raises(InvalidConfig) as caught:
         Member(**keywords)
     assert caught.value.field == field
+
+
+COUNTER = """
+from quorate import Machine, command
+
+class {}(Machine):
+    {}
+    count: int
+
+    @command
+    def add(self) -> int:
+        self.count += 1
+        return self.count
+"""
+
+
+@pytest.fixture
+def add(tmp_path, monkeypatch):
+    """Returns a function that runs one edit of a source file in dev mode, and returns the new count."""
+
+    def run(name, declaration="", **settings):
+        module = ModuleType("counter")
+        module.__file__ = str(tmp_path / "counter.py")
+        monkeypatch.setitem(sys.modules, "counter", module)
+        exec(COUNTER.format(name, declaration), vars(module))
+        with Member(getattr(module, name), dev=True, **settings) as member:
+            return member.calls.add(timeout=T)
+
+    return run
+
+
+def test_declared_rename_keeps_the_state(add):
+    assert (add("Old"), add("Old")) == (1, 2)
+    assert add("New") == 1, "without the declaration, it is another machine"
+    assert add("New", "name = 'Old'") == 3
+    assert add("Newest", "name = 'Old'") == 4
+
+
+def test_directory_that_a_renamed_class_has_used_stays_its_own(add, tmp_path):
+    assert (add("Old"), add("Old")) == (1, 2)
+    add("Recent", "name = 'Old'", data_dir=tmp_path / ".quorate-dev" / "counter.Recent")  # as release 0.3 chose it
+
+    assert add("Recent", "name = 'Old'") == 2
 
 
 def test_real_directory_is_refused(tmp_path):
