@@ -18,6 +18,7 @@ from quorate.actors.errors import NotReadable
 from quorate.layout import SHORT_NAMES
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.first_machine import FirstMachine
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.protocols import SnapshotMachine, StateMachine
 from quorate.raft.machines.session_table import SessionLimits
@@ -111,6 +112,8 @@ def with_sessions(
     """
     side = None if make_store is None or is_store(machine) else SideStore(make_store())
     if takes_snapshots(machine):
+        if side is not None and isinstance(side.store, KeyValue) and can_be_added(machine):
+            return FirstMachine(machine, limits, wanted, side)
         return SnapshotSessionMachine(machine, limits, wanted, side)
     return SessionMachine(machine, limits, wanted, side)
 
@@ -153,6 +156,11 @@ def is_store(machine: object) -> bool:
     can = Capabilities(machine)
     could_wrap = can.method("encode_result") is not None and can.typed is None
     return could_wrap and KeyValue.name in (can.declared_name, type(machine).__name__)
+
+
+def can_be_added(machine: StateMachine) -> bool:
+    """Whether a store-only cluster can add a machine: its requests and name must differ from the store's."""
+    return Capabilities(machine).typed is not None and declared_name(machine) != KeyValue.name
 
 
 def takes_snapshots(machine: StateMachine) -> TypeGuard[SnapshotMachine]:

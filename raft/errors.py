@@ -385,7 +385,9 @@ class MachineDiffers(FatalError):
         if name != own_name and not (own_name and not name and version < oldest):
             remedy = "start it with the same --machine as the others"
             if name == "KeyValue":  # a class of that name would not be the store
-                remedy += "; a cluster that began as the built-in store cannot take a machine, so give it a new cluster"
+                remedy += "; the built-in store can add a subclass of quorate.Machine, but others need a new cluster"
+            elif own_name == "KeyValue":
+                remedy += "; a cluster that has a machine cannot return to the store alone"
             elif name and own_name:
                 remedy += f', or give a renamed class the attribute name = "{name}"'
         elif newest < version:

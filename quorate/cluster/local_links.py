@@ -11,7 +11,7 @@ from typing import Any, BinaryIO
 import gevent
 from pykka import Future
 
-from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.deadline import Deadline, Pause
 from quorate.actors.client.requester import Requester
 from quorate.actors.client.store_level import wait_for_store
 from quorate.actors.errors import (
@@ -47,6 +47,7 @@ from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.session_commands import StoreBytes
 from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.membership import MAX_ID_LENGTH
 from quorate.raft.storage.disk import perform
 
@@ -56,6 +57,10 @@ FLUSH_S = 1.0  # `close` starts no new sync after this long; a healthy disk need
 SNAPSHOT_S = 10.0  # how long `close` waits for the snapshots of a typed machine
 
 _decode_store = KeyValue().decode_result
+# A member that has a machine to add encodes the store's answers, and one without does not.
+_STORE_AS_MACHINE = Recipient(
+    _decode_store, lambda answer: _decode_store(answer) if type(answer) is StoreBytes else answer
+)
 
 
 class LocalLinks(Links):
@@ -142,13 +147,38 @@ class LocalLinks(Links):
         return self.nodes.ask(member, request)
 
     async def find_machine(self, deadline: Deadline) -> Recipient:
+        await self._wait_for_first_machine(deadline)
         return Recipient(self._decode_result, lambda answer: answer)
 
     async def find_store(self, requester: Requester, deadline: Deadline) -> Recipient:
+        if type(self.nodes.machine) is KeyValue:
+            return _STORE_AS_MACHINE
         if is_store(self.nodes.machine):
             return await self.find_machine(deadline)
+        await self._wait_for_first_machine(deadline)
+        if any(sessions.is_store_only for sessions, _ in self._replicas()):
+            return _STORE_AS_MACHINE
         await wait_for_store(requester, deadline)
         return Recipient(_decode_store, _decode_store, is_machine=False)
+
+    async def _wait_for_first_machine(self, deadline: Deadline) -> None:
+        """On the data of a store, give the members time to add their machine, as a `Member` does before it is ready."""
+        pause = Pause(deadline)
+        while deadline.left_s and any(is_adding for _, is_adding in self._replicas()):
+            await self.leadership.loop.sleep(pause.take_s())
+
+    def _replicas(self) -> Iterator[tuple[SessionMachine, bool]]:
+        """Yield the sessions of each running replica, and whether it may be about to add its machine."""
+        for id in self.nodes.ids:
+            supervisor = self.nodes[id].supervisor
+            node = supervisor.node
+            if not supervisor.running or node is None or node.session_machine is None:
+                continue
+            sessions = node.session_machine
+            if sessions.is_store_only is None:
+                yield sessions, node.parts.behaviour.node.snapshots.newest is not None  # it has yet to restore that
+            else:
+                yield sessions, sessions.is_store_only and not sessions.is_postponed
 
     async def session_limits(self, deadline: Deadline) -> SessionLimits:
         return self._limits

@@ -113,10 +113,7 @@ class Replica:
         is_first_command = not self.has_history and self.schema.schema is None
         is_for_store = bool(request) and kv_commands.PUT <= request[0] <= kv_commands.USAGE
         if is_first_command and is_for_store and not self.schema.accepts_any:
-            problem = (
-                "the cluster runs the built-in store, whose keys this class would erase; start the member without a "
-                "machine, and give the machine a new cluster"
-            )
+            problem = "the cluster runs the built-in store, which has this name; give the class another name"
             raise SchemaDiffers(KeyValue.name, [problem])
 
     def _needs_encoding_2(self, request: bytes) -> bool:

@@ -6,6 +6,7 @@ from ..features import BASE_LEVEL
 from ..members.checksum_comparison import ChecksumComparison
 from ..members.first_level import holds_commands
 from ..members.leader_loss import FastFailover
+from ..members.machine_addition import MachineAddition
 from ..members.machine_setup import MachineSetup
 from ..members.machine_versions import MachineVersions
 from ..members.schema_changes import SchemaChanges
@@ -126,6 +127,8 @@ class TypedActor(SharingActor):
         sessions = machine.sessions
         snapshots.is_allowed = machine.allows_snapshot
         self._wall_clock = WallClock(node, machine.wall, sessions.typed.uses_clock)
+        if hasattr(sessions, "store_only"):
+            duties = [MachineAddition(node, sessions, duties[0], self._wall_clock)] + duties[1:]
         schemas = SchemaChanges(node, sessions, machine.may_report_class, _may_raise(machine, ports[0]))
         first = [self._wall_clock, machine, schemas]
         duties = first + duties + [ChecksumComparison(node, sessions)]

@@ -574,6 +574,12 @@ class KeyValue:
         self._leases.last = max(self._leases.last + count, floor)
         self._replace_history(History(self.revision + 1, self._history.is_detailed))
 
+    def _reset(self) -> None:
+        """Become a new store that was never told a level."""
+        history = self._history
+        KeyValue.__init__(self)
+        history.wake_all()
+
     def _replace_history(self, history: History) -> None:
         replaced, self._history = self._history, history
         replaced.wake_all()

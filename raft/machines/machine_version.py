@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 _BEGIN = b"\xff\xff\xff\xff\xff\xff\xff\x04"
 """The prefix of a snapshot that records the machine's version; see also `session_table`."""
 
+_NO_MACHINE = 0  # in a command, in place of the previous version
+
 
 class MachineVersion:
     """The name and supported versions of one member's state machine, and the active version.
@@ -51,6 +53,19 @@ class MachineVersion:
     def command(self, version: int) -> bytes:
         """Return the command that activates a version of this machine."""
         return set_machine(_encode(version, self.in_force, self.name))
+
+    def addition(self, version: int) -> bytes:
+        """Return the command that adds this machine to a cluster that has only the store."""
+        return set_machine(_encode(version, _NO_MACHINE, self.name))
+
+    def add(self, index: int, data: bytes) -> None:
+        """Adopt the machine of an `addition`, or raise `MachineDiffers` if this member lacks it."""
+        version, _, name = _decode(data)
+        self._check(name, version)
+        self.raised_index = index
+        self.is_agreed = True
+        self._agreed_name = name
+        self.in_force = version
 
     def begin(self, data: bytes) -> bool:
         """Adopt the version in a new cluster's first command. Later commands of this kind are ignored.
@@ -82,6 +97,8 @@ class MachineVersion:
             MachineDiffers: this member does not support the version, or has been running a different one; it must stop.
         """
         version, before, name = _decode(data)
+        if is_addition(data) and name != self.name:
+            raise errors.MachineDiffers(name, version, self.name, self.oldest, self.newest)
         if self.is_agreed and (version <= self.in_force or name != self._agreed_name != ""):
             return False
         if not self.is_agreed and before != self.in_force:
@@ -145,6 +162,11 @@ class MachineVersion:
         """Pass the active version to the machine. Call this after `begin`, `agree` and the machine's `restore`."""
         if self._use is not None:
             self._use(self.in_force)
+
+
+def is_addition(data: bytes) -> bool:
+    """Whether the payload of a `MACHINE` entry adds a cluster's first machine; see `first_machine`."""
+    return data[4:8] == _NO_MACHINE.to_bytes(4, "big")
 
 
 def take_header(reader: "Reader") -> "tuple[bytes, str]":

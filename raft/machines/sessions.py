@@ -45,7 +45,7 @@ from .session_commands import (
 )
 from .session_table import APPLIED, EXPIRED, INVALID, UNSUPPORTED, Reply, SessionLimits, SessionTable
 from .side_store import SECTION, NoSideStore, SideStore
-from .snapshot_reader import Reader
+from .snapshot_reader import MalformedSnapshot, Reader
 from .state_digest import StateDigest
 
 TYPE_CHECKING = False
@@ -84,6 +84,7 @@ class SessionMachine:
         on_digest: called with the index and the table of each digest of a typed machine's state.
         skipped: the term of each entry that an operator has skipped, by index.
         has_failed_in_time: whether `pass_time` has raised; if so, the failure was not caused by a command.
+        is_postponed: whether the member serves the store alone, because others lack its machine; see `first_machine`.
     """
 
     def __init__(
@@ -105,6 +106,8 @@ class SessionMachine:
         self._level_at: Callable[[int], int] = lambda index: FEATURE_LEVEL
         self.skipped: dict[int, int] = {}
         self.has_failed_in_time = False
+        self.is_postponed = False
+        self._divert: Callable[[Entry], Reply | None] | None = None  # may apply an entry in place of `apply`
         self.typed = can.typed
         self.on_digest: Callable[[int, bytes], None] = lambda index, table: None
         self._use_level = can.use_level
@@ -139,6 +142,10 @@ class SessionMachine:
 
     def apply(self, entry: "Entry") -> Reply:
         """Apply a committed entry and return its reply. Only the user's machine can raise."""
+        if self._divert is not None:
+            diverted = self._divert(entry)
+            if diverted is not None:
+                return diverted
         table = self._table
         due_ms = table.due_ms
         if due_ms is not None and entry.stamp_ms > due_ms:
@@ -208,6 +215,20 @@ class SessionMachine:
     def sessions(self) -> int:
         """The number of sessions."""
         return len(self._table)
+
+    @property
+    def is_store_only(self) -> "bool | None":
+        """Whether the cluster has yet to add this member's machine; see `first_machine`."""
+        return False
+
+    @property
+    def began_as_store(self) -> bool:
+        """Whether the cluster is older than this member's machine."""
+        return False
+
+    def is_for_store(self, query: object) -> bool:
+        """Whether the store beside the machine answers a query."""
+        return type(query) is StoreBytes
 
     def used_ms(self, id: int) -> "int | None":
         """Return the log time of a session's last use; None if it is unknown."""
@@ -449,6 +470,8 @@ class SnapshotSessionMachine(SessionMachine):
         sections.restore(self.sections, reader)
         self._follow_store()
         self._table.restore(reader)
+        if self.typed is not None and self.version.name == KeyValue.name and reader.starts_with(b"\x00"):
+            raise MalformedSnapshot("it is from the built-in store, which has this name; give the class another name")
         self._snapshots.restore(reader.rest())
         self.version.tell()
         self.state.suspect()

@@ -82,7 +82,7 @@ class SideStore:
     def watcher(self, query: StoreBytes) -> "Callable[[], StoreBytes | None]":
         """Return the poll function of a blocking query, or raise `ReadFailed` below the store's feature level."""
         self._check_level()
-        return _Watcher(self.store.watcher(bytes(query)), self.store.encode_result)
+        return EncodingWatcher(self.store.watcher(bytes(query)), self.store.encode_result)
 
     def snapshot(self) -> "Iterable[bytes] | None":
         """Return the content of the store's section; see `protocols.Section`."""
@@ -118,7 +118,7 @@ class NoSideStore:
                 raise MalformedSnapshot("it has a store beside another state machine, but this machine is the store")
 
 
-class _Watcher:
+class EncodingWatcher:
     """Encodes the results of a store's watcher. The node finds its optional methods, such as `start_waking`, here."""
 
     def __init__(self, poll: "Callable[[], Any]", encode: "Callable[[Any], bytes]") -> None:

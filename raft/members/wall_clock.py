@@ -39,6 +39,11 @@ class WallClock:
             return None
         return max(now, self._retry_ms)
 
+    def repeat(self, now: int) -> None:
+        """Propose an entry even if the log has the right clock."""
+        self._term = 0
+        self.settle(now)
+
     def settle(self, now: int) -> None:
         """Propose an entry if the log's clock is wrong. Call this before any other command is proposed."""
         node = self._node

@@ -180,13 +180,12 @@ def test_class_with_the_name_of_the_store_is_refused_on_its_data(tmp_path, monke
         for number in range(10):
             cluster.put(f"key {number}", "value")
 
-    for name, remedy in [("Bank", "a new cluster"), ("KeyValue", "a new cluster" if snapshot_entries > 2 else "")]:
-        with LocalCluster(machine=named(release(monkeypatch, BANK), name), directory=tmp_path) as cluster:
-            failure = str(until(lambda: cluster.status()[0].failure, "the member stops"))
-        assert remedy in failure
-        assert "name =" not in failure
+    with LocalCluster(machine=named(release(monkeypatch, BANK), "KeyValue"), directory=tmp_path) as cluster:
+        assert "another name" in str(until(lambda: cluster.status()[0].failure, "the member stops"))
 
     with LocalCluster(directory=tmp_path) as cluster:
+        assert cluster.get("key 0") == b"value"
+    with LocalCluster(machine=named(release(monkeypatch, BANK), "Bank"), directory=tmp_path) as cluster:
         assert cluster.get("key 0") == b"value"
 
 

@@ -274,6 +274,8 @@ class ReplayCheck(MachineWrapper):
 
     def may_report_class(self) -> bool:
         """Whether the class may become the schema. A first schema would make the loss of a skipped call permanent."""
+        if self.sessions.is_store_only:
+            return False
         return self.is_verified() and not self._has_skipped and not self.migration.is_unchecked
 
     def allows_snapshot(self, is_extra: bool) -> bool:
@@ -303,7 +305,7 @@ class ReplayCheck(MachineWrapper):
                 return "it is replaying its log"
             if self.migration.is_unchecked:
                 return "it is trying migrate on a copy of its state"
-            if level >= SCHEMA_LEVEL and not schema.is_known:
+            if level >= SCHEMA_LEVEL and not schema.is_known and not self.sessions.is_postponed:
                 return self._oversize or "it waits for the members to compare their classes"
             self._has_started = True
         return ""
