@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from quorate.actors.errors import Unavailable
-from quorate.raft.driver.requests import STALE, Read
+from quorate.raft.driver.requests import LINEARIZABLE, STALE, Read
 from quorate.raft.machines import kv_commands
+from quorate.raft.machines.kv import DONE, KeyValue, Result
 from quorate.raft.machines.session_commands import STORE_LEVEL, StoreBytes
 from quorate.raft.machines.side_store import LEVEL_TOO_LOW
 
@@ -20,6 +22,12 @@ _ADVICE = (
     f"the level rises to {STORE_LEVEL} once all members that have joined support it: start every member, with version "
     "0.2 or later and without --feature-level; the leader's status lists the missing ones in upgrade_waits_for"
 )
+
+
+async def began_as_store(requester: Requester, deadline: Deadline) -> bool:
+    """Whether the store answers a query that is addressed to the state machine. A typed machine just rejects it."""
+    answer: bytes = await requester.read(partial(Read, PROBE, LINEARIZABLE), deadline)
+    return answer.startswith(KeyValue().encode_result(Result(DONE)))
 
 
 async def wait_for_store(requester: Requester, deadline: Deadline, too_old: tuple[type[Exception], ...] = ()) -> None:

@@ -17,12 +17,13 @@ from typing import TypeGuard
 
 from quorate.actors.errors import ReplayDiffers
 from quorate.actors.log import logger
-from quorate.actors.machine import is_store, make_machine, with_sessions
+from quorate.actors.machine import can_be_added, is_store, make_machine, with_sessions
 from quorate.actors.runtime.gevent_actor import describe
 from quorate.raft.errors import FatalError, InvalidConfig, MachineDiffers
 from quorate.raft.features import FEATURE_LEVEL
 from quorate.raft.machines import sections
 from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.first_machine import is_store_snapshot
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.kv_commands import MalformedCommand, OutOfBounds
 from quorate.raft.machines.kv_history import FIRST_REVISION
@@ -99,6 +100,8 @@ class NewCluster:
         count, floor = self._gap, self._floor
         try:
             name, has_store = outline(saved)
+            if machine is not None and is_store_snapshot(saved()) and _is_first_machine(machine):
+                machine = KeyValue
         except ValueError:
             return with_numbers_skipped(saved, count, machine, floor)
         content = saved if machine is None and has_store else with_numbers_skipped(saved, count, machine, floor)
@@ -112,6 +115,14 @@ class NewCluster:
             return with_store_skipped(content, count, floor)
         except ValueError as error:
             raise MachineFailed(error) from error
+
+
+def _is_first_machine(machine: Callable[[], StateMachine]) -> bool:
+    """Whether members with this machine would take a backup of the store for what it is."""
+    try:
+        return can_be_added(machine())
+    except Exception:
+        return False  # `with_numbers_skipped` reports it
 
 
 def floor_at(unix_time_s: float) -> int:

@@ -87,7 +87,7 @@ from quorate.transport_zmq.wire.limits import REQUEST_VALUES, ClientLimits
 from .admission import AdmissionControl, SessionShares
 from .backups import Backups
 from .client_session import Caller, ConnectionId, Encode, Pending, Send
-from .node_info import greeting, report, ways
+from .node_info import greeting, origin, report, ways
 from .translation import (
     BATCHABLE_COMMAND,
     CONSISTENCIES,
@@ -783,7 +783,7 @@ class ClientPort:
             commit_index, committed = actor.committed
             # Include both configurations, since a pending change may still be rolled back.
             members = sorted({*committed.members, *actor.configuration.members})
-            about.update(members=members, commit_index=commit_index)
+            about.update(origin(actor.session_machine), members=members, commit_index=commit_index)
             about.update(feature_level=actor.feature_level, traces=self.tracing is not None)
         return {**about, **ways(self._addresses, self._network.security)}
 

@@ -7,8 +7,10 @@ from typing import Any
 
 from quorate.actors.machine import declared_name, is_store
 from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.status import Status
 from quorate.transport_zmq.sockets.security import Security
 
@@ -82,6 +84,16 @@ def greeting(
         "timeout_ms": limits.timeout_ms,
         "frame_bytes": frame_bytes,
     }
+
+
+def origin(sessions: SessionMachine | None) -> dict[str, Any]:
+    """Return what changes in the `greeting` if the cluster began as the store, or may have."""
+    if sessions is None:
+        return {}
+    if sessions.began_as_store:
+        # Clients accept either name, so those of the store match `machine`, and those of the machine `machine_name`.
+        return {"machine": KeyValue.name, "is_store": sessions.is_store_only}
+    return {"may_be_store": True} if sessions.is_store_only is None else {}
 
 
 def ways(addresses: Mapping[str, str], security: Security | None) -> dict[str, Any]:

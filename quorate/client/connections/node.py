@@ -103,6 +103,7 @@ class About:
         is_store: whether its state machine is the key-value store; None if it runs 0.1.
         shared_keys: the members' public key under each secret that the node accepts; empty without a shared secret.
         is_typed: whether its state machine is a typed machine, which can describe itself; None if it runs 0.1.
+        may_be_store: whether it has applied too little to know if the cluster has added its typed machine.
     """
 
     member: str
@@ -121,6 +122,7 @@ class About:
     is_store: bool | None = None
     shared_keys: Sequence[str] = ()
     is_typed: bool | None = None
+    may_be_store: bool = False
 
     @classmethod
     def of(cls, told: dict[str, Any]) -> About:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.client.requester import LeaderTracker, Requester
-from quorate.actors.client.store_level import wait_for_store
+from quorate.actors.client.store_level import began_as_store, wait_for_store
 from quorate.actors.errors import UnknownNode
 from quorate.actors.machine import declared_name, is_store
 from quorate.actors.runtime.loop import Loop, PendingResult, TimedOut
@@ -76,7 +76,10 @@ class RemoteLinks(Links, LeaderTracker):
     async def find_machine(self, deadline: Deadline) -> Recipient:
         about = await self.about(deadline)
         if not isinstance(self._machine, AnyMachine | None) and not self._runs_own_machine(about):
-            raise WrongMachine(str(about.machine), type(self._machine).__name__)
+            has_added_machine = about.is_typed and about.machine == KeyValue.name
+            raise WrongMachine(
+                about.machine_name if has_added_machine else str(about.machine), type(self._machine).__name__
+            )
         decode = Capabilities(self._machine).decode_result
         return Recipient(decode, decode)
 
@@ -86,6 +89,8 @@ class RemoteLinks(Links, LeaderTracker):
             await wait_for_store(requester, deadline, (NotAnswerable,))
             about = await self.about(deadline)  # the member may have been upgraded meanwhile
         decode = (self._machine if isinstance(self._machine, KeyValue) else KeyValue()).decode_result
+        if about.may_be_store:
+            return Recipient(decode, decode, await began_as_store(requester, deadline))
         return Recipient(decode, decode, self._runs_store(about))
 
     async def session_limits(self, deadline: Deadline) -> SessionLimits:
