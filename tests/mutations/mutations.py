@@ -14,6 +14,7 @@ from .command_line import COMMAND_LINE
 from .connections import CONNECTIONS
 from .deploys import DEPLOYS
 from .embedded import EMBEDDED
+from .first_machine import FIRST_MACHINE
 from .gateway import GATEWAY
 from .histories import HISTORIES
 from .identity import IDENTITY
@@ -437,6 +438,7 @@ MUTATIONS = (
     *MIGRATIONS,
     *SESSIONS,
     *SIDE_STORE,
+    *FIRST_MACHINE,
     *RACES,
     *IDENTITY,
 )
