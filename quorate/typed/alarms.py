@@ -9,11 +9,13 @@ from dataclasses import dataclass, field, replace
 from heapq import heapify, heappop, heappush
 from typing import Any, NamedTuple
 
+from .carried import Carried
 from .containers import PLAIN, Natural
 from .encoding import VALUE_2, Encoding, Misfit
 from .packing import pack_state, unpacker
 from .safety.in_force import SchemaInForce
 from .scalars import Choice
+from .specification import Specification
 
 TYPED = "()"  # ends the method's name in an alarm whose one argument holds all arguments, encoded by their annotations
 
@@ -40,14 +42,17 @@ class Packed:
     data: bytes = field(compare=False)
 
 
-def encode_call(schema: SchemaInForce, name: str, args: tuple[Any, ...]) -> Alarm:
+def encode_call(schema: SchemaInForce, name: str, args: tuple[Any, ...], carried: Carried | None = None) -> Alarm:
     """Return the identity of a call under the schema in force."""
     stored = schema.own.stored_name(name)
     if PLAIN.issuperset(map(type, args)):
         return Alarm(stored, args)
-    schema.view.check_records(name, len(args))
+    view = schema.stored
+    view.check_records(name, len(args))
     encodings = _BY_MARKS if schema.schema is None else _BY_SCHEMA
-    typed = list(zip(schema.view.kinds_of_alarm(name, len(args)), args, strict=True))
+    if carried is not None:  # such data stays with the alarm, but does not identify it
+        encodings = [encodings[0], replace(encodings[1], carried=carried)]
+    typed = list(zip(view.kinds_of_alarm(name, len(args)), args, strict=True))
     try:
         key, data = ([kind.encode(each, encoding) for kind, each in typed] for encoding in encodings)
     except Misfit as misfit:
@@ -59,10 +64,12 @@ def encode_call(schema: SchemaInForce, name: str, args: tuple[Any, ...]) -> Alar
     return Alarm(stored + TYPED, (Packed(pack_state(key), pack_state(data)),))
 
 
-def encode_again(schema: SchemaInForce, saved: Alarm, name: str, args: tuple[Any, ...]) -> Alarm:
+def encode_again(
+    schema: SchemaInForce, saved: Alarm, name: str, args: tuple[Any, ...], carried: Carried | None = None
+) -> Alarm:
     """Return the identity of a saved alarm. One that the class could no longer set keeps its bytes, and still fires."""
     try:
-        return encode_call(schema, name, args)
+        return encode_call(schema, name, args, carried)
     except TypeError:
         return Alarm(saved.method, (Packed(saved.args[0], saved.args[0]),))
 
@@ -98,13 +105,15 @@ def method_of(schema: SchemaInForce, alarm: Alarm) -> str:
     return stored if declared is None else declared.name
 
 
-def call_of(schema: SchemaInForce, alarm: Alarm, encoding: Encoding = VALUE_2) -> tuple[str, tuple[Any, ...]]:
+def call_of(
+    schema: SchemaInForce, alarm: Alarm, encoding: Encoding = VALUE_2, view: Specification | None = None
+) -> tuple[str, tuple[Any, ...]]:
     """Return the name of an alarm's method, and its arguments."""
     name = method_of(schema, alarm)
     if not alarm.method.endswith(TYPED):
         return name, alarm.args
     encoded = next(unpacker(_saved(alarm)))
-    kinds = schema.view.kinds_of_alarm(name, len(encoded))
+    kinds = (view or schema.stored).kinds_of_alarm(name, len(encoded))
     return name, tuple([kind.read(each, encoding) for kind, each in zip(kinds, encoded, strict=True)])
 
 

@@ -7,7 +7,7 @@ clients send.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Protocol
 
@@ -133,6 +133,14 @@ class SharedObjects(Protocol):
     def added(self, encoding: Encoding) -> list[Any]: ...
 
 
+class CarriedFields(Protocol):
+    """The fields of records that pass through snapshots unread; see `carried.Carried`."""
+
+    def keep(self, record: object, owner: str, names: Collection[str], plain: dict[str, Any]) -> None: ...
+
+    def of(self, record: object, encoding: Encoding) -> dict[str, Any]: ...
+
+
 @dataclass(frozen=True)
 class Encoding:
     """The options and state used while serializing or deserializing a value.
@@ -151,6 +159,7 @@ class Encoding:
         rows: the shared objects of the snapshot being written.
         follow: returns the shared object for a link and its kind, in the snapshot being read.
         removed: checks snapshot fields that the class no longer has.
+        carried: keeps, or supplies, the data of the fields that pass through a snapshot unread.
         choices: the alternatives chosen so far by recursive unions within one value.
         depth: the current nesting depth, counted only in types that allow unbounded nesting.
     """
@@ -167,6 +176,7 @@ class Encoding:
     rows: SharedObjects | None = None
     follow: Callable[[Any, Any, Encoding], Any] | None = None
     removed: RemovedFields | None = None
+    carried: CarriedFields | None = None
     choices: dict[object, object] | None = None
     depth: int = 0
 

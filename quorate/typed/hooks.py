@@ -12,6 +12,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from quorate.raft.errors import EntryTooLarge
+from quorate.raft.features import RELEASE_LEVEL
 from quorate.raft.members.checksum_comparison import STATE
 
 from . import answers
@@ -80,13 +81,42 @@ class Hooks:
         with self._machine._typed.defaultdicts.lock:
             return self._replica.change_schema(self._machine, payload)
 
+    def offer(self) -> bytes:
+        """Return this class's schema, for the `SWITCH` entry that puts its code in force."""
+        return pack_state(self._machine._typed.extraction.schema.plain())
+
+    def switch(self, offer: bytes) -> None:
+        """Give the state the shape of an offer; raise `ValueError`, and change nothing, if that is malformed."""
+        with self._machine._typed.defaultdicts.lock:
+            self._replica.switch(self._machine, offer)
+
+    @property
+    def lacks_state(self) -> bool:
+        """Whether this class cannot hold the whole state in force, and so must take no snapshot."""
+        return self.schema.is_lacking
+
+    @property
+    def has_extra_state(self) -> bool:
+        """Whether this class has stored parts that the state in force lacks."""
+        schema = self.schema
+        if schema.state_fit is not None:
+            return schema.state_fit.has_extra
+        stored = schema.own.extraction.schema.of_state()
+        return schema.fit is not None and any(any(stored.roots(key)) for key in schema.fit.pending)
+
+    def objection(self) -> str:
+        """Return why this class must not take over the state, which must be certain, and the remedy; or ""."""
+        with self._machine._typed.defaultdicts.lock:
+            return self._replica.objection(self._machine)
+
     def saved_schema(self) -> bytes:
         """Return the schema in force, for `check_schema`."""
         return pack_state([self.schema.saved(), self._replica.version])
 
     def check_schema(self, saved: bytes) -> None:
         """Raise `SchemaDiffers` if the class does not fit a schema."""
-        self.schema.restored(*next(unpacker([saved])))
+        noted = self.schema.restored(*next(unpacker([saved])))
+        self.schema.expects_switch |= noted.shape is not None
 
     def take_skipped(self) -> str:
         """Return and forget `Replica.skipped`."""
@@ -166,6 +196,8 @@ class Hooks:
         replica = self._replica
         was_first, replica.is_first = replica.is_first, level < LEVEL
         replica.level = level
+        if level >= RELEASE_LEVEL:
+            replica.schema.expects_switch = True
         return was_first and not replica.is_first and replica.wall.now_ms > 0
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
@@ -182,8 +214,10 @@ class Hooks:
     def layout(self) -> int:
         """A checksum of the names of the fields in force, and of those that the class lacks, which alarms may hold."""
         missing = self.schema.fit.missing if self.schema.fit else ()
+        if self.schema.state_fit is not None:
+            missing = self.schema.state_fit.lacked
         lacked = sorted(f"{owner}.{name}" for owner, name in missing if owner != COMMANDS and not owner.endswith("()"))
-        return crc32(" ".join(lacked).encode(), self.schema.view.layout(self._replica.version))
+        return crc32(" ".join(lacked).encode(), self.schema.stored.layout(self._replica.version))
 
     def _canonical(self) -> Iterator[bytes]:
         with self._machine._typed.defaultdicts.lock:
@@ -219,8 +253,11 @@ class Hooks:
         machine = self._machine
         copy = object.__new__(type(machine))
         vars(copy)["_inside"] = Replica(machine._typed)
+        if self.schema.shape is not None and self.schema.stored is not machine._typed:
+            return ""
+        copy._inside.schema = self.schema
         copy._inside.restore(copy, self._replica.snapshot(machine))
-        if self.schema.view is not machine._typed:
+        if self.schema.stored is not machine._typed:
             return ""  # a restore resets the fields that are not in force
         return first_difference({name: getattr(machine, name) for name in machine._typed.attributes}, vars(copy))
 

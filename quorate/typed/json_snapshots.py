@@ -60,8 +60,8 @@ def snapshot_as_json(snapshot: bytes, description: dict[str, Any]) -> dict[str, 
         raise ValueError(misfit.describe(name)) from None
     except (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError):
         raise ValueError(f"{name} does not have the described type") from None
-    if parts:
-        raise ValueError(f"the field {min(parts)} is not described")
+    if undescribed := parts.keys() - heading.get("aside", ()):
+        raise ValueError(f"the field {min(undescribed)} is not described")
     version, now_ms = heading["version"], heading["now_ms"]
     return {"version": version, "now_ms": now_ms, "fields": fields, "alarms": alarms, "objects": types.objects}
 

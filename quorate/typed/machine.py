@@ -6,13 +6,14 @@ wherever any other state machine does.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overload
 
 from quorate.raft.features import SCHEMA_LEVEL
 
 from .alarms import MAX_ALARMS
 from .description import DESCRIBE, DESCRIBE_STATE, state_description_of
+from .errors import InvalidMachine
 from .hooks import Hooks
 from .packing import pack
 from .records import initial
@@ -58,6 +59,9 @@ class Machine:
     An exception in a command or an alarm fails only that call. With `class Counters(Machine, stop_on_error=True)` the
     exception stops every member instead.
 
+    A release names what it removes: `class Shop(Machine, drops=["legacy", "Order.note"])`. The data is discarded once
+    every replica runs that release.
+
     Attributes:
         name: identifies the machine; a cluster's members and clients must agree on it. Defaults to the class name.
         version: the newest version of the behaviour that this class implements.
@@ -73,10 +77,14 @@ class Machine:
     _is_named: ClassVar[bool] = False
     _typed: ClassVar[Specification]
     _stops_on_error: ClassVar[bool] = False
+    __quorate_drops__: ClassVar[frozenset[str]] = frozenset()
     _inside: Replica
 
-    def __init_subclass__(cls, stop_on_error: bool | None = None, **kwargs: Any) -> None:
+    def __init_subclass__(cls, stop_on_error: bool | None = None, drops: Collection[str] = (), **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
+        if isinstance(drops, str) or not isinstance(drops, Collection) or not {str}.issuperset(map(type, drops)):
+            raise InvalidMachine(f'{cls.__name__}: drops must be a list of names, such as ["legacy", "Order.note"]')
+        cls.__quorate_drops__ = cls.__quorate_drops__.union(drops)
         if stop_on_error is not None:
             cls._stops_on_error = stop_on_error
         if "name" in vars(cls):
@@ -241,6 +249,7 @@ class Machine:
         if query == DESCRIBE:
             return view.description(self._inside.version, self._inside.is_first)
         if query == DESCRIBE_STATE:
+            view = self._inside.schema.stored
             return state_description_of(view.machine.version, view.fields.values(), view.alarm_kinds)
         return self._inside.read(self, query)
 

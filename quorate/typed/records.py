@@ -90,10 +90,13 @@ class Named(Composite):
     Attributes:
         is_mutable: whether object identity matters, so that sharing must be preserved.
         is_recursive: whether values may contain other values of this kind.
+        carried: the fields whose data passes through snapshots unread; see `carried.py`.
+        owner: the kind's name in the schema, if it has such fields.
     """
 
     is_versioned = True  # assumed until `define` is called
     is_recursive = False
+    owner = ""
 
     def __init__(self, cls: type, empty: Callable[[], Any] | None, is_mutable: bool) -> None:
         super().__init__(cls.__name__, empty)
@@ -101,6 +104,7 @@ class Named(Composite):
         self.is_mutable = is_mutable
         self.fields: Sequence[Field] = ()
         self.all_fields: Sequence[Field] = ()  # also those that are not in force
+        self.carried: Sequence[str] = ()
         self.ignored: dict[str, bytes | None] = {}  # the fields in force that the class lacks, with their defaults
 
     def restrict(self, pending: Collection[str]) -> None:
@@ -129,6 +133,13 @@ class Named(Composite):
     def _inside(self, value: Any, encoding: Encoding) -> Encoding:
         """Count two nesting levels, because a record uses twice as much stack as a list."""
         return encoding.inside(value).inside(value)
+
+    def _keep(self, value: Any, plain: dict[str, Any], encoding: Encoding) -> None:
+        if self.carried and encoding.carried is not None:
+            encoding.carried.keep(value, self.owner, self.carried, plain)
+
+    def _kept(self, value: Any, encoding: Encoding) -> dict[str, Any]:
+        return {} if encoding.carried is None else encoding.carried.of(value, encoding)
 
     def _check_unknown(self, plain: dict[str, Any], missing: Sequence[Field], encoding: Encoding) -> None:
         unknown = plain.keys() - self._by_name.keys()
@@ -159,6 +170,8 @@ class Record(Named):
             raise Misfit(self.text, value)
         layout = self._sorted if encoding.version else self._declared
         values = layout.values(value)
+        if self.carried:
+            values = (*values, self._kept(value, encoding))
         if not layout.changing:
             return values
         if self.is_recursive:
@@ -174,7 +187,7 @@ class Record(Named):
     def take_all(self, values: Collection[Any], encoding: Encoding) -> list[Any]:
         layout = self._sorted if encoding.version else self._declared
         is_shared = encoding.rows is not None and not encoding.rows.shared.keys().isdisjoint(map(id, values))
-        if layout.changing or is_shared or not {self._class}.issuperset(map(type, values)):
+        if layout.changing or self.carried or is_shared or not {self._class}.issuperset(map(type, values)):
             return each(self.take, values, encoding)
         return list(map(layout.values, values))
 
@@ -192,6 +205,9 @@ class Record(Named):
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
         layout = self._sorted if encoding.version else self._declared
+        kept = None
+        if self.carried:
+            *taken, kept = taken
         types = tuple(map(type, taken))
         if types not in layout.seen:
             taken = layout.check(types, taken, encoding)
@@ -205,7 +221,7 @@ class Record(Named):
             for name, default in self._defaults(encoding):
                 if written[name] == default:
                     del written[name]
-        return written
+        return written | kept if kept else written
 
     def _defaults(self, encoding: Encoding) -> list[tuple[str, Any]]:
         """Return the encoded default of each field that is omitted while it equals its default."""
@@ -257,6 +273,8 @@ class Record(Named):
                 _set(value, attribute, field.default())
         if len(plain) + len(missing) != len(self._readers):
             self._check_unknown(plain, missing, encoding)
+            if type(value) is not _Draft:
+                self._keep(value, plain, encoding)
 
 
 class _Draft:
@@ -269,7 +287,9 @@ class Tuples(Record):
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
         draft = _Draft()
         self.fill(draft, plain, encoding)
-        return tuple.__new__(self._class, vars(draft).values())
+        value = tuple.__new__(self._class, vars(draft).values())
+        self._keep(value, plain, encoding)
+        return value
 
 
 class Models(Record):
@@ -289,7 +309,10 @@ class Models(Record):
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
         written = super().write_inline(taken[0], encoding)
-        if encoding.has_unset and (unset := sorted(written.keys() - map(self._attributes.get, taken[1]))):
+        given: Iterable[str | None] = map(self._attributes.get, taken[1])
+        if self.carried:
+            given = {*given, *self.carried}.difference(written.pop(UNSET, ()))
+        if encoding.has_unset and (unset := sorted(written.keys() - given)):
             written[UNSET] = unset
         return written
 
@@ -302,6 +325,9 @@ class Models(Record):
         if type(unset) is not list or not {str}.issuperset(map(type, unset)):
             raise Misfit(self.text, plain)
         super().fill(draft, given, encoding)
+        if self.carried and encoding.carried is not None:
+            kept = given | {UNSET: [name for name in unset if name in self.carried]}
+            encoding.carried.keep(value, self.owner, [*self.carried, UNSET], kept)
         value.__setstate__(
             {
                 "__dict__": dict(vars(draft)),
@@ -323,19 +349,25 @@ class TypedDicts(Named):
         self._required = {field.name for field in fields if field.default is None}
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
+        kept = self._kept(value, encoding) if self.carried else None
         if self.pending and type(value) is dict:
             value = {name: item for name, item in value.items() if name not in self.pending}
         if type(value) is dict and not value.keys() <= self._by_name.keys():
             raise Unacceptable(f"has a key that {self.text} lacks")
-        return self._converted(value, "take", encoding)
+        return self._converted(value, "take", encoding), kept
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
-        return self._converted(taken, "write", encoding)
+        items, kept = taken
+        written = self._converted(items, "write", encoding)
+        return written | kept if kept else written
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
         if type(plain) is dict and not plain.keys() <= self._by_name.keys():
             self._check_unknown(plain, (), encoding)
-            plain = {name: item for name, item in plain.items() if name in self._by_name}
+            known = {name: item for name, item in plain.items() if name in self._by_name}
+            value = self._converted(known, "read", encoding)
+            self._keep(value, plain, encoding)
+            return value
         return self._converted(plain, "read", encoding)
 
     def _converted(self, value: Any, method: str, encoding: Encoding) -> dict[str, Any]:

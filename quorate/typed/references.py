@@ -186,7 +186,7 @@ class Objects:
         row = self.rows[link.row]
         value = self._objects.get(row[0])
         if value is None:
-            plain = row.pop(1)
+            plain = row.pop(1) if encoding.carried is None else row[1]  # carried data may link to it too
             if isinstance(kind, Record) and kind.is_linked:
                 value = object.__new__(kind.classes[0])
                 self._pending.append((kind, value, plain))

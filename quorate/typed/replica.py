@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
-from typing import Any, ClassVar, Protocol
+from typing import Any, ClassVar, NamedTuple, Protocol
 
 from quorate.actors.errors import SchemaDiffers
 from quorate.actors.log import logger
@@ -20,22 +20,25 @@ from quorate.raft.machines.kv import KeyValue
 
 from . import answers, snapshots
 from .alarms import TYPED, Alarm, Alarms, call_of, check_meaning, encode_again, encode_call, method_of, signatures
+from .carried import PARTS, Carried
 from .containers import PLAIN, OneOf
 from .determinism import Watchdog
 from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
 from .errors import Refused, WrongState
 from .failures import Failures, stops_member
-from .packing import Refusal, pack, pack_refusal, unpack
+from .packing import Refusal, pack, pack_refusal, unpack, unpacker
 from .records import Field, Named, initial
 from .references import Rows, Survey
 from .requests import Rejected, Requests, Shape
 from .safety.checksums import Checksums
 from .safety.in_force import SchemaInForce
-from .safety.schema import FIELDS, Key
+from .safety.schema import FIELDS, Key, Schema
+from .safety.state_shape import StateFit, StateShape, state_difference
 from .specification import Specification
 from .wall_time import WallTime
 
 HELPERS = ("now", "uuid", "random")
+_KEEP_TYPE = "start the release that stored the value, and keep its type in the class until no such value is left"
 _EXTENSIONS = frozenset(b"\xc7\xc8\xc9\xd4\xd5\xd6\xd7\xd8")  # the first byte of a refusal, or of a large int
 
 
@@ -47,6 +50,23 @@ class Replicated(Protocol):
     _typed: ClassVar[Specification]
     _stops_on_error: ClassVar[bool]
     _inside: Replica
+
+
+class _UnfitAlarm(NamedTuple):
+    """Why the class cannot run an alarm that the code in force has set, and that code's signature of the method."""
+
+    problem: str
+    signature: Any
+
+
+class _State(NamedTuple):
+    """A snapshot that has been read, but not yet installed."""
+
+    contents: snapshots.Contents
+    schema: SchemaInForce
+    heading: dict[str, Any]
+    alarms: Alarms
+    unfit_alarms: dict[Alarm, _UnfitAlarm]
 
 
 class Replica:
@@ -74,6 +94,9 @@ class Replica:
         self.alarms = Alarms()
         self.failures = Failures()
         self.watchdog = Watchdog()
+        self._carried = Carried()
+        self._unfit_alarms: dict[Alarm, _UnfitAlarm] = {}
+        self._warned: set[str] = set()
 
     def apply(self, machine: Replicated, request: bytes) -> bytes:
         """Run a command as the schema in force defines it, and record the outcome."""
@@ -144,7 +167,11 @@ class Replica:
                 return answers.refused(refusal, self._encoding(shape))
             kind = declared.result
             try:
-                return pack(result if type(result) in kind.types else kind.encode(result, self._encoding(shape)))
+                if type(result) in kind.types:
+                    return pack(result)
+                if known.are_commands:
+                    kind = self.schema.results.get(kind, kind)
+                return pack(kind.encode(result, self._encoding(shape)))
             except (Misfit, UnicodeEncodeError) as problem:
                 encoding = self._encoding(shape)
                 return answers.unfit(declared.place if encoding.is_first else declared.stable_place, problem, encoding)
@@ -182,6 +209,8 @@ class Replica:
 
     def ring(self, machine: Replicated, alarm: Alarm) -> None:
         """Call the method of an alarm that is due."""
+        if self._unfit_alarms and self._unfit_alarms.pop(alarm, None):
+            return
         name, args = call_of(self.schema, alarm)
         if (stored := alarm.method.removesuffix(TYPED)) in self.schema.watched:
             self.schema.use(stored)
@@ -208,19 +237,31 @@ class Replica:
             return False
         if after is before:
             return False
-        if before.fit and after.fit:
-            self._activate(machine, before.fit.pending - after.fit.pending, after)
         is_first_schema = before.schema is None and after.schema is not None
-        if (is_first_schema or after.view is not before.view) and self.alarms.has_typed():
-            # The fields in force identify typed alarms.
-            saved = [(due_ms, Alarm(method, args)) for due_ms, method, args in self.alarms.saved()]
-            calls = [(due_ms, (alarm, *call_of(before, alarm))) for due_ms, alarm in saved]
-            self.alarms = Alarms([(due_ms, encode_again(after, *call)) for due_ms, call in calls])
+        if before.shape is None:
+            self._follow_schema(machine, after, is_first_schema)
+        elif after.shape != before.shape:
+            self._reshape(machine, after)
         self.schema = after
         if not (is_first_schema or after.has_removed_from(before)):
             return False
         self.checksums.results.clear()  # classes that lacked a part could not compute them
         return self.has_history
+
+    def _follow_schema(self, machine: Replicated, after: SchemaInForce, is_first_schema: bool) -> None:
+        """Give the state the shape of the calls' schema, which it has until the first switch."""
+        before = self.schema
+        if before.fit and after.fit:
+            self._activate(machine, before.fit.pending - after.fit.pending, after)
+        if is_first_schema and after.schema and after.expects_switch and not self.has_history:
+            # A later release that replays the log must start from the defaults of the first.
+            fit = StateFit(StateShape(after.schema), machine._typed.extraction.schema)
+            _reset(machine, fit, fit.other_initials())
+        if (is_first_schema or after.view is not before.view) and self.alarms.has_typed():
+            # The fields in force identify typed alarms.
+            saved = [(due_ms, Alarm(method, args)) for due_ms, method, args in self.alarms.saved()]
+            calls = [(due_ms, (alarm, *call_of(before, alarm))) for due_ms, alarm in saved]
+            self.alarms = Alarms([(due_ms, encode_again(after, *call)) for due_ms, call in calls])
 
     def _activate(self, machine: Replicated, activated: set[Key], after: SchemaInForce) -> None:
         """Reset the fields that come into force: only members that had them early have written them."""
@@ -233,6 +274,73 @@ class Replica:
         for field in [machine._typed.fields[name] for owner, name in activated if owner == FIELDS]:
             vars(machine)[field.attribute] = initial(field)
 
+    # Switching code
+
+    def switch(self, machine: Replicated, offer: bytes) -> None:
+        """Give the state the shape that the next code in force has offered."""
+        before = self.schema
+        if before.schema is None:
+            raise ValueError("a switch needs a schema")
+        old = before.shape or StateShape(before.schema)
+        try:
+            offered = Schema.of(next(unpacker([offer]), None))
+            offered.unlabelled()  # follows every reference
+            # Before the first switch, a class that lacks a field may not have kept its data.
+            new = old.switched(offered, before.schema) if before.shape else StateShape(offered)
+            after = before.with_shape(new, self.version)
+            found = state_difference(old.schema, new.schema)
+            live = state_difference(old.live, offered)
+        except (AttributeError, LookupError, TypeError) as error:
+            raise ValueError("the offer is malformed") from error
+        replaced = [] if before.accepts_any else found.changed
+        if replaced:  # the new field must not read the data of the old one
+            self._reshape(machine, before.with_shape(old.without(key for key, _ in replaced), self.version))
+        adds_inside = any(owner != FIELDS for owner, _ in live.added)
+        if adds_inside or live.missing or live.changed or live.retyped or old.aside != new.aside or before.filled:
+            self._reshape(machine, after)
+        self.schema = after
+        assert after.state_fit is not None
+        fresh = found.added | {key for _, key in replaced}
+        _reset(machine, after.state_fit, [name for owner, name in fresh if owner == FIELDS])
+        self._warn(machine)
+
+    def objection(self, machine: Replicated) -> str:
+        """Return why this class must not become the code in force, or ""."""
+        schema = self.schema
+        if problems := _losses(schema, self._unfit_alarms):
+            return "; ".join(problems)
+        if schema.schema is None or schema.shape is None or schema.state_fit is None:
+            return ""
+        if returning := {old for old, _ in schema.state_fit.whole.same} & schema.shape.aside:
+            shape = schema.shape.switched(machine._typed.extraction.schema, schema.schema)
+            replaced = [new for _, new in schema.state_fit.whole.changed]
+            try:
+                self._converted(machine, schema.with_shape(shape.without(replaced), self.version))
+            except (WrongState, ValueError):
+                names = ", ".join(sorted(name for _, name in returning))
+                return f"the class cannot read the data that was kept of {names}; restore its type, or use another name"
+        return ""
+
+    def _reshape(self, machine: Replicated, after: SchemaInForce) -> None:
+        try:
+            self._install(machine, self._converted(machine, after))
+        except WrongState as error:
+            # The state at a fence has been saved, so this one is provisional, or else only data to discard is left.
+            logger.warning("the state keeps its shape until it is restored: {}", error)
+
+    def _converted(self, machine: Replicated, after: SchemaInForce) -> _State:
+        """Return the state in another shape. A restore resets new fields, sets others aside, and brings them back."""
+        assert after.state_fit is not None
+        before = self.schema.state_fit
+        view = machine._typed.restricted(after.state_fit.reading(before)) if before else after.stored
+        return self._load(machine, list(self.snapshot(machine)), after, view)
+
+    def _warn(self, machine: Replicated) -> None:
+        for warning in self.schema.warnings():
+            if warning not in self._warned and not self.failures.is_silent:
+                self._warned.add(warning)
+                logger.warning("{}: {}", machine.name, warning)
+
     # Snapshots
 
     def snapshot(self, machine: Replicated, is_exact: bool = True, is_trial: bool = False) -> Iterator[bytes]:
@@ -241,7 +349,7 @@ class Replica:
         That form has no time zones and, outside recursive classes, no shared references. Correct replicas may differ in
         both respects, after restoring an encoding 1 snapshot, or if commands store a module constant.
         """
-        specification, name = self.schema.view, type(machine).__name__
+        specification, name = self.schema.stored, type(machine).__name__
         values = {each: getattr(machine, field.attribute) for each, field in specification.fields.items()}
         heading: dict[str, Any] = {"version": self.version, "now_ms": self.wall.now_ms}
         alarms = specification.alarms, self.alarms.saved()
@@ -255,7 +363,9 @@ class Replica:
             if self.schema.schema is not None:  # until then, they begin wherever this replica last restored a snapshot
                 heading["checksums"] = self.checksums.saved()
             if methods := {method for _, method, _ in alarms[1]}:
-                heading["signatures"] = signatures(self.schema, methods)
+                unfit = {alarm.method: each.signature for alarm, each in self._unfit_alarms.items()}
+                found = signatures(self.schema, methods - unfit.keys()) | unfit
+                heading["signatures"] = {method: found[method] for method in sorted(methods)}
         if self.is_first and not is_trial:
             kept = [each for each in fields if not each.may_be_omitted(VALUE_1) or values[each.name] != initial(each)]
             return snapshots.write(name, heading, [alarms, *[(each, values[each.name]) for each in kept]], VALUE_1)
@@ -266,44 +376,96 @@ class Replica:
                 raise WrongState(
                     f"{name}: {extra} is not a field, so a restore would lose it; annotate it in the class"
                 )
-        rows = Rows(survey.shared) if survey.shared or specification.has_links else None
-        encoding = replace(VALUE_2, has_zones=is_exact, is_exact=is_exact, version=self.version, rows=rows)
+        carried = self._carried
+        rows = Rows(survey.shared) if survey.shared or specification.has_links or carried.has_links else None
+        encoding = replace(
+            VALUE_2, has_zones=is_exact, is_exact=is_exact, version=self.version, rows=rows, carried=carried
+        )
         kept = [each for each in fields if not each.may_be_omitted(encoding) or values[each.name] != initial(each)]
         kept.sort(key=lambda field: field.name)
-        chunks = snapshots.write(name, heading, [alarms, *[(each, values[each.name]) for each in kept]], encoding)
+        written = [alarms, *[(each, values[each.name]) for each in kept]]
+        unread = [each for each in specification.carried if each in carried.fields]
+        if unread and is_exact:  # no command can change these, so there is nothing to compare
+            heading["aside"] = unread
+            written += [(Field(each, PARTS, None), carried.fields[each]) for each in unread]
+        chunks = snapshots.write(name, heading, written, encoding)
         return snapshots.checked(name, chunks, survey)
 
     def restore(self, machine: Replicated, chunks: Iterable[bytes]) -> None:
         """Restore the state from a snapshot. If this raises, the state is unchanged."""
-        found, schema, heading = self._read(machine, chunks, None)
-        saved = [(due_ms, Alarm(*call)) for due_ms, *call in found.values.get(snapshots.ALARMS, ())]
-        alarms = Alarms([(due_ms, each) for due_ms, alarm in saved if (each := _restored(schema, alarm, heading))])
-        self.schema = schema
+        state = self._load(machine, chunks)
+        found, heading = state.contents, state.heading
+        # A running replica objects to a switch instead: if it stopped, the code in force might lose its quorum.
+        is_starting = not self.schema.generation
+        if (is_starting or state.schema.shape is None) and (problems := _losses(state.schema, state.unfit_alarms)):
+            raise _SnapshotDiffers(machine.name, problems)
+        self._install(machine, state)
         self.version = self.made_by = found.version
-        self.is_first, self.wall.now_ms, self.alarms, self.has_history = found.is_first, found.now_ms, alarms, True
+        self.is_first = found.is_first
+        self.wall.now_ms = found.now_ms
+        self.has_history = True
         self.wall.restore(heading.get("wall"))
         self.checksums.restore(heading.get("checksums"))
-        _set_fields(machine, found.values)
+        self._warn(machine)
         name = type(machine).__name__
         if found.dropped:
             logger.warning("{} drops the data of fields that it no longer has: {}", name, ", ".join(found.dropped))
 
+    def _install(self, machine: Replicated, state: _State) -> None:
+        self.schema = state.schema
+        self.alarms = state.alarms
+        self._unfit_alarms = state.unfit_alarms
+        self._carried = state.contents.carried
+        _set_fields(machine, state.contents.values)
+
+    def _load(
+        self,
+        machine: Replicated,
+        chunks: Iterable[bytes],
+        schema: SchemaInForce | None = None,
+        view: Specification | None = None,
+    ) -> _State:
+        """Read a snapshot with its alarms; see `_read`."""
+        found, schema, heading = self._read(machine, chunks, schema, view)
+        pending = []
+        unfit = {}
+        for due_ms, *call in found.values.get(snapshots.ALARMS, ()):
+            alarm = Alarm(*call)
+            signature = heading.get("signatures", {}).get(alarm.method)
+            restored = _restored(schema, view, alarm, signature, found.carried)
+            if isinstance(restored, Alarm):
+                pending.append((due_ms, restored))
+            elif not schema.accepts_any:
+                pending.append((due_ms, alarm))
+                unfit[alarm] = _UnfitAlarm(restored, signature)
+        schema.filled = schema.state_fit.filled(found.carried) if schema.state_fit else set()
+        return _State(found, schema, heading, Alarms(pending), unfit)
+
     def _read(
-        self, machine: Replicated, chunks: Iterable[bytes], schema: SchemaInForce | None
+        self,
+        machine: Replicated,
+        chunks: Iterable[bytes],
+        schema: SchemaInForce | None,
+        view: Specification | None = None,
     ) -> tuple[snapshots.Contents, SchemaInForce, dict[str, Any]]:
-        """Read a snapshot under a schema, or else under its own; return the contents, that schema and the header."""
+        """Read a snapshot under a schema, or else under its own; return the contents, that schema and the header.
+
+        Pass a `view` if the snapshot was written with other types than the schema has.
+        """
         heading: dict[str, Any] = {}
         unreadable: set[str] = set()
 
-        def fields_for(version: int, more: dict[str, Any]) -> dict[str, Field]:
+        def fields_for(version: int, more: dict[str, Any]) -> snapshots.Wanted:
             nonlocal schema
             heading.update(more)
             try:
                 schema = schema or self.schema.restored(more.get("schema"), version)
             except (AttributeError, LookupError, TypeError) as error:
                 raise ValueError("the snapshot's schema is malformed") from error
-            fields = {snapshots.ALARMS: schema.view.alarms, **schema.view.fields}
-            return {name: field for name, field in fields.items() if name not in unreadable}
+            stored = view or schema.stored
+            fields = {snapshots.ALARMS: stored.alarms, **stored.fields}
+            readable = {name: field for name, field in fields.items() if name not in unreadable}
+            return snapshots.Wanted(readable, None if stored is schema.own else stored.carried)
 
         chunks = list(chunks) if self.schema.accepts_any else chunks
         while True:
@@ -311,6 +473,8 @@ class Replica:
                 found = snapshots.read(chunks, fields_for, machine.oldest)
             except snapshots.UnreadableField as error:
                 if not self.schema.accepts_any or error.field in unreadable:
+                    if schema is not None and schema.shape is not None and schema.is_lacking:
+                        raise _SnapshotDiffers(machine.name, [f"{error}; {_KEEP_TYPE}"]) from None
                     raise
                 logger.warning("{}; its data is dropped", error)
                 unreadable.add(error.field)
@@ -328,6 +492,22 @@ def _set_fields(machine: Replicated, values: dict[str, Any]) -> None:
         vars(machine)[field.attribute] = values[name] if name in values else initial(field)
 
 
+def _reset(machine: Replicated, fit: StateFit, names: Iterable[str]) -> None:
+    """Give fields the values with which the code in force starts them."""
+    stored = machine._typed.restricted(fit.restriction)
+    initials = fit.other_initials()
+    for name in stored.fields.keys() & names:
+        field = machine._typed.fields[name]
+        vars(machine)[field.attribute] = initial(field)
+        if name in initials:
+            with suppress(Misfit):  # the class lacks that value, so it cannot hold this state anyway
+                vars(machine)[field.attribute] = stored.fields[name].kind.read(initials[name], VALUE_2)
+
+
+def _losses(schema: SchemaInForce, unfit_alarms: dict[Alarm, _UnfitAlarm]) -> list[str]:
+    return schema.losses() + sorted({each.problem for each in unfit_alarms.values()})
+
+
 def _check_calls(schema: SchemaInForce, saved: list[tuple[int, str, tuple[Any, ...]]]) -> None:
     """Raise `WrongState` if an alarm from below feature level 6 could not be restored at that level."""
     try:
@@ -339,28 +519,28 @@ def _check_calls(schema: SchemaInForce, saved: list[tuple[int, str, tuple[Any, .
         ) from None
 
 
-def _restored(schema: SchemaInForce, alarm: Alarm, heading: dict[str, Any]) -> Alarm | None:
-    """Return a saved alarm as this class would set it. If it cannot, raise `ValueError`, unless that is accepted."""
+def _restored(
+    schema: SchemaInForce, view: Specification | None, alarm: Alarm, signature: Any, carried: Carried
+) -> Alarm | str:
+    """Return a saved alarm as this class would set it, or else why it cannot."""
     name, cls = method_of(schema, alarm), schema.own.machine
     problem = f"which {cls.__name__} does not define; keep the method"
     try:
         if hasattr(cls, name):
             problem = "whose arguments have changed; keep them until the alarm has fired, and add a new method"
-            if before := heading.get("signatures", {}).get(alarm.method):
-                check_meaning(schema, alarm, before)
-            strict = replace(VALUE_2, removed=RemovedFields(cls.oldest, 1, {}))
-            _, args = call_of(schema, alarm, strict)
+            if signature:
+                check_meaning(schema, alarm, signature)
+            removed = RemovedFields(cls.oldest, 1, {}, has_schema=schema.shape is not None)
+            _, args = call_of(schema, alarm, replace(VALUE_2, removed=removed, carried=carried), view)
             if schema.schema is not None:  # earlier releases set alarms without this check
                 schema.own.check_call(name, len(args))
-            return encode_again(schema, alarm, name, args)
+            return encode_again(schema, alarm, name, args, carried)
     except (Misfit, ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
         pass
-    if schema.accepts_any:
-        return None
-    raise _AlarmDiffers(cls.name, [f"an alarm in the snapshot calls {name}, {problem}"])
+    return f"an alarm in the snapshot calls {name}, {problem}"
 
 
-class _AlarmDiffers(SchemaDiffers, ValueError):
+class _SnapshotDiffers(SchemaDiffers, ValueError):
     """Also a `ValueError`, like every other failure of `restore`."""
 
 

@@ -7,13 +7,14 @@ encoding 2, fields are sorted by name, and each field comes after the shared row
 from __future__ import annotations
 
 import gc
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
 from typing import Any, NamedTuple
 
 from quorate.raft.errors import PortableError
 
+from .carried import Carried
 from .encoding import VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
 from .errors import WrongState
 from .kinds import Kind
@@ -120,6 +121,18 @@ class UnreadableField(PortableError, ValueError):
         self.field = field
 
 
+class Wanted(NamedTuple):
+    """What to take from a snapshot.
+
+    Attributes:
+        fields: the fields to read.
+        carried: the machine's fields to keep unread; None if no field is carried, not even in a record.
+    """
+
+    fields: Mapping[str, Field]
+    carried: Collection[str] | None = None
+
+
 class Contents(NamedTuple):
     """The decoded contents of a snapshot.
 
@@ -128,6 +141,7 @@ class Contents(NamedTuple):
         version, now_ms: the active version and the log time.
         values: the field values, by name.
         dropped: the fields whose data was dropped, because the class no longer has them.
+        carried: the data that was kept unread.
     """
 
     is_first: bool
@@ -135,11 +149,10 @@ class Contents(NamedTuple):
     now_ms: int
     values: dict[str, Any]
     dropped: Sequence[str]
+    carried: Carried
 
 
-def read(
-    chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Mapping[str, Field]], oldest: int
-) -> Contents:
+def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wanted], oldest: int) -> Contents:
     """Read a snapshot for a class that supports version `oldest` and later.
 
     `fields_for` returns the class's fields, given the snapshot's version and the rest of its header.
@@ -153,11 +166,15 @@ def read(
             is_first = "encoding" not in more
         case _:
             raise ValueError("the snapshot was not written by a typed machine, or comes from a later release")
-    fields = fields_for(version, more)
+    fields, unread = fields_for(version, more)
     since: Any = more.get("since", {})
     removed = RemovedFields(oldest, 0 if is_first else version, since, has_schema="schema" in more)
     objects = Objects()
     encoding = replace(VALUE_1 if is_first else VALUE_2, follow=objects.follow, removed=removed)
+    carried = Carried()
+    if unread is not None:
+        carried.source = objects.rows
+        encoding = replace(encoding, carried=carried)
     collected: dict[str, Any] = {}
     values: dict[str, Any] = {}
     unknown: dict[str, Any] = {}
@@ -167,6 +184,8 @@ def read(
             name, *parts = batch[1:] if batch[0] == LINKED else batch
             if name == ROWS:
                 objects.rows += parts
+            elif unread and name in unread:
+                carried.keep_field(name, parts, is_linked=batch[0] == LINKED)
             elif name not in fields:
                 unknown[name] = unknown.get(name) or (None if parts == [None] else parts[:1])
             elif batch[0] == LINKED:
@@ -186,7 +205,8 @@ def read(
         raise UnreadableField(name, misfit.describe(name)) from None
     except (ArithmeticError, AttributeError, LookupError, TypeError) as error:
         raise UnreadableField(name, f"{name} is malformed, or its type has changed") from error
-    return Contents(is_first, version, now_ms, values, sorted(removed.dropped))
+    carried.source = []
+    return Contents(is_first, version, now_ms, values, sorted(removed.dropped), carried)
 
 
 def _unpacked(chunks: Iterable[bytes]) -> Iterator[Any]:

@@ -21,8 +21,8 @@ from .packing import unpacker
 from .records import Field, Named, Record
 from .requests import Declared, Requests
 from .safety.bytecode import ANYTHING, alarm_methods, names_by_method
-from .safety.compatibility import Compatibility
-from .safety.schema import ALARM, COMMANDS, FIELDS, OPTIONAL, VARYING, Extraction
+from .safety.schema import ALARM, COMMANDS, FIELDS, OPTIONAL, VARYING, Extraction, Key, Restriction
+from .safety.widening import adapted
 from .snapshots import ALARMS
 from .type_names import written
 
@@ -46,6 +46,7 @@ class Specification:
         records: the kinds of the record classes that the state may hold.
         has_composite_keys: whether dict keys in the state may be non-scalar.
         has_links: whether one of the records is mutable and recursive.
+        carried: the machine's fields whose data passes through snapshots unread.
         calls: commands and queries, by name.
         commands, queries: the request parsers.
         unknown_commands: logs received commands that the class does not know.
@@ -58,6 +59,7 @@ class Specification:
         annotations = annotations or _annotations(cls)
         self._arguments = version, reserved, settings, annotations
         self._views: dict[object, Specification] = {}
+        self.carried: list[str] = []
         self.alarm_kinds: dict[tuple[str, int], list[Kind]] = {}
         self.calls: dict[str, Declared] = {}
         self.unknown_commands = UnknownCommandLog(cls.__name__)
@@ -197,34 +199,52 @@ class Specification:
         except TypeError as error:
             raise TypeError(f"the alarm {method} does not match its method: {error}") from None
 
-    def restricted(self, fit: Compatibility) -> Specification:
+    def restricted(self, restriction: Restriction) -> Specification:
         """Return the class as far as it is in force: without its pending parts, and with the defaults in force."""
-        key = frozenset(fit.pending), frozenset(fit.defaults.items()), frozenset(fit.ignored.items())
-        if not any(key):
+        if not any(restriction):
             return self
-        if key not in self._views:
-            view = self._views[key] = Specification(self.machine, *self._arguments)
-            view._restrict(fit)
-        return self._views[key]
+        if restriction not in self._views:
+            view = Specification(self.machine, *self._arguments)
+            view._restrict(restriction)
+            self._views[restriction] = view
+        return self._views[restriction]
 
-    def _restrict(self, fit: Compatibility) -> None:
+    def _restrict(self, restriction: Restriction) -> None:
+        defaults = dict(restriction.defaults)
+        types = dict(restriction.types)
+
         def pending(owner: str) -> set[str]:
-            return {name for each, name in fit.pending if each == owner}
+            return {name for each, name in restriction.pending if each == owner}
+
+        def carried(owner: str) -> list[str]:
+            return sorted(name for each, name in restriction.carried if each == owner)
+
+        def retyped(owner: str, field: Field) -> Field:
+            if (in_force := types.get((owner, field.name))) is None:
+                return field
+            kind = adapted(field.kind, in_force, narrows=restriction.narrows, is_root=owner == FIELDS)
+            return field._replace(kind=kind)
 
         for owner, kinds in self.extraction.kinds.items():
-            for kind in kinds:
+            for kind in dict.fromkeys(kinds):
                 if isinstance(kind, Named):
-                    kind.ignored = {name: default for (each, name), default in fit.ignored.items() if each == owner}
-                    kind.all_fields = [_as_in_force(field, fit, owner) for field in kind.all_fields]
+                    kind.owner = owner
+                    kind.carried = carried(owner)
+                    kind.ignored = {name: default for (each, name), default in restriction.ignored if each == owner}
+                    kind.all_fields = [_as_in_force(retyped(owner, each), defaults, owner) for each in kind.all_fields]
                 kind.restrict(pending(owner))
         for declared in self.commands.declared.values():
             owner = f"{declared.stored_name}()"
             declared.pending = pending(owner)
             for at, each in enumerate(declared.parameters):
-                if fit.defaults.get((owner, each.name), VARYING) not in (OPTIONAL, VARYING):
-                    default = _as_in_force(Field(each.name, each.kind, None), fit, owner).default
-                    declared.parameters[at] = each._replace(is_required=default is None, default=default and default())
-        self.fields = {name: field for name, field in self.fields.items() if name not in pending(FIELDS)}
+                field = retyped(owner, Field(each.name, each.kind, partial(getattr, each, "default")))
+                parameter = each._replace(kind=field.kind)
+                if defaults.get((owner, each.name), VARYING) not in (OPTIONAL, VARYING):
+                    default = _as_in_force(field, defaults, owner).default
+                    parameter = parameter._replace(is_required=default is None, default=default and default())
+                declared.parameters[at] = parameter
+        self.carried = carried(FIELDS)
+        self.fields = {name: retyped(FIELDS, each) for name, each in self.fields.items() if name not in pending(FIELDS)}
         self.calls = {name: each for name, each in self.calls.items() if each.stored_name not in pending(COMMANDS)}
         self.kinds.finish()
         self._index()
@@ -249,15 +269,24 @@ def _records_in(kinds: list[Kind]) -> set[Kind]:
     return {kind for kind in reachable(kinds) if isinstance(kind, Named)}
 
 
-def _as_in_force(field: Field, fit: Compatibility, owner: str) -> Field:
-    if (owner, field.name) not in fit.defaults:
+def _as_in_force(field: Field, defaults: dict[Key, bytes | None], owner: str) -> Field:
+    if (owner, field.name) not in defaults:
         return field
-    packed = fit.defaults[owner, field.name]
+    packed = defaults[owner, field.name]
     if packed in (OPTIONAL, VARYING):  # a factory, whose value requests must carry
         return field._replace(is_optional=False)
     if packed is None:
         return field._replace(default=None)
-    return field._replace(default=lambda: field.kind.read(next(unpacker([packed])), VALUE_2), is_optional=True)
+
+    def default() -> Any:
+        try:
+            return field.kind.read(next(unpacker([packed])), VALUE_2)
+        except Misfit:  # such as an enum member that this class has dropped
+            if field.default is None:
+                raise
+            return field.default()
+
+    return field._replace(default=default, is_optional=True)
 
 
 def _annotations(cls: type) -> dict[str, Any]:

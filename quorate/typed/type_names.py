@@ -35,9 +35,9 @@ def _union(text: str) -> str:
 
 
 def _alternatives(text: str) -> Iterator[str]:
-    for part in _split(text, "|"):
+    for part in split(text, "|"):
         head, _, rest = part.partition("[")
-        arguments = _split(rest[:-1], ",")
+        arguments = split(rest[:-1], ",")
         if not rest.endswith("]"):
             yield part
         elif head == "Annotated":
@@ -51,7 +51,7 @@ def _alternatives(text: str) -> Iterator[str]:
             yield f"{_BUILTIN.get(head, head)}[{', '.join(map(_union, arguments))}]"
 
 
-def _split(text: str, separator: str) -> list[str]:
+def split(text: str, separator: str) -> list[str]:
     """Split at the separators that are outside of brackets and quotes."""
     parts, depth, start = [], 0, 0
     for token in _TOKEN.finditer(text):

@@ -35,6 +35,7 @@ from .restored import RESTORED
 from .restoring import RESTORING
 from .saving import SAVING
 from .schedules import SCHEDULES
+from .schemas import SCHEMAS
 from .sessions import SESSIONS
 from .side_store import SIDE_STORE
 from .standing import STANDING
@@ -435,6 +436,7 @@ MUTATIONS = (
     *PROGRESS,
     *UPGRADES,
     *DEPLOYS,
+    *SCHEMAS,
     *MIGRATIONS,
     *SESSIONS,
     *SIDE_STORE,

@@ -17,7 +17,7 @@ from quorate.typed.annotations import Kinds
 from quorate.typed.encoding import REQUEST_2, VALUE_1, VALUE_2, Misfit
 from quorate.typed.packing import pack, unpack
 from quorate.typed.records import Field
-from quorate.typed.snapshots import read, write
+from quorate.typed.snapshots import Wanted, read, write
 
 HEADING = {"version": 1, "now_ms": 0}
 
@@ -124,7 +124,7 @@ def test_value_survives_a_round_trip(annotation, values, data):
 
     content = saved(kind, value)
     cut = len(content) // 2
-    fields = read([content[:cut], content[cut:]], lambda *_: {"field": Field("field", kind, None)}, 1).values
+    fields = read([content[:cut], content[cut:]], lambda *_: Wanted({"field": Field("field", kind, None)}), 1).values
     assert (fields["field"], types(fields["field"])) == (value, types(value))
     if isinstance(value, dict):
         assert list(found) == list(fields["field"]) == list(value), "the order is part of the state"
@@ -291,4 +291,4 @@ def test_snapshot_with_a_removed_enum_member_is_rejected_by_name():
     content = saved(kind_of(list[Color]), [Color.RED])
     less = kind_of(list[Enum("Color", "GREEN")])
     with pytest.raises(ValueError, match=r"field\[…\] is Color.RED, which this program does not know"):
-        read([content], lambda *_: {"field": Field("field", less, None)}, 1)
+        read([content], lambda *_: Wanted({"field": Field("field", less, None)}), 1)

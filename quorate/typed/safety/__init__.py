@@ -12,8 +12,10 @@ state without an error. So there are three guards, each for what the one before 
 
 A refused class has changed nothing, so the previous release still starts. Read in this order:
 
-    schema.py          a class's schema, as plain data
+    schema.py          a class's schema, as plain data; it consists of `parts.py`
     compatibility.py   whether a class may run under a schema; `unions.py` has the hard case
+    widening.py        types that differ only in how many values they have
+    state_shape.py     what snapshots hold under the code in force, and what is set aside
     in_force.py        the replicated schema, and the entries that change it
     bytecode.py        which fields a method may use
     fingerprints.py    whether the code has changed; `referents.py` says what each object consists of

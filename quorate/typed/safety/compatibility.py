@@ -5,7 +5,23 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from ..packing import unpacker
-from .schema import COMMANDS, FIELDS, OPTIONAL, RESULT, VARYING, Extraction, Key, Part, Schema, difference, label
+from .schema import (
+    ALARM,
+    COMMANDS,
+    FIELDS,
+    OPTIONAL,
+    RESULT,
+    VARYING,
+    Difference,
+    Extraction,
+    Key,
+    Part,
+    Restriction,
+    Schema,
+    difference,
+    drop_name,
+    label,
+)
 from .unions import Unions
 
 _OLDEST = "first deploy a higher version, and then do that in a release whose oldest is that version"
@@ -15,8 +31,9 @@ class Compatibility:
     """How a class fits a schema.
 
     Args:
-        unused: the parts that were added to the schema and have not been used since. A class may lack them.
+        unused: the parts that were added to the schema. A class may lack them, unless the state has data in them.
         version: the active machine version.
+        widened: the parts whose type has widened. A class may narrow it again, if it can read the state.
 
     Attributes:
         pending: the class's parts that are not in force, by their keys in the class's schema.
@@ -25,28 +42,63 @@ class Compatibility:
         ignored: the default of each part that the class lacks, by the key that it would have in the class.
         same: the keys, in the schema and in the class, of each part that they share.
         problems: why the class must not run, each with its remedy.
+        warnings: what the user should know although the class may run.
         is_exact: whether there is nothing to adopt.
     """
 
-    def __init__(self, schema: Schema, own: Extraction, unused: Collection[Key], version: int) -> None:
-        self._schema, self._own, self._unused = schema, own, unused
-        self._found = found = difference(schema, own.schema, version)
-        replaced = [(old, new) for old, new in found.changed + found.defaults if old in unused]
+    def __init__(
+        self, schema: Schema, own: Extraction, unused: Collection[Key], version: int, widened: Collection[Key] = ()
+    ) -> None:
+        self._schema = schema
+        self._own = own
+        self._unused = unused
+        self._widened = widened
+        self._version = version
+        self._found = found = self._difference()
+        self._replaced = replaced = [(old, new) for old, new in self._replaceable() if old in unused]
         self.pending = found.added | {new for _, new in replaced}
         self.missing = found.missing | {old for old, _ in replaced}
         self.same = [pair for pair in found.same if pair not in replaced]
-        self.defaults = {new: self._old(old).default for old, new in found.defaults if old not in unused}
+        self.defaults = {new: self._old(old).default for old, new in found.defaults if (old, new) not in replaced}
         self.ignored = {
             (after, name): self._old((owner, name)).default
             for owner, name in found.missing
             for before, after in found.owners
             if before == owner
         }
-        self.problems = [*self._removals(), *self._changes(), *self._additions(), *self._ambiguities()]
+        self.problems = [*self._removals(), *self._changes(), *self._defaults(), *self._additions()]
+        self.problems += self._ambiguities()
+        self.warnings = list(self._warnings())
+        whole = difference(schema, own.schema, version)
         alarms_differ = schema.parts[FIELDS].keys() != own.schema.parts[FIELDS].keys()
         self.is_exact = (schema.version, schema.oldest) == (own.schema.version, own.schema.oldest) and not (
-            self.pending or self.missing or self.defaults or found.changed or alarms_differ
+            whole.added or whole.missing or whole.defaults or whole.changed or alarms_differ
         )
+
+    def _difference(self) -> Difference:
+        """Results are left out, because only the code in force gives any."""
+        own = self._own.schema.without_results()
+        return difference(self._schema.without_results(), own, self._version, relates=True)
+
+    def _replaceable(self) -> list[tuple[Key, Key]]:
+        """Return the edits that count as a removal and an addition, if the part is unused."""
+        return self._found.changed
+
+    def restriction(self, contested: Collection[Key] = ()) -> Restriction:
+        """Return what makes the class take the calls that the schema allows. They must spell out `contested` parts."""
+        defaults = self.defaults | {new: None for old, new in self.same if old in contested}
+        types = {new: each.earlier for (old, new), each in self._found.retyped.items() if self._callers(old)}
+        return Restriction(
+            pending=frozenset(self.pending),
+            defaults=frozenset(defaults.items()),
+            types=frozenset(types.items()),
+            ignored=frozenset(self.ignored.items()),
+            narrows=bool(types),
+        )
+
+    def _callers(self, key: Key) -> set[str]:
+        """Return the commands whose arguments can contain a part of the schema."""
+        return {name for owner, name in self._schema.without_results().roots(key) if owner == COMMANDS}
 
     def _old(self, key: Key) -> Part:
         return self._schema.parts[key[0]][key[1]]
@@ -58,9 +110,23 @@ class Compatibility:
         """Whether this release has raised `oldest` beyond a part. A raise counts once, so a later typo is refused."""
         return self._own.schema.oldest > max(self._schema.oldest, self._old(key).since)
 
-    def _can_rename(self, key: Key) -> bool:
-        """Whether `Was` applies to a part. The alternatives of an enum, a `Literal` or a union are stored by name."""
-        return not key[0].startswith("(") and (self._old(key).type[:1].isalpha() or self._old(key).type[:1] == "{")
+    def _may_remove(self, key: Key) -> bool:
+        return self._found.is_named(key, self._own.drops) or self._is_declared(key)
+
+    def _how_to_remove(self, key: Key) -> str:
+        return how_to_drop(key)
+
+    def _may_change_default(self, old: Key, new: Key) -> bool:
+        """Whether nothing relies on a default. Callers omit that of a `Since` part, and so do earlier versions."""
+        since = self._old(old).since
+        is_omitted = since > self._version or (since > 1 and bool(self._callers(old)))
+        return self._is_declared(old) or not (is_omitted or self._new(new).default is None)
+
+    def _warnings(self) -> Iterator[str]:
+        for key in sorted(self._found.missing):
+            is_stored = self._schema.is_field(key) and any(self._schema.of_state().roots(key))
+            if is_stored and self._is_declared(key) and not self._found.is_named(key, self._own.drops):
+                yield kept_warning(key)
 
     def _edited_alternative(self, key: Key) -> str:
         """Return the new alternative, if any, that differs from a missing one only inside its brackets."""
@@ -86,15 +152,15 @@ class Compatibility:
                 yield f"{label(key)} is missing in only some of the places that had it; remove it everywhere at once"
             elif key in self._unused:
                 continue
-            elif not self._is_declared(key) and (edited := self._edited_alternative(key)):
+            elif not self._may_remove(key) and (edited := self._edited_alternative(key)):
                 yield (
                     f"{name} in the union {owner} is now {edited}, but an alternative is stored by name; "
                     "keep the old one, and add the new one beside it"
                 )
-            elif not self._is_declared(key):
+            elif not self._may_remove(key):
                 was = f'@command(was="{name}")' if owner == COMMANDS else f'Annotated[..., Was("{name}")]'
-                rename = f", declare a new name with {was}" if self._can_rename(key) else ""
-                yield f"{label(key)} is missing; put it back{rename}, or to remove it, {_OLDEST}"
+                rename = f", declare a new name with {was}" if self._schema.is_field(key) else ""
+                yield f"{label(key)} is missing; put it back{rename}, or to remove it, {self._how_to_remove(key)}"
             elif self._old(key).default is None:
                 yield f"{label(key)} is required, so it cannot be removed; give it a default in one release first"
 
@@ -109,12 +175,20 @@ class Compatibility:
                 yield f"{label(new)} was {was.text} and is now {now.text}; keep its type, and add a new one beside it"
             elif self._own.schema.version <= self._schema.version:
                 yield f"{label(new)} was {was.text} and is now {now.text}; that changes behaviour, so raise version"
+        for (old, new), retyping in self._found.retyped.items():
+            edit = f"{label(new)} was {self._old(old).text} and is now {self._new(new).text}"
+            if retyping.narrows and old not in self._widened and old not in self._unused:
+                yield f"{edit}; keep its type, and add a new one beside it"
+            elif retyping.retags and (self._callers(old) or old[1].startswith(ALARM)):
+                yield f"{edit}, which calls encode differently; keep its type, and add a new one beside it"
+
+    def _defaults(self) -> Iterator[str]:
         for old, new in self._found.defaults:
             was, now = self._old(old), self._new(new)
             computed = {VARYING} if old[0] == FIELDS else {VARYING, OPTIONAL}  # no entry relies on such a default
             if now.default is not None and computed & {was.default, now.default}:
                 continue
-            if was.default is not None and old not in self._unused and not self._is_declared(old):
+            if was.default is not None and (old, new) not in self._replaced and not self._may_change_default(old, new):
                 yield (
                     f"the default of {label(new)} was {_shown(was.default)} and is now {_shown(now.default)}; "
                     f"restore it, or to change it, {_OLDEST}"
@@ -133,8 +207,55 @@ class Compatibility:
     def affected_commands(self) -> list[str]:
         """Return the commands whose calls may need something that is not in force."""
         optional = {key for key, default in self.defaults.items() if default is None}
-        roots = {root for key in self.pending | optional for root in self._own.schema.roots(key)}
+        wider = {new for (_, new), retyping in self._found.retyped.items() if retyping.widens}
+        roots = {root for key in self.pending | optional | wider for root in self._own.schema.roots(key)}
         return sorted(name for owner, name in roots if owner != FIELDS)
+
+    def contested(self) -> list[Key]:
+        """Return the parts whose default has changed, in commands that have other edits too.
+
+        A client whose call is rejected tries again without the values that equal its own defaults. The members must
+        not fill in another one.
+        """
+        edited = set(self.affected_commands()).union(*map(self._callers, self.missing))
+        return sorted(old for old, _ in self._found.defaults if self._callers(old) & edited)
+
+
+class Level6Compatibility(Compatibility):
+    """The stricter rules that hold while each member applies the log with its own class."""
+
+    def _difference(self) -> Difference:
+        return difference(self._schema, self._own.schema, self._version)
+
+    def _replaceable(self) -> list[tuple[Key, Key]]:
+        return self._found.changed + self._found.defaults
+
+    def _may_remove(self, key: Key) -> bool:
+        return self._is_declared(key)
+
+    def _how_to_remove(self, key: Key) -> str:
+        if self._found.is_named(key, self._own.drops):
+            return "first run the previous class until the cluster is at feature level 7, which drops needs"
+        return _OLDEST
+
+    def _may_change_default(self, old: Key, new: Key) -> bool:
+        return self._is_declared(old)
+
+    def _warnings(self) -> Iterator[str]:
+        return iter(())
+
+
+def how_to_drop(key: Key) -> str:
+    """Return the remedy that gives up a part."""
+    return f'name it in the class statement: (Machine, drops=["{drop_name(key)}"])'
+
+
+def kept_warning(key: Key) -> str:
+    """Return the warning about a field that a class neither has nor drops."""
+    return (
+        f"{label(key)} is missing, so its data is kept but not used; if it was renamed, declare that with "
+        f'Annotated[..., Was("{key[1]}")], or to discard the data, {how_to_drop(key)}'
+    )
 
 
 def _shown(default: bytes | None) -> str:

@@ -1,12 +1,14 @@
 """The schema in force: replicated state that decides what each entry means, whichever class applies it (contract T4).
 
 Members send the leader a *wish*: how their class differs from the schema. If all have the same class, the leader logs
-an `ADOPT` entry with its schema. Otherwise it logs an `AMEND` entry, which removes what any member lacks, and announces
-what only some have. Both take effect only if nothing has changed since the wishes were made.
+an `ADOPT` entry with its schema, which also discards the data that the class drops. Otherwise it logs an `AMEND` entry,
+which announces what only some have. Both take effect only if nothing has changed since the wishes were made.
 
-A class may lack a part that was added but never used, which is what allows a rollback. All members must agree on when a
-part is first used, even those that lack it. So the `ADOPT` entry says which methods refer to which fields, and running
-such a method counts as use.
+This schema governs calls. The state follows the code in force; see `state_shape.py`.
+
+Until the first switch of code, as at feature level 6, it governs the state too. `AMEND` then removes what any member
+lacks, and a class may lack an addition only until an entry uses it. All members must agree on when that is, even those
+that lack the part. So `ADOPT` says which methods refer to which fields, and running such a method counts as use.
 """
 
 from __future__ import annotations
@@ -20,11 +22,13 @@ from quorate.actors.errors import SchemaDiffers
 from quorate.actors.runtime.forks import lockless_property
 
 from ..encoding import Unacceptable
+from ..kinds import Kind
 from ..packing import pack, pack_state, unpack_request, unpacker
 from ..requests import MAX_COMMAND_VALUES, MAX_NAMES
 from ..specification import Specification
-from .compatibility import Compatibility
+from .compatibility import Compatibility, Level6Compatibility, how_to_drop, kept_warning
 from .schema import COMMANDS, FIELDS, Key, Schema, difference, label
+from .state_shape import StateFit, StateShape
 
 ADOPT, AMEND = "adopt", "amend"
 
@@ -38,10 +42,18 @@ class SchemaInForce:
         schema: None until the log has one; the class then decides.
         generation: counts the changes to the schema and to `unused`.
         unused: the parts that no entry has used since they were added, each with the methods that would use it.
+            From the first switch on, all additions stay here, and the data says whether they are used.
         announced: the commands whose calls may need something that only some members have.
         seen: the digests of the classes that the last `AMEND` entry accounts for.
+        shape: the shape of the state; None until the first switch.
+        widened: the parts whose type an `ADOPT` entry has widened.
+        contested: see `Compatibility.contested`.
         own: the whole class.
-        view: the class as far as it is in force.
+        view: the class as far as calls may use it.
+        state_fit: how the class fits `shape`.
+        results: for the result kinds of `view`, those that encode as the code in force does.
+        filled: the fields in `shape` for which this replica carries data.
+        expects_switch: whether the cluster is known to have feature level 7, even if the replay is not there yet.
         fit: how the class fits the schema; None without a schema.
         watched: the methods that must be passed to `admit` or `use` before they run.
         accepts_any: whether to run the class although it does not fit, at the cost of the data that it cannot read.
@@ -57,7 +69,19 @@ class SchemaInForce:
         self.fit: Compatibility | None = None
         self.watched: set[str] = set()
         self.accepts_any = False
-        self._widened: list[Key] = []  # unused parts that this class refers to in more methods than the log says
+        self.shape: StateShape | None = None
+        self.widened: list[Key] = []
+        self.contested: list[Key] = []
+        self.state_fit: StateFit | None = None
+        self.filled: set[Key] = set()
+        self.results: dict[Kind, Kind] = {}
+        self.expects_switch = False
+        self._more_used: list[Key] = []  # unused parts that this class refers to in more methods than the log says
+
+    @property
+    def stored(self) -> Specification:
+        """The class as far as the state has it."""
+        return self.view if self.state_fit is None else self.own.restricted(self.state_fit.restriction)
 
     # Snapshots
 
@@ -66,16 +90,24 @@ class SchemaInForce:
         if not self.generation:
             return None
         unused = [[*key, methods] for key, methods in sorted(self.unused.items())]
-        return [self.generation, self.schema and self.schema.plain(), unused, self.announced, self.seen]
+        saved = [self.generation, self.schema and self.schema.plain(), unused, self.announced, self.seen]
+        return saved if self.shape is None else [*saved, self.shape.plain(), self.widened, self.contested]
 
     def restored(self, saved: list[Any] | None, version: int) -> SchemaInForce:
         """Return the state that `saved` describes; raise `SchemaDiffers` if the class does not fit it."""
         other = SchemaInForce(self.own)
         other.accepts_any = self.accepts_any
+        other.expects_switch = self.expects_switch
+        other.filled = self.filled
         if self.schema is None:
             other.view = self.view  # see `assume`
         if saved is not None:
-            other.generation, schema, unused, other.announced, other.seen = saved
+            other.generation, schema, unused, other.announced, other.seen, *since_switch = saved
+            if since_switch:
+                shape, widened, contested = since_switch
+                other.shape = StateShape.of(shape)
+                other.widened = sorted(set(map(tuple, widened)))
+                other.contested = sorted(set(map(tuple, contested)))
             other.schema = schema and Schema.of(schema)
             other.unused = {(owner, name): methods for owner, name, methods in unused}
             other._compare(version)
@@ -85,25 +117,44 @@ class SchemaInForce:
         schema, own = self.schema, self.own
         if schema is None:
             return
-        self.fit = fit = Compatibility(schema, own.extraction, self.unused, version)
+        self.fit = fit = self._fit(schema, version)
         if fit.problems and not self.accepts_any:
             raise SchemaDiffers(own.machine.name, fit.problems)
-        self.view = own.restricted(fit) if not fit.problems else own
+        self.view = own.restricted(fit.restriction(self.contested)) if not fit.problems else own
+        if self.shape is not None:
+            self.state_fit = StateFit(self.shape, own.extraction.schema, reads_any=self.accepts_any)
+            self.watched = {owner[:-2] for owner, _ in fit.missing if owner.endswith("()")}
+            self.results = self._results(self.state_fit)
+            return
+        if self.expects_switch and (fit.missing or not isinstance(fit, Level6Compatibility)) and not fit.problems:
+            self.state_fit = StateFit(StateShape(schema), own.extraction.schema)  # carries the data up to the switch
         self.watched = {method for methods in self.unused.values() for method in methods}
         self.watched |= {name for key in fit.missing for name in self._commands_with(key)}
         self.watched |= {owner[:-2] for owner, _ in self.unused if owner.endswith("()")}
-        self._widened = sorted(
+        self._more_used = sorted(
             key for key, methods in self.unused.items() if not set(_users(schema, key, own.field_users)) <= set(methods)
         )
+
+    def _fit(self, schema: Schema, version: int) -> Compatibility:
+        if self.shape is None:
+            fit = Level6Compatibility(schema, self.own.extraction, self.unused, version)
+            if not (fit.problems and self.expects_switch):  # a later release may have to replay the first schema
+                return fit
+        return Compatibility(schema, self.own.extraction, self.unused, version, self.widened)
+
+    def _results(self, state_fit: StateFit) -> dict[Kind, Kind]:
+        answering = self.own.restricted(state_fit.of_results)
+        calls = self.view.commands.declared.values()
+        return {each.result: answering.calls.get(each.name, each).result for each in calls}
 
     def _commands_with(self, key: Key) -> list[str]:
         return [name for owner, name in self.schema.roots(key) if owner == COMMANDS] if self.schema else []
 
     def assume(self, plain: Any) -> None:
         """Act like an earlier class, if this one only adds to it, until the log has a schema."""
-        fit = Compatibility(Schema.of(plain), self.own.extraction, (), 1)
+        fit = self._fit(Schema.of(plain), 1)
         if self.schema is None and not fit.problems:
-            self.view = self.own.restricted(fit)
+            self.view = self.own.restricted(fit.restriction())
 
     def foresee(self, payloads: Iterable[bytes]) -> None:
         """Assume the first schema in the stored log: the class that had it wrote the entries before it."""
@@ -135,6 +186,8 @@ class SchemaInForce:
         except (ValueError, TypeError, RecursionError, Unacceptable):
             return request  # every member rejects it
         self._use(used, name)
+        if self.shape is not None and not self.fit.missing.isdisjoint(used):
+            return request  # rejected, as it will be once the removal is adopted
         if self.fit.missing.isdisjoint(special) or len(values) < len(keys):
             return request
         kept = {key[1]: value for key, value in values.items() if key not in self.fit.missing}
@@ -145,6 +198,8 @@ class SchemaInForce:
         self._use([key for key, methods in self.unused.items() if method in methods], method)
 
     def _use(self, keys: Sequence[Key], method: str) -> None:
+        if self.shape is not None:
+            return
         self._refuse(keys, method)
         if any([self.unused.pop(key, None) is not None for key in keys]):  # noqa: C419 (pop all of them)
             assert self.schema is not None
@@ -153,12 +208,12 @@ class SchemaInForce:
 
     def rejected(self, name: str) -> None:
         """Raise `SchemaDiffers` if a member with the missing parts might have accepted this rejected command."""
-        if self.fit is not None:
+        if self.fit is not None and self.shape is None:
             self._refuse([key for key in self.fit.missing if name in self._commands_with(key)], name)
 
     def lacks_result_of(self, name: str) -> bool:
         """Whether a command's result may have a part that the class lacks, so that it cannot be checked."""
-        missing = self.fit.missing if self.fit else ()
+        missing = self.fit.missing if self.fit and self.shape is None else ()
         return any(name in self._commands_with(key) for key in missing if not key[0].endswith("()"))
 
     def has_removed_from(self, before: SchemaInForce) -> bool:
@@ -175,23 +230,69 @@ class SchemaInForce:
             problem = f"{label(lacked[0])} is missing, but a call of {method} in the log has used it; {remedy}"
             raise SchemaDiffers(self.own.machine.name, [problem])
 
+    # Changing the shape of the state
+
+    def with_shape(self, shape: StateShape, version: int) -> SchemaInForce:
+        """Return the next generation, in which the state has another shape."""
+        _, schema, unused, announced, seen, *_ = self.saved() or ()
+        saved = [self.generation + 1, schema, unused, announced, seen, shape.plain(), self.widened, self.contested]
+        return self.restored(saved, version)
+
+    def losses(self) -> list[str]:
+        """Describe the data that this class would abandon without having declared it, each with the remedy."""
+        if self.schema is None or self.shape is None or self.state_fit is None or self.accepts_any:
+            return []
+        found, own, shape = self.state_fit.whole, self.own.extraction, self.shape
+        adopted = shape.adopted(self.schema)
+        retyped = [
+            f"{label(old)} holds data of type {shape.schema.part(old).text}; keep that type, and add a new field"
+            for old, _ in found.changed
+            if old in self.filled and old in adopted | shape.kept
+        ]
+        return retyped + [
+            f"{label(key)} is missing, but holds data; put it back, or to discard the data, {how_to_drop(key)}"
+            for key in sorted((found.missing & self.filled & adopted) - shape.aside)
+            if not found.is_named(key, own.drops)
+            and own.schema.oldest <= max(self.schema.oldest, shape.schema.part(key).since)
+        ]
+
+    def warnings(self) -> list[str]:
+        """Describe the data that is kept, or will be, although this class has no use for it."""
+        kept = self._unwanted().difference(self._discards())
+        return [*(self.fit.warnings if self.fit else ()), *map(kept_warning, sorted(kept))]
+
+    def _unwanted(self) -> frozenset[Key]:
+        return self.shape.aside & self.state_fit.whole.missing if self.shape and self.state_fit else frozenset()
+
+    def _dropped(self) -> list[Key]:
+        """Return the fields that are set aside, and that this class names."""
+        if self.state_fit is None or self.shape is None or not self.shape.aside:
+            return []
+        return [key for key in self._unwanted() if self.state_fit.whole.is_named(key, self.own.extraction.drops)]
+
+    def _discards(self) -> list[Key]:
+        return sorted({*self._dropped(), *(self._unwanted() - self.filled)})
+
     # Changing the schema
 
     @property
     def is_settled(self) -> bool:
         """Whether the schema is exactly that of this class, and no other class is announced."""
-        return self.fit is not None and self.fit.is_exact and not (self.seen or self._widened)
+        return self.fit is not None and self.fit.is_exact and not (self.seen or self._more_used or self._dropped())
 
     @property
     def is_lacking(self) -> bool:
-        """Whether the class lacks a part that is in force."""
+        """Whether the class lacks a part of the state; before the first switch, any part that is in force."""
+        if self.shape is not None and self.state_fit is not None:
+            return bool(self.state_fit.lacked)
         return self.fit is not None and bool(self.fit.missing)
 
     @property
     def is_known(self) -> bool:
-        """Whether the log accounts for this class: each of its parts is in force or announced, and it lacks none."""
+        """Whether the log accounts for this class: each of its parts is in force or announced, and none must go."""
         is_exact = self.fit is not None and self.fit.is_exact
-        return (is_exact or self._digest in self.seen) and not (self.is_lacking or self._widened)
+        awaits_amendment = self.shape is None and (self.is_lacking or self._more_used)
+        return (is_exact or self._digest in self.seen) and not awaits_amendment
 
     @property
     def max_version(self) -> int:
@@ -201,12 +302,17 @@ class SchemaInForce:
     @lockless_property
     def _digest(self) -> bytes:
         own = self.own
-        return hashlib.blake2b(own.machine.name.encode() + own.extraction.schema.unlabelled(), digest_size=16).digest()
+        names = " ".join([own.machine.name, *sorted(own.extraction.drops)])
+        return hashlib.blake2b(names.encode() + own.extraction.schema.unlabelled(), digest_size=16).digest()
 
     def wish(self) -> bytes:
         """Return what the leader must know about this class."""
         missing, affected = ([], []) if self.fit is None else (sorted(self.fit.missing), self.fit.affected_commands())
-        return pack([self.generation, self._digest, self.own.machine.version, missing, self._widened, affected])
+        marked = self._more_used
+        if self.shape is not None and self.fit is not None:
+            missing = []  # one member's class removes nothing
+            marked = self.fit.contested()
+        return pack([self.generation, self._digest, self.own.machine.version, missing, marked, affected])
 
     def decide(self, wishes: Sequence[bytes], is_complete: bool, may_wait: bool) -> tuple[bytes, bool] | None:
         """Return the entry that the other members' wishes call for, if any, and whether it adopts this class.
@@ -217,9 +323,9 @@ class SchemaInForce:
         """
         try:
             current = [each for each in map(_unpacked, [self.wish(), *wishes]) if each[0] == self.generation]
-            _, digests, versions, missing, widened, affected = zip(*current, strict=True)
+            _, digests, versions, missing, marked, affected = zip(*current, strict=True)
             seen, announced = sorted(set(digests)), sorted({name for names in affected for name in names})
-            gone, used = ([list(key) for keys in each for key in keys] for each in (missing, widened))
+            gone, used = ([list(key) for keys in each for key in keys] for each in (missing, marked))
             version = min(self.max_version, *versions)
         except (ValueError, TypeError, LookupError):
             return None
@@ -227,16 +333,22 @@ class SchemaInForce:
         if len(seen) == 1 and is_complete:
             if self.is_settled and not used:
                 return None
-            return self.adoption(used), True
+            if self.shape is None or self.state_fit is None:
+                return self.adoption(used), True
+            if self.state_fit.lacked or self.state_fit.has_extra:
+                return None  # the switch comes first, since it may yet be refused
+            return self.adoption(self._discards()), True
+        used = [key for key in used if tuple(key) not in self.contested]
         announced = sorted({*announced, *[name for key in gone for name in self._commands_with(tuple(key))]})
         is_news = gone or used or version < self.max_version or not set(seen) <= set(self.seen)
         if not is_news or (len(seen) == 1 and may_wait):
             return None
         return pack_state([AMEND, self.generation, gone, used, version, announced, seen]), False
 
-    def adoption(self, used: list[Any]) -> bytes:
-        """Return the entry that adopts this class."""
-        return pack_state([ADOPT, self.generation, self.own.extraction.schema.plain(), self.own.field_users, used])
+    def adoption(self, keys: list[Any]) -> bytes:
+        """Return the entry that adopts this class, and discards `keys`; before the first switch, marks them as used."""
+        users = self.own.field_users if self.shape is None else {}
+        return pack_state([ADOPT, self.generation, self.own.extraction.schema.plain(), users, keys])
 
     def changed(self, payload: bytes, version: int) -> SchemaInForce:
         """Return the state after an entry that `decide` returned; this object if the entry is outdated.
@@ -255,6 +367,8 @@ class SchemaInForce:
             raise ValueError("the schema entry is malformed") from error
 
     def _adopted(self, version: int, plain: Any, users: dict[str, list[str]], used: list[Any]) -> list[Any]:
+        if self.shape is not None:
+            return self._adopted_with(self.shape.without(self.shape.aside & set(map(tuple, used))), version, plain)
         unused: dict[Key, list[str]] = {}
         if self.schema is not None:
             schema = Schema.of(plain)
@@ -263,8 +377,18 @@ class SchemaInForce:
             unused = {key: _users(schema, key, users) for key in (*found.added, *kept)}
         return [plain, [[*key, methods] for key, methods in unused.items()], [], []]
 
+    def _adopted_with(self, shape: StateShape, version: int, plain: Any) -> list[Any]:
+        assert self.schema is not None
+        found = difference(self.schema.without_results(), Schema.of(plain).without_results(), version, relates=True)
+        added = found.added | {new for old, new in found.same + found.changed if old in self.unused}
+        widened = [new for old, new in found.same if old in self.widened or (old, new) in found.retyped]
+        return [plain, [[*key, []] for key in added], [], [], shape.plain(), widened, []]
+
     def _amended(self, active: int, gone: list[Any], used: list[Any], version: int, *rest: Any) -> list[Any]:
         schema = self.schema and self.schema.without(map(tuple, gone))._replace(version=max(active, version)).plain()
+        if self.shape is not None:
+            unused = [[*key, []] for key in self.unused]
+            return [schema, unused, *rest, self.shape.plain(), self.widened, self.contested + used]
         return [schema, [[*key, each] for key, each in self.unused.items() if list(key) not in gone + used], *rest]
 
 

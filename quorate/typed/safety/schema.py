@@ -28,6 +28,9 @@ from ..records import Field, Models, Named, TypedDicts
 from ..requests import Declared
 from ..scalars import Choice, Member, Plain
 from ..type_names import canonical, written
+from .parts import Part as Part
+from .parts import Type
+from .widening import Retyping
 
 FIELDS, COMMANDS = "fields", "commands"
 ALARM = "alarm "  # begins the name of an alarm's argument, which is state, and so is listed in `FIELDS`
@@ -38,26 +41,6 @@ VARYING = b"\xc1"  # likewise, if the value depends on when or where it is compu
 _DAY_S = 86_400
 
 Key = tuple[str, str]  # owner and name
-
-
-class Part(NamedTuple):
-    """A command, argument, result, field or alternative.
-
-    Attributes:
-        type: the canonical type, with `{}` in place of each owner in `owners`.
-        default: the packed default, `OPTIONAL`, `VARYING`, or None if the part is required.
-        since: the machine version that added the part.
-    """
-
-    type: str
-    owners: list[str]
-    default: bytes | None
-    since: int
-
-    @property
-    def text(self) -> str:
-        """The type, with the names of its classes."""
-        return self.type.format(*self.owners) or "a member"
 
 
 class Schema(NamedTuple):
@@ -86,6 +69,23 @@ class Schema(NamedTuple):
             for own in map(self.parts.__getitem__, numbers)
         ]
         return pack_state([self.version, self.oldest, parts])
+
+    def part(self, key: Key) -> Part:
+        """Look a part up."""
+        return self.parts[key[0]][key[1]]
+
+    def is_field(self, key: Key) -> bool:
+        """Whether a part has a value of its own, unlike the alternatives of an enum, a `Literal` or a union."""
+        first = self.part(key).type[:1]
+        return not key[0].startswith("(") and (first.isalpha() or first == "{")
+
+    def of_state(self) -> Schema:
+        """Return the schema without its commands."""
+        return self._replace(parts=self.parts | {COMMANDS: {}})
+
+    def without_results(self) -> Schema:
+        """Return the schema without the results of its commands."""
+        return self.without((f"{name}()", RESULT) for name in self.parts[COMMANDS])
 
     def roots(self, key: Key) -> Iterator[Key]:
         """Yield the machine's fields and commands that are, or can contain, this part."""
@@ -121,16 +121,45 @@ def label(key: Key) -> str:
     return f"{owner}.{name}"
 
 
+def drop_name(key: Key) -> str:
+    """Return the name by which a class's `drops` refers to a part."""
+    owner, name = key
+    if owner in (FIELDS, COMMANDS) or owner.startswith("("):
+        return name
+    return f"{owner.partition('#')[0].removesuffix('()')}.{name}"
+
+
+class Restriction(NamedTuple):
+    """What makes a class act like another release. All keys are those of the class's own schema.
+
+    Attributes:
+        pending: the parts to leave out.
+        defaults, types: those of the other release, where they differ.
+        ignored: the default of each part that the class lacks. A request may carry that value.
+        carried: the fields whose data passes through snapshots unread.
+        narrows: whether to reject the values that `types` lack.
+    """
+
+    pending: frozenset[Key] = frozenset()
+    defaults: frozenset[tuple[Key, bytes | None]] = frozenset()
+    types: frozenset[tuple[Key, Type]] = frozenset()
+    ignored: frozenset[tuple[Key, bytes | None]] = frozenset()
+    carried: frozenset[Key] = frozenset()
+    narrows: bool = False
+
+
 class Extraction:
     """Derives the schema of a class.
 
     Attributes:
         kinds: the kinds behind each owner that is a type.
+        drops: the names of the parts that the class gives up; see `drop_name`.
     """
 
     def __init__(
         self, machine: Any, fields: Iterable[Field], commands: Iterable[Declared], alarms: dict[str, tuple[str, Kind]]
     ) -> None:
+        self.drops: frozenset[str] = machine.__quorate_drops__
         self.kinds: dict[str, list[Kind]] = {}
         self._parts: dict[str, dict[str, Part]] = {FIELDS: {}, COMMANDS: {}}
         self._labels: dict[object, str] = {}
@@ -239,6 +268,7 @@ class Difference:
         defaults: likewise for the parts whose default differs.
         same: likewise for all parts with the same type and version; an earlier part may have several.
         owners: the earlier owners, each with its counterpart in the class.
+        retyped: those of `same` whose types are only related.
     """
 
     added: set[Key] = field(default_factory=set)
@@ -247,10 +277,30 @@ class Difference:
     defaults: list[tuple[Key, Key]] = field(default_factory=list)
     same: list[tuple[Key, Key]] = field(default_factory=list)
     owners: list[tuple[str, str]] = field(default_factory=list)
+    retyped: dict[tuple[Key, Key], Retyping] = field(default_factory=dict)
+
+    def counterparts(self, key: Key) -> list[Key]:
+        """Return the keys that an earlier part has, or would have, in the class."""
+        return [(after, key[1]) for before, after in self.owners if before == key[0]]
+
+    def is_named(self, key: Key, drops: frozenset[str]) -> bool:
+        """Whether `drops` names an earlier part, by the earlier or the present name of its class."""
+        return not drops.isdisjoint(map(drop_name, [key, *self.counterparts(key)]))
+
+    def only_added(self) -> set[Key]:
+        """Return the parts that are new wherever the class uses their owner."""
+        return self.added - {new for _, new in self.same}
+
+    def earlier_types(self) -> dict[Key, Type]:
+        """Return the earlier type of each retyped part, by its key in the class."""
+        return {new: retyping.earlier for (_, new), retyping in self.retyped.items()}
 
 
-def difference(earlier: Schema, own: Schema, version: int) -> Difference:
-    """Compare two schemas. `Since` marks up to the active `version` no longer matter."""
+def difference(earlier: Schema, own: Schema, version: int, relates: bool = False) -> Difference:
+    """Compare two schemas. `Since` marks up to the active `version` no longer matter.
+
+    With `relates`, a part stays the same if its type widens or narrows.
+    """
     found = Difference()
     pairs = found.owners = [(FIELDS, FIELDS), (COMMANDS, COMMANDS)]
     for before, after in pairs:  # grows as it is read
@@ -261,11 +311,16 @@ def difference(earlier: Schema, own: Schema, version: int) -> Difference:
         found.missing |= {(before, name) for name in old.keys() - new.keys() - alarms}
         for name in sorted(old.keys() & new.keys()):
             was, now, keys = old[name], new[name], ((before, name), (after, name))
-            if was.type != now.type or max(was.since, version) != max(now.since, version):
+            retyping = Retyping(earlier.parts, was, own.parts, now) if relates and was.type != now.type else None
+            is_related = retyping.is_related if retyping else was.type == now.type
+            if not is_related or max(was.since, version) != max(now.since, version):
                 found.changed.append(keys)
                 continue
+            if retyping:
+                found.retyped[keys] = retyping
             found.same.append(keys)
             if was.default != now.default:
                 found.defaults.append(keys)
-            pairs += [pair for pair in dict.fromkeys(zip(was.owners, now.owners, strict=True)) if pair not in pairs]
+            owners = retyping.owners if retyping else zip(was.owners, now.owners, strict=True)
+            pairs += [pair for pair in dict.fromkeys(owners) if pair not in pairs]
     return found

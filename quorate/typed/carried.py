@@ -1,0 +1,118 @@
+"""The data of fields that a replica does not use, but must pass on from snapshot to snapshot.
+
+The class may have no type for it, so it stays encoded. The data of a record's field belongs to the instance that it was
+restored with: it moves with that instance, and is gone when that leaves the state.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any
+
+from .encoding import Encoding
+from .kinds import Composite
+from .packing import Link
+
+
+class _Row:
+    """A shared object within carried data. Each snapshot numbers its rows afresh, so a `Link` cannot be kept."""
+
+    plain: Any = None
+
+
+class _Rows(Composite):
+    classes = (_Row,)
+    is_linked = True
+
+    def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
+        return _linked(value.plain, encoding)
+
+    def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
+        return taken
+
+
+class _Parts(_Rows):
+    def take(self, value: Any, encoding: Encoding, /) -> Any:
+        return _linked(value, encoding)
+
+    def parts(self, taken: Any, encoding: Encoding) -> list[Any]:
+        return list(taken)
+
+
+_ROWS = _Rows("a shared object")
+PARTS = _Parts("carried data")
+"""The kind of the values in `Carried.fields`."""
+
+
+def _linked(plain: Any, encoding: Encoding) -> Any:
+    if encoding.rows is None:
+        return plain
+    if type(plain) is list:
+        return [_linked(each, encoding) for each in plain]
+    if type(plain) is dict:
+        return {name: _linked(each, encoding) for name, each in plain.items()}
+    return _ROWS.take(plain, encoding) if type(plain) is _Row else plain
+
+
+class Carried:
+    """What one restore has found.
+
+    Attributes:
+        fields: for each of the machine's fields, the parts of its value, or a shared object.
+        values: the values of records' fields, by their owner in the class's schema and their name.
+        source: the rows of the snapshot, while it is being read.
+    """
+
+    def __init__(self) -> None:
+        self.fields: dict[str, Any] = {}
+        self.values: dict[tuple[str, str], list[Any]] = {}
+        self.source: list[list[Any]] = []
+        self._records: dict[
+            int, tuple[object, dict[str, Any]]
+        ] = {}  # holds each instance, so that its id stays its own
+        self._rows: dict[int, _Row] = {}
+
+    @property
+    def has_links(self) -> bool:
+        """Whether a snapshot needs rows for this data."""
+        return bool(self._rows)
+
+    def keep_field(self, name: str, parts: list[Any], is_linked: bool) -> None:
+        """Keep a batch of a machine's field."""
+        if is_linked:
+            self.fields[name] = self._detached(parts[0])
+        else:
+            self.fields.setdefault(name, []).extend(self._detached(parts))
+
+    def keep(self, record: object, owner: str, names: Collection[str], plain: dict[str, Any]) -> None:
+        """Keep some fields of a record that has been read from `plain`."""
+        if kept := {name: self._detached(plain[name]) for name in names if name in plain}:
+            self._records[id(record)] = record, kept
+            for name, value in kept.items():
+                self.values.setdefault((owner, name), []).append(value)
+
+    def of(self, record: object, encoding: Encoding) -> dict[str, Any]:
+        """Return the encoded fields that were kept for a record."""
+        _, kept = self._records.get(id(record), (None, {}))
+        return {name: _linked(value, encoding) for name, value in kept.items()}
+
+    def _detached(self, plain: Any) -> Any:
+        if not self.source:
+            return plain
+        pending: list[int] = []  # chains of rows can be too long for recursion
+        detached = self._unlinked(plain, pending)
+        for number in pending:  # grows as it is read
+            self._rows[number].plain = self._unlinked(self.source[number][1], pending)
+        return detached
+
+    def _unlinked(self, plain: Any, pending: list[int]) -> Any:
+        if type(plain) is list:
+            return [self._unlinked(each, pending) for each in plain]
+        if type(plain) is dict:
+            return {name: self._unlinked(each, pending) for name, each in plain.items()}
+        if type(plain) is not Link:
+            return plain
+        if plain.row not in self._rows:
+            self._rows[plain.row] = _Row()
+            pending.append(plain.row)
+        return self._rows[plain.row]

@@ -1,0 +1,186 @@
+"""The shape of the state, which follows the code in force, and how a class fits it (ADR 0027, "Two schemas").
+
+A field that the code in force lacks is *set aside*: it stays in the shape, and every replica carries its data along,
+until a release has the field again or all replicas agree to drop it.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection, Iterable
+from itertools import count
+from typing import Any, NamedTuple
+
+from ..carried import Carried
+from ..packing import unpacker
+from ..records import UNSET
+from .parts import type_of
+from .schema import FIELDS, OPTIONAL, VARYING, Difference, Key, Part, Restriction, Schema, difference
+
+UNKNOWN = object()  # an initial value that the schema does not record
+
+_RECORDS = ("{}", "model {}")
+_COLLECTIONS = ("list", "tuple", "set", "frozenset", "deque", "dict", "OrderedDict", "defaultdict", "Counter")
+_EMPTY: dict[str, Any] = {
+    "bool": False,
+    "int": 0,
+    "float": 0.0,
+    "str": "",
+    "bytes": b"",
+    "timedelta": 0,
+    "Decimal": "0",
+    **{head: [] for head in _COLLECTIONS},
+    **{head: {} for head in (*_RECORDS, "dict {}")},
+}
+
+
+def state_difference(earlier: Schema, later: Schema) -> Difference:
+    """Compare what two schemas store. `Since` marks do not matter to that."""
+    return difference(earlier.of_state(), later.of_state(), sys.maxsize, relates=True)
+
+
+class StateShape(NamedTuple):
+    """What snapshots hold. It is replicated, so nothing here depends on a replica's own class.
+
+    Attributes:
+        schema: that of the code in force, plus the fields that are set aside.
+        aside: those fields.
+        kept: the fields that are or were set aside. Their data is older than the release that has brought them back.
+    """
+
+    schema: Schema
+    aside: frozenset[Key] = frozenset()
+    kept: frozenset[Key] = frozenset()
+
+    @classmethod
+    def of(cls, plain: Any) -> StateShape:
+        """Rebuild a shape from `plain`."""
+        schema, aside, kept = plain
+        return cls(Schema.of(schema), frozenset(map(tuple, aside)), frozenset(map(tuple, kept)))
+
+    def plain(self) -> list[Any]:
+        """Return the shape as msgpack types."""
+        return [self.schema.plain(), sorted(map(list, self.aside)), sorted(map(list, self.kept))]
+
+    @property
+    def live(self) -> Schema:
+        """The schema of the code in force."""
+        return self.schema.without(self.aside)
+
+    def adopted(self, shared: Schema) -> set[Key]:
+        """Return the parts that all replicas have had, given the schema that they share."""
+        return {key for _, key in state_difference(shared, self.schema).same}
+
+    def without(self, keys: Iterable[Key]) -> StateShape:
+        """Return the shape after the data of some fields is discarded."""
+        gone = set(keys)
+        return StateShape(self.schema.without(gone), self.aside - gone, self.kept - gone)
+
+    def switched(self, offer: Schema, shared: Schema) -> StateShape:
+        """Return the shape under the next code. Of the fields that it lacks, those never adopted are discarded."""
+        found = state_difference(self.schema, offer)
+        parts = {owner: dict(own) for owner, own in offer.parts.items()}
+        labels: dict[str, str] = {}
+
+        def copied(part: Part) -> Part:
+            for owner in part.owners:
+                if owner not in labels:
+                    names = (f"{owner.partition('#')[0]}#{number}" for number in count(2))
+                    label = labels[owner] = next(name for name in names if name not in parts)
+                    parts[label] = {}  # reserves the label
+                    parts[label] = {name: copied(each) for name, each in self.schema.parts[owner].items()}
+            return part._replace(owners=[labels[owner] for owner in part.owners])
+
+        aside = set()
+        for key in sorted(filter(self.schema.is_field, found.missing & (self.adopted(shared) | self.kept))):
+            for owner, name in found.counterparts(key):
+                parts[owner][name] = copied(self.schema.part(key))
+                aside.add((owner, name))
+        kept = {new for old, new in found.same if old in self.kept}
+        kept |= {(labels[owner], name) for owner, name in self.kept if owner in labels}
+        return StateShape(offer._replace(parts=parts), frozenset(aside), frozenset(aside | kept))
+
+
+class StateFit:
+    """How a class fits the shape of the state.
+
+    Args:
+        reads_any: whether to try reading a field whose type has changed to an unrelated one.
+
+    Attributes:
+        lacked: the parts of the code in force that the class lacks, or has with fewer values.
+        has_extra: whether the class can store something that the code in force cannot.
+        restriction: makes the class read and write snapshots as the code in force does.
+        of_results: likewise for the results of commands.
+        whole: the comparison with all that is stored, including what is set aside.
+    """
+
+    def __init__(self, shape: StateShape, own: Schema, reads_any: bool = False) -> None:
+        self._schema = shape.schema
+        self._own = own
+        self._found = found = state_difference(shape.live, own)
+        self.whole = state_difference(shape.schema, own)
+        self.lacked = found.missing | {old for old, _ in found.changed}
+        self.lacked |= {old for (old, _), retyping in found.retyped.items() if retyping.narrows}
+        self.has_extra = bool(found.added or found.changed or any(each.widens for each in found.retyped.values()))
+        changed = [] if reads_any else found.changed
+        unread = filter(shape.schema.is_field, found.missing | shape.aside | {old for old, _ in changed})
+        self._carried = [(key, place) for key in unread for place in found.counterparts(key)]
+        self.restriction = Restriction(
+            pending=frozenset(found.only_added() | {new for _, new in changed}),
+            defaults=frozenset((new, shape.schema.part(old).default) for old, new in found.defaults),
+            types=frozenset(found.earlier_types().items()),
+            carried=frozenset(place for _, place in self._carried),
+        )
+        self.of_results = Restriction(frozenset(difference(shape.live, own, sys.maxsize, relates=True).only_added()))
+
+    def reading(self, before: StateFit) -> Restriction:
+        """Return the restriction with which to read a state that was written under an earlier shape."""
+        types = before.whole.earlier_types() | dict(before.restriction.types)
+        return self.restriction._replace(types=frozenset(types.items()))
+
+    def filled(self, carried: Carried) -> set[Key]:
+        """Return the carried fields that hold anything but their initial value."""
+        return {key for key, place in self._carried if self._holds_data(key, place, carried)}
+
+    def _holds_data(self, key: Key, place: Key, carried: Carried) -> bool:
+        values: Collection[Any] = carried.values.get(place, ())
+        if key[0] == FIELDS and key[1] in carried.fields:
+            parts = carried.fields[key[1]]
+            stored = type_of(self._schema.part(key))
+            is_split = stored.head in _COLLECTIONS and not stored.is_nullable
+            values = [parts] if is_split or type(parts) is not list else parts
+        initial = _initial(self._schema, key)
+        return any(_without_unset(value) != initial for value in values)
+
+    def other_initials(self) -> dict[str, Any]:
+        """Return the encoded initial value of each of the machine's fields that may start otherwise in this class."""
+        edited = [new for _, new in (*self._found.defaults, *self._found.retyped)]
+        roots = {root for key in edited for root in self._own.roots(key)}
+        initials = {old[1]: _initial(self._schema, old) for old, new in self._found.same if new in roots}
+        return {name: plain for name, plain in initials.items() if plain is not UNKNOWN}
+
+
+def _initial(schema: Schema, key: Key) -> Any:
+    """Return the encoded value that a field starts with, or `UNKNOWN`."""
+    part = schema.part(key)
+    stored = type_of(part)
+    if part.default and part.default != VARYING:
+        plain = next(unpacker([part.default]))
+    elif part.default != OPTIONAL or key[0] != FIELDS:
+        return UNKNOWN
+    elif stored.is_nullable:
+        return None
+    elif stored.head == "union {}":  # only `Sequence` and `Mapping` have an empty value
+        return ["list" if "list" in schema.parts[stored.owner] else "dict", []]
+    else:
+        plain = _EMPTY.get(stored.head or part.type, UNKNOWN)
+    if stored.head not in _RECORDS or type(plain) is not dict:
+        return plain
+    omitted = {name: _initial(schema, (stored.owner, name)) for name in schema.parts[stored.owner] if name not in plain}
+    return {name: each for name, each in omitted.items() if each is not UNKNOWN} | plain
+
+
+def _without_unset(plain: Any) -> Any:
+    is_model = type(plain) is dict and type(plain.get(UNSET)) is list and len(plain) > 1
+    return {name: _without_unset(each) for name, each in plain.items() if name != UNSET} if is_model else plain

@@ -1,0 +1,47 @@
+"""Planted bugs in dropped fields and harmless edits (contract T4)."""
+
+from functools import partial
+
+from .mutation import in_package
+
+_bug = partial(in_package, "quorate/typed")
+_DROPS = "tests/typed/test_dropped_fields.py::"
+_EDITS = "tests/typed/test_harmless_edits.py::"
+
+SCHEMAS = (
+    _bug(
+        "a switch discards the fields that the next code lacks",
+        "safety/state_shape",
+        "(self.adopted(shared) | self.kept)",
+        "self.kept",
+        _DROPS + "test_dropped_data_comes_back_with_a_rollback",
+    ),
+    _bug(
+        "an adoption discards data that the class has not named",
+        "safety/in_force",
+        "self._unwanted() - self.filled",
+        "self._unwanted()",
+        _DROPS + "test_oldest_alone_keeps_the_data_until_a_release_takes_it_back_or_names_it",
+    ),
+    _bug(
+        "a changed default changes a stored value",
+        "replica",
+        "if name in initials:",
+        "if False:",
+        _EDITS + "test_replay_with_other_defaults_starts_from_those_of_the_code_in_force",
+    ),
+    _bug(
+        "a wider argument does not wait for all replicas",
+        "safety/compatibility",
+        "narrows=bool(types)",
+        "narrows=False",
+        _EDITS + "test_wider_argument_waits_for_all_replicas",
+    ),
+    _bug(
+        "a revert takes a zero for no data",
+        "safety/state_shape",
+        "!= initial for value in values)",
+        "!= initial for value in values if value)",
+        _EDITS + "test_addition_can_be_reverted_while_it_holds_no_data",
+    ),
+)

@@ -1,0 +1,262 @@
+"""The state follows the code in force, and loses only the data that all replicas name."""
+
+import pytest
+
+from quorate import InvalidMachine, NeedsVersion, SchemaDiffers, UnknownCommand
+from quorate.typed.description import DESCRIBE_STATE
+from quorate.typed.json_snapshots import snapshot_as_json
+from quorate.typed.packing import pack, unpack
+from quorate.typed.safety.compatibility import Compatibility
+from tests.typed.releases import release
+from tests.typed.rollouts import Rollout, started
+
+pytestmark = pytest.mark.contract("T4")
+
+FULL = """
+@dataclass
+class Order:
+    id: int
+    note: str = ""
+
+class Shop(Machine):
+    version = 2
+    orders: list[Order]
+    legacy: dict[int, str]
+
+    @command
+    def place(self, id: int) -> Order:
+        self.orders.insert(0, Order(id=id, note=f"secret {id}"))
+        self.legacy[id] = "secret"
+        return self.orders[0]
+"""
+FORMS = ["@dataclass\nclass Order", "@dataclass(frozen=True, slots=True)\nclass Order"]
+FORMS += [f"class Order({base})" for base in ("NamedTuple", "BaseModel", "TypedDict, total=False")]
+
+
+def lean(source):
+    lines = source.replace(', note=f"secret {id}"', "").splitlines()
+    return "\n".join(line for line in lines if "legacy" not in line and "note" not in line) + "\n"
+
+
+def dropping(source, *names):
+    return source.replace("(Machine)", f"(Machine, drops={names or ['legacy', 'Order.note']})")
+
+
+def with_order(source=FULL):
+    rollout = Rollout(source)
+    rollout.call("place", 1)
+    return rollout
+
+
+def test_new_fields_keep_what_the_code_in_force_writes_and_nothing_earlier():
+    rollout = Rollout(lean(FULL))
+    new = rollout.start(FULL)
+    rollout.call("place", 1)
+    assert new.__quorate__.has_extra_state
+    assert new.__quorate__.by_field() == rollout.holder.__quorate__.by_field()
+    rollout.fence = lambda: None  # the digest has verified the state
+    rollout.switch(new)
+
+    assert rollout.call("place", 2).note == "secret 2"
+    last = rollout.deploy(FULL)
+
+    assert (last.legacy, [each.note for each in last.orders]) == ({2: "secret"}, ["secret 2", ""])
+
+
+def test_fields_that_not_all_replicas_have_had_do_not_block_a_rollback():
+    rollout = Rollout(lean(FULL))
+    rollout.switch(rollout.start(FULL))
+    rollout.call("place", 1)
+
+    old = rollout.switch(rollout.start(lean(FULL)))
+
+    assert len(old.orders) == 1
+    assert b"secret" not in b"".join(old.snapshot())
+
+
+def test_unnamed_removal_is_refused_with_the_name_to_use():
+    with pytest.raises(SchemaDiffers, match=r'Order.note is missing.*drops=\["Order.note"\]'):
+        with_order().start(dropping(lean(FULL), "legacy"))
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_dropped_data_comes_back_with_a_rollback(form):
+    full = FULL.replace(FORMS[0], form)
+    rollout = with_order(full)
+    old = rollout.holder
+    new = rollout.start(dropping(lean(full)))
+    rollout.call("place", 2)
+    rollout.switch(new)
+    rollout.call("place", 3)
+    rollout.switch(rollout.start(dropping(lean(full))))
+
+    rollout.switch(old)
+
+    expected = rollout.value("[Order(id=3), Order(id=2, note='secret 2'), Order(id=1, note='secret 1')]")
+    assert (old.legacy, old.orders) == ({1: "secret", 2: "secret"}, expected)
+    if "BaseModel" in form:
+        assert [each.model_fields_set for each in old.orders] == [each.model_fields_set for each in expected]
+
+
+def test_named_data_goes_once_all_replicas_name_it():
+    rollout = with_order()
+
+    assert b"secret" not in b"".join(rollout.deploy(dropping(lean(FULL))).snapshot())
+    assert rollout.deploy(FULL).legacy == {}
+
+
+def test_oldest_alone_keeps_the_data_until_a_release_takes_it_back_or_names_it():
+    rollout = with_order()
+    first = rollout.holder._typed.extraction.schema
+    raised = FULL.replace("version = 2", "version = oldest = 2")
+    careless = rollout.deploy(lean(raised))
+    fit = Compatibility(first, careless._typed.extraction, (), 2)
+    assert len(fit.warnings) == 2
+    assert careless.__quorate__.schema.warnings() == fit.warnings
+
+    rollout.start(dropping(lean(raised)))
+    rollout.switch(rollout.start(raised))
+    rollout.switch(careless)
+    named = rollout.deploy(dropping(lean(raised), "Order.note"))
+    assert b"secret 1" not in b"".join(named.snapshot())
+
+    assert rollout.deploy(lean(raised) + "    back: Annotated[dict[int, str], Was('legacy')]").back == {1: "secret"}
+
+
+def test_new_field_cannot_overwrite_kept_data_of_its_name():
+    rollout = with_order()
+    careless = lean(FULL).replace("version = 2", "version = oldest = 2")
+    rollout.deploy(careless)
+
+    with pytest.raises(SchemaDiffers, match=r"legacy holds data of type dict\[int, str\]"):
+        rollout.start(careless + "    legacy: int")
+
+
+def test_class_that_cannot_read_kept_data_objects():
+    rollout = with_order(FULL.replace("int, str", "int, Literal['secret']"))
+    careless = lean(FULL).replace("version = 2", "version = oldest = 2")
+    rollout.deploy(careless)
+
+    narrower = rollout.start(careless + "    legacy: dict[int, Literal['open']]")
+
+    assert "cannot read the data that was kept of legacy" in narrower.__quorate__.objection()
+
+
+def test_data_that_is_set_aside_keeps_its_cycles_and_long_chains():
+    full = """
+@dataclass(eq=False)
+class Link:
+    next: Optional["Link"] = None
+
+class Shop(Machine):
+    legacy: Link | None
+    live: list[Link]
+
+    @command
+    def place(self, id: int) -> None:
+        self.live.append(Link())
+        self.legacy = self.live[0]
+        for _ in range(1500): self.legacy = Link(self.legacy)
+        self.live[0].next = self.legacy
+"""
+    rollout = with_order(full)
+    old = rollout.holder
+    rollout.switch(rollout.start(dropping(lean(full))))
+    rollout.call("place", 2)
+    rollout.switch(old)
+
+    ring = [old.legacy]
+    while ring[-1].next is not old.legacy:
+        ring.append(ring[-1].next)
+    assert (len(ring), len(old.live)) == (1501, 2)
+
+
+REMINDING = (
+    FULL.replace("return self", "self.alarm(10, self.remind, self.orders[0]); return self")
+    + "    def remind(self, order: Order) -> None: self.orders.append(order)\n"
+)
+
+
+def test_pending_alarm_gets_its_dropped_field_back():
+    rollout = with_order(REMINDING)
+    old = rollout.holder
+    rollout.switch(rollout.start(dropping(lean(REMINDING))))
+    rollout.switch(old)
+
+    old.pass_time(10)
+
+    assert [each.note for each in old.orders] == ["secret 1"] * 2
+
+
+def test_running_replica_holds_an_alarm_that_only_the_code_in_force_can_run():
+    rollout = Rollout(FULL)
+    old = rollout.holder
+    new = rollout.switch(rollout.start(REMINDING))
+    rollout.call("place", 1)
+    rollout.fence()
+
+    assert list(old.snapshot()) == list(new.snapshot())
+    assert "calls remind" in old.__quorate__.objection()
+    old.pass_time(10)
+    assert old.__quorate__.objection() == ""
+
+
+def test_commands_arguments_and_enum_members_can_be_named():
+    first = """
+Size = Enum("Size", "S XL")
+class Shop(Machine):
+    size: Size = Size.S
+    @command
+    def pick(self, size: Size, rush: bool = False) -> None: self.size = size
+    @command
+    def ping(self) -> int: return 1
+"""
+    second = first.replace(" XL", "").replace(", rush: bool = False", "").replace("ping", "pong")
+    second = dropping(second, "ping", "pick.rush", "Size.XL")
+    rollout = Rollout(first)
+    old = rollout.holder
+    small, large = rollout.value("Size")
+    new = rollout.start(second)
+
+    assert (rollout.call("ping"), rollout.call("pick", large, True)) == (1, None)
+    with pytest.raises(SchemaDiffers, match="Size.XL.*until no such value is left"):
+        rollout.start(second)
+    rollout.call("pick", small)
+    rollout.switch(new)
+    assert rollout.call("pick", small, caller=old) is None
+    assert isinstance(rollout.call("pick", small, True, caller=old), UnknownCommand)
+    assert isinstance(rollout.call("pong"), NeedsVersion)
+    rollout.deploy(second)
+    assert rollout.call("pong") == 1
+
+
+def test_json_form_of_a_snapshot_omits_what_is_set_aside():
+    rollout = with_order()
+    new = rollout.switch(rollout.start(dropping(lean(FULL))))
+
+    shown = snapshot_as_json(b"".join(new.snapshot()), unpack(new.read(DESCRIBE_STATE)))
+
+    assert shown["fields"] == {"orders": [{"id": 1}]}
+
+
+@pytest.mark.parametrize("offer", [b"", pack(7), pack([1, 1, {}]), pack([1, 1, {"fields": {"a": [1]}}])])
+def test_malformed_offer_changes_nothing(offer):
+    machine = with_order().holder
+    before = list(machine.snapshot())
+
+    with pytest.raises(ValueError, match="malformed"):
+        machine.__quorate__.switch(offer)
+
+    assert list(machine.snapshot()) == before
+
+
+def test_drops_needs_feature_level_7():
+    old, _ = release("Item = int" + FULL, name="Shop")
+
+    with pytest.raises(SchemaDiffers, match="feature level 7"):
+        release("Item = int" + dropping(lean(FULL)), old, "Shop")
+
+
+def test_drops_must_be_a_list():
+    with pytest.raises(InvalidMachine, match="list of names"):
+        started("class Shop(Machine, drops='legacy'): pass")
