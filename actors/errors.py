@@ -280,6 +280,14 @@ class Compacted(NoEffect):
         self.first = first
 
 
+SAVE_FIRST = (
+    "wait until it is ready, and let it take a snapshot before you deploy this one: stop it with close(), which "
+    "SIGTERM does only in a daemon or through a handler, or (from Quorate 0.4) send it no commands for some seconds, "
+    'until it logs "snapshot taken" at level INFO'
+)
+"""What to do with the previous release, so that the next one has nothing to replay."""
+
+
 class SchemaDiffers(FatalError):
     """A typed machine's class does not fit the schema in force, so the member does not start (contract T4)."""
 
@@ -297,12 +305,12 @@ class ReplayDiffers(FatalError):
         if has_code_changed:
             super().__init__(
                 f"the code of {machine} has changed, and replaying entry {index} changes {what}; start the previous "
-                "release and stop it cleanly before you deploy this one, or set accept-changes to results"
+                f"release, {SAVE_FIRST}. Or set accept-changes to results"
             )
         else:
             super().__init__(
                 f"replaying entry {index} changes {what}, so something that {machine} uses has changed, such as a "
                 "pattern, a file or a time zone, or it depends on the real time or on chance; start the previous "
-                "release in its environment and stop it cleanly before you deploy this one, or set accept-changes to "
-                "results, which may lose acknowledged writes"
+                f"release in its environment, {SAVE_FIRST}. Or set accept-changes to results, which may lose "
+                "acknowledged writes"
             )

@@ -75,7 +75,7 @@ class Snapshots:
         if entries < config.snapshot_entries and log.applied_bytes < config.snapshot_bytes:
             return False
         if (
-            self._is_awaited
+            self.is_awaited
             and entries < PATIENCE * config.snapshot_entries
             and log.applied_bytes < PATIENCE * config.snapshot_bytes
         ):
@@ -84,7 +84,7 @@ class Snapshots:
         return bool(log.configurations.at(log.applied_index).members)
 
     @property
-    def _is_awaited(self) -> bool:
+    def is_awaited(self) -> bool:
         """Whether a follower is making progress with the current snapshot.
 
         A new snapshot would compact the entries that follow the current one, and eventually delete it, so a slow

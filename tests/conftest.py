@@ -6,6 +6,7 @@ import signal
 import pytest
 from hypothesis import HealthCheck, Phase, settings
 
+from quorate.raft.driver.idle_snapshots import IdleSnapshots
 from tests.micropython.interpreters import any_micropython, micropython
 from tests.support.mounts import namespace
 
@@ -18,6 +19,12 @@ pytest.register_assert_rewrite("tests.support.local_fixtures", "tests.support.so
 settings.register_profile("quorate", deadline=None, print_blob=True, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("quorate")
 settings.register_profile("hunt", settings.default, phases=[Phase.explicit, Phase.generate], report_multiple_bugs=False)
+
+
+@pytest.fixture
+def no_idle_snapshots(monkeypatch):
+    """For a test that needs a replay: the typed machines of this process take no snapshot when their writes pause."""
+    monkeypatch.setattr(IdleSnapshots, "is_enabled", False)
 
 
 def pytest_configure():

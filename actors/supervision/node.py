@@ -179,6 +179,17 @@ class NodeActor(GeventActor, NodeView):
         """Ask for a snapshot of a typed machine, so that the next start replays nothing; return whether to wait."""
         return isinstance(self._raft, TypedActor) and self._raft.take_last_snapshot()
 
+    def cancel_stop(self) -> None:
+        """Take commands again after `take_last_snapshot`."""
+        if isinstance(self._raft, TypedActor):
+            self._raft.last_snapshot.cancel()
+
+    @property
+    def needs_last_snapshot(self) -> bool:
+        """Whether a typed machine has run commands that a snapshot could cover, and none does."""
+        raft = self._raft
+        return isinstance(raft, TypedActor) and raft.idle_snapshots.has_unsaved and raft.last_snapshot.is_allowed()
+
     @property
     def receipt(self) -> str:
         """The token that `quorate wal skip` needs if a failing command stopped this member; otherwise empty."""

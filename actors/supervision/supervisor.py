@@ -218,10 +218,36 @@ async def hand_over(loop: Tasks, supervisor: Supervisor, deadline: Deadline) -> 
             return
 
 
-async def take_last_snapshots(loop: Tasks, supervisors: Sequence[Supervisor], deadline: Deadline) -> None:
-    """Wait for a snapshot of each running typed machine, so that the next release has nothing to replay."""
-    while [each for each in supervisors if each._actor and each._actor.take_last_snapshot()] and deadline.left_s:
-        await loop.sleep(SNAPSHOT_POLL_S)
+async def take_last_snapshots(loop: Tasks, supervisors: Sequence[Supervisor], deadline: Deadline, remedy: str) -> None:
+    """Wait for a snapshot of each running typed machine, so that the next release has nothing to replay.
+
+    Args:
+        remedy: for the warning about a snapshot that is abandoned; "" for no warning.
+    """
+
+    def running() -> list[NodeActor]:
+        return [each._actor for each in supervisors if each._actor is not None]
+
+    try:
+        while [actor for actor in running() if actor.take_last_snapshot()] and deadline.left_s:
+            await loop.sleep(SNAPSHOT_POLL_S)
+    except BaseException:  # after an interrupt the members keep running
+        for actor in running():
+            actor.cancel_stop()
+        raise
+    for actor in running():
+        if remedy and actor.needs_last_snapshot:
+            logger.warning("{}", explain_missing_snapshot(actor, remedy))
+
+
+def explain_missing_snapshot(actor: NodeActor, remedy: str) -> str:
+    """Say that a member stops without its last snapshot. `remedy` says how to give it more time."""
+    failure = actor.snapshot_failure
+    cause = f"time ran out; {remedy}" if failure is None else f"the state cannot be saved: {describe(failure)}"
+    return (
+        f"member {actor.id} stops without a snapshot of its last commands, so its next start replays them, and may "
+        f"refuse edited code: {cause}"
+    )
 
 
 def leads_alone(node: Status) -> bool:

@@ -266,7 +266,7 @@ class LocalLinks(Links):
 
     def _take_last_snapshots(self, ids: Sequence[str], deadline: Deadline) -> None:
         supervisors = [self.nodes[id].supervisor for id in ids if self.nodes[id].notes]
-        run(take_last_snapshots(GEVENT, supervisors, deadline))
+        run(take_last_snapshots(GEVENT, supervisors, deadline, "call `stop` for it with a longer timeout"))
 
     def _require(self, method: str, error: type[Exception]) -> None:
         if Capabilities(self.nodes.machine).method(method) is None:

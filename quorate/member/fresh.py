@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from tempfile import TemporaryDirectory
 from typing import Any
 from weakref import WeakSet
@@ -29,7 +30,7 @@ def fresh_state(member: Member | AsyncMember) -> Iterator[None]:
             _complete(member, member.close)
             _started.add(member)
         keywords = {"dev": True, "data_dir": directory, "stop_timeout_ms": 100}  # no need to wait for a last snapshot
-        lifecycle.settings = settings_from(real.machine_class, keywords, environment={})
+        lifecycle.settings = replace(settings_from(real.machine_class, keywords, environment={}), is_temporary=True)
         try:
             if member in _started:
                 _complete(member, member.start)

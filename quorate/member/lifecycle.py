@@ -23,6 +23,7 @@ from quorate.actors.runtime import background
 from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.loop import Event, Stop, run
 from quorate.actors.runtime.native_threads import new_lock
+from quorate.actors.supervision.supervisor import explain_missing_snapshot
 from quorate.raft.errors import QuorateError
 from quorate.runtime.member import READY_POLL_S, MemberRuntime
 from quorate.runtime.ports import Ports
@@ -45,6 +46,7 @@ FLUSH_S = 5.0  # how long `stop` waits for the disk, on top of `stop_timeout_ms`
 ATTACH_S = 1.0  # how long a forked child's first use waits for the owner's first report
 EXIT_JOBS_S = 1.0  # how long the interpreter's exit waits for jobs
 EXIT_S = 2.0  # how long it then waits for the handover; contract H2 limits the sum
+EXIT_FLUSH_S = 0.5  # the part of that which is kept for syncing and releasing the files
 ATTACH_POLL_S = 0.005
 # Django's and Flask's reloaders set these in the child that serves. Its parent has the jobs' code from before any edit.
 RELOADER_VARIABLES = ("RUN_MAIN", "WERKZEUG_RUN_MAIN")
@@ -353,13 +355,18 @@ class Lifecycle:
             if core.session is not None:
                 session_id = core.session.leave()
             core.links.end_session(session_id)
-            self._stop(EXIT_S / 2)  # the other half is for syncing and releasing the files
+            self._stop(EXIT_S - EXIT_FLUSH_S)
 
         if self.is_open:
             log_queue.discard(is_final=True)  # the host has closed its handlers
+            actor = None if self.runtime is None else self.runtime.actor
             with suppress(background.Late, KeyboardInterrupt, SystemExit):
                 self._jobs.stop_at_exit(EXIT_JOBS_S)
                 background.call(stop, EXIT_S)
+            if actor is not None and actor.needs_last_snapshot:
+                remedy = "call the member's close() before the program exits, which waits for up to stop_timeout_ms"
+                with suppress(OSError):
+                    os.write(2, f"quorate: {explain_missing_snapshot(actor, remedy)}\n".encode(errors="replace"))
 
     def _check(self, process: Process) -> str:
         """Return why the member is not ready. An owner checks now, since its last result may be a second old."""

@@ -116,6 +116,7 @@ class Settings:
     defaulted: frozenset[str] = field(default=frozenset(), compare=False)  # the options that nothing has set
     is_embedded: bool = False  # whether the member runs inside a host program
     is_dev: bool = False  # whether it is in dev mode, without a peer port and with small log segments
+    is_temporary: bool = False  # whether its data is deleted when it stops
     machine_class: Callable[[], Any] | None = None  # passed by a host program; takes precedence over `machine`
 
     def spelled(self, message: str) -> str:

@@ -118,7 +118,7 @@ class Replica:
         checksums.results[name] = crc32(outcome, checksums.results.get(name, 0) ^ 1)  # an empty outcome counts too
         if checksums.outcomes is not None and not (schema.watched and schema.lacks_result_of(name)):
             checksums.outcomes += entry.index, entry.term, crc32(outcome)
-        checksums.has_news = self.has_history = True
+        checksums.has_news = checksums.has_run = self.has_history = True
         return answer
 
     def _unknown(self, machine: Replicated, name: str, request: bytes) -> bytes | None:
@@ -215,6 +215,7 @@ class Replica:
         if (stored := alarm.method.removesuffix(TYPED)) in self.schema.watched:
             self.schema.use(stored)
         method = getattr(machine, name)
+        self.checksums.has_run = True
         try:
             with self.watchdog.watching(machine.name, name, self.failures.is_silent):
                 method(*args)

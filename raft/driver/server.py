@@ -1,7 +1,7 @@
 """The actor as servers run it: with every optional feature. Boards build a bare `RaftActor` to save memory."""
 
 from ..changes import REMOVED
-from ..errors import OutcomeUnknown, ProposalRefused, StateDiffers
+from ..errors import NotLeader, OutcomeUnknown, ProposalRefused, StateDiffers
 from ..features import BASE_LEVEL
 from ..members.checksum_comparison import ChecksumComparison
 from ..members.first_level import holds_commands
@@ -10,10 +10,13 @@ from ..members.machine_addition import MachineAddition
 from ..members.machine_setup import MachineSetup
 from ..members.machine_versions import MachineVersions
 from ..members.schema_changes import SchemaChanges
-from ..members.state_comparison import PROMPT_LEVEL, StateComparison
+from ..members.state_comparison import StateComparison
 from ..members.wall_clock import WallClock
+from ..messages import Append
 from ..node import Node
 from .actor import RaftActor
+from .idle_snapshots import IdleSnapshots
+from .last_snapshot import LastSnapshot
 from .requests import Backup
 from .restoring import Restoration
 from .snapshot_schedule import SnapshotScheduler
@@ -132,23 +135,24 @@ class TypedActor(SharingActor):
         schemas = SchemaChanges(node, sessions, machine.may_report_class, _may_raise(machine, ports[0]))
         first = [self._wall_clock, machine, schemas]
         duties = first + duties + [ChecksumComparison(node, sessions)]
+        self.last_snapshot = LastSnapshot(node, snapshots, self._wake)
+        self.idle_snapshots = IdleSnapshots(node, snapshots, sessions.typed)
+        duties.append(self.idle_snapshots)
         super().__init__(lock, node, *ports, snapshots=snapshots, duties=duties, **features)
 
     def take_last_snapshot(self) -> bool:
-        """Ask for a snapshot, so that the next start replays nothing; return whether to wait for it."""
-        node, scheduler = self.node, self.snapshots
-        assert scheduler is not None
-        # Snapshots below `PROMPT_LEVEL` lose shared references.
-        if scheduler.failure is not None or node.features.level < PROMPT_LEVEL or not scheduler.is_allowed(True):
-            return False
-        if not scheduler.is_last:
-            scheduler.is_last, node.snapshots.goal = True, node.log.applied_index
-            self._alarm = self.deadline = self._clock.now_ms()
-            self._timer.set(self._alarm)
-        newest = node.snapshots.newest
-        return node.snapshots.is_due and (newest is None or newest.index < node.snapshots.goal)
+        """Take no more commands, and ask for a snapshot; return whether to wait, and call this again."""
+        self._handlers[Append] = self.last_snapshot.on_append
+        return self.last_snapshot.advance(self._clock.now_ms())
+
+    def _wake(self) -> None:
+        self._alarm = self.deadline = self._clock.now_ms()
+        self._timer.set(self._alarm)
 
     def _propose(self, proposal, now: int) -> None:
+        if self.last_snapshot.is_stopping and self.node.leading is not None:
+            proposal.settle(NotLeader(None), None, 0, len(proposal.commands))
+            return
         self._wall_clock.settle(now)
         super()._propose(proposal, now)
 

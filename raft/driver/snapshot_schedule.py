@@ -62,7 +62,7 @@ class SnapshotScheduler:
         self._machine = machine
         self._storage = storage
         self._clock = clock
-        self._is_busy = False  # whether the storage is saving a snapshot
+        self.is_busy = False  # whether the storage is saving a snapshot
         self._covered_bytes = 0  # the size of the entries that this snapshot will replace
         self._content_bytes = 0  # how much of the content the storage has read
         self._looks_at = 0  # the log index at which to re-evaluate the deferral
@@ -72,14 +72,21 @@ class SnapshotScheduler:
         self._has_handed_over = False  # whether a leadership transfer was tried for the due snapshot
         self._goal = (0, 0)  # (index that the next snapshot must cover, time of that request)
         self._led_ms = -node.config.election_timeout_ms  # when the node was last the leader while a snapshot was due
+        self._hurried_ms = -1
+
+    def hurry(self, now: int) -> None:
+        """Take a snapshot at the end of this batch, without waiting for a slot or transferring leadership."""
+        self._node.snapshots.goal = self._node.log.applied_index
+        self._hurried_ms = now
 
     def begin(self, now: int) -> None:
         """Start saving a snapshot that is due, unless it should be deferred."""
-        if self._is_busy or now < self._retries.due_ms:
+        if self.is_busy or now < self._retries.due_ms:
             return
         if not self.is_allowed(not self._has_grown(1)):
             return
-        if not self.is_last and (self._is_early() if self.is_short() else self._should_wait(now)):
+        may_wait = not self.is_last and now != self._hurried_ms
+        if may_wait and (self._is_early() if self.is_short() else self._should_wait(now)):
             return  # each case has its own slots
         self._has_handed_over = False
         self._covered_bytes = self._node.log.applied_bytes
@@ -93,7 +100,7 @@ class SnapshotScheduler:
         finally:
             self._lasted_ms = max(self._clock.now_ms() - began_ms, self._lasted_ms // 2)
             self._expected_ms = 0
-        self._is_busy = True
+        self.is_busy = True
         self._storage.save_snapshot(snapshot, self._counted(content))
 
     def _counted(self, content):
@@ -104,7 +111,7 @@ class SnapshotScheduler:
 
     def on_saved(self, snapshot: "Snapshot | None", now: int) -> None:
         assert snapshot is not None, "only boards drop snapshots"
-        self._is_busy = False
+        self.is_busy = False
         self.size_bytes = self._content_bytes
         self.failure = None
         self._retries = BackOff(self._node.config.election_timeout_ms)
@@ -115,7 +122,7 @@ class SnapshotScheduler:
         """Bound the entries that stay in the log before the snapshot in bytes, too (contract N1)."""
         log = self._node.log
         left_bytes = self._node.config.snapshot_bytes // TAIL_DIVISOR
-        for index in range(min(self._covered, log.applied_index), log.base_index, -1):
+        for index in range(min(self.covered, log.applied_index), log.base_index, -1):
             left_bytes -= log.entry(index).size_bytes
             if left_bytes < 0:
                 log.compact(index)
@@ -124,7 +131,7 @@ class SnapshotScheduler:
     # Failures
 
     def _on_failed(self, message: SnapshotAborted, now: int) -> None:
-        self._is_busy = False
+        self.is_busy = False
         self._failed(message.error, now)
 
     def _failed(self, error: Exception, now: int) -> None:
@@ -141,7 +148,7 @@ class SnapshotScheduler:
         """Whether a snapshot is premature: the log is small relative to the state, or it is another member's slot."""
         node = self._node
         index = node.log.applied_index
-        covered = self._covered
+        covered = self.covered
         if covered < node.snapshots.goal or not node.config.snapshot_growth_percent:
             return False
         if node.disk_space.is_full or self._has_grown(PATIENCE):  # on a full disk the log would never grow
@@ -172,7 +179,7 @@ class SnapshotScheduler:
         return members[log.applied_index // turn % len(members)] == node.id
 
     @property
-    def _covered(self) -> int:
+    def covered(self) -> int:
         """The last entry that the newest snapshot covers."""
         newest = self._node.snapshots.newest
         return 0 if newest is None else newest.index
@@ -182,7 +189,7 @@ class SnapshotScheduler:
         node = self._node
         config = node.config
         return (
-            node.log.applied_index - self._covered >= times * config.snapshot_entries
+            node.log.applied_index - self.covered >= times * config.snapshot_entries
             or node.log.applied_bytes >= times * config.snapshot_bytes
         )
 
@@ -192,9 +199,14 @@ class SnapshotScheduler:
         """Record the restore time as the estimated duration of the first snapshot."""
         self._expected_ms = milliseconds
 
+    @property
+    def stall_ms(self) -> int:
+        """How long a snapshot is expected to block the node."""
+        return max(self._lasted_ms, self._expected_ms)
+
     def is_short(self) -> bool:
         """Whether taking a snapshot is expected to block the node for only a small part of an election timeout."""
-        return SHORT_STALL_DIVISOR * max(self._lasted_ms, self._expected_ms) < self._node.config.election_timeout_ms
+        return SHORT_STALL_DIVISOR * self.stall_ms < self._node.config.election_timeout_ms
 
     def _should_wait(self, now: int) -> bool:
         """Whether to defer a snapshot: it is another member's slot, or this node should transfer leadership first."""
@@ -231,10 +243,10 @@ class SnapshotScheduler:
         node = self._node
         config = node.config
         index = node.log.applied_index
-        covered = self._covered
+        covered = self.covered
         if covered < node.snapshots.goal:
             # All members need a snapshot at this index, and no more entries may come, so stagger them by time.
-            return waited_ms >= 2 * members.index(node.id) * max(self._lasted_ms, self._expected_ms)
+            return waited_ms >= 2 * members.index(node.id) * self.stall_ms
         if self._has_grown(PATIENCE):
             return True
         entries = max(1, (PATIENCE - 1) * config.snapshot_entries // len(members))

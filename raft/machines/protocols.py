@@ -216,6 +216,7 @@ class ResultChecksums(Protocol):
     results: dict[str, int]
     outcomes: list[int] | None
     has_news: bool
+    has_run: bool
     tables: dict[int, tuple[int, bytes]]
     unreported: list[int]
     disputes: dict[int, str]

@@ -54,6 +54,7 @@ def test_member_that_skipped_a_call_reports_its_class_once_the_first_schema_arri
             cluster.run_until(lambda: not cluster.host("n2").replay.why_not_ready())
         cluster.run_until(lambda: is_settled(cluster), what="the schema that all members have")
         assert cluster.host("n3").take_last_snapshot()
+        cluster.host("n3").cancel_stop()
 
 
 @pytest.mark.contract("T4", "T5")
@@ -120,10 +121,11 @@ def test_member_whose_stored_log_was_truncated_stays_verified_while_entries_are_
         cluster.run_until(lambda: log.last_index > log.applied_index)
         assert cluster.host("n1").replay.may_report_class()
         assert cluster.host("n1").take_last_snapshot()
+        cluster.host("n1").cancel_stop()
 
 
 @pytest.mark.contract("T5")
-def test_replay_lasts_until_noted_entries_that_the_log_has_lost_are_back():
+def test_replay_lasts_until_noted_entries_that_the_log_has_lost_are_back(no_idle_snapshots):
     with Scenario(3, machine=Releases(First), sync="interval(60000)") as cluster:
         cluster.elect("n1")
         cluster.run_until(lambda: is_settled(cluster))
@@ -144,7 +146,7 @@ def test_replay_lasts_until_noted_entries_that_the_log_has_lost_are_back():
 
 
 @pytest.mark.contract("T5")
-def test_replay_lasts_until_a_noted_digest_that_the_log_has_lost_is_back():
+def test_replay_lasts_until_a_noted_digest_that_the_log_has_lost_is_back(no_idle_snapshots):
     with Scenario(3, machine=Releases(First), sync="interval(60000)", compare_ms=1000) as cluster:
         cluster.elect("n1")
         cluster.run_until(lambda: is_settled(cluster))

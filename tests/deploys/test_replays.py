@@ -7,7 +7,7 @@ from tests.deploys.releases import Releases
 from tests.support.logs import captured_log
 from tests.support.scenario import Scenario
 
-pytestmark = pytest.mark.contract("T5")
+pytestmark = [pytest.mark.contract("T5"), pytest.mark.usefixtures("no_idle_snapshots")]
 
 # The fingerprint covers no environment variable.
 SHOP = """
@@ -101,6 +101,7 @@ class Service:
 
     def take_snapshot(self):
         self.cluster.run_until(lambda: not self.host.take_last_snapshot())
+        self.host.cancel_stop()
 
     def restart(self, source=SHOP, accepted=()):
         """Kill the member and start it; return why it refuses, or "" once it is ready."""

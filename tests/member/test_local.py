@@ -208,7 +208,7 @@ def test_witness_and_removed_member_refuse_reads(start):
 
 
 @pytest.mark.contract("H4")
-def test_restarted_member_refuses_reads_until_it_has_replayed_its_log(tmp_path, monkeypatch):
+def test_restarted_member_refuses_reads_until_it_has_replayed_its_log(tmp_path, monkeypatch, no_idle_snapshots):
     # A last snapshot may cover the whole log, which leaves nothing to replay.
     monkeypatch.setattr("quorate.raft.driver.server.TypedActor.take_last_snapshot", lambda self: False)
     members = first, second, _ = create(tmp_path, 3, Flags)

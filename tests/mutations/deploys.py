@@ -48,9 +48,9 @@ DEPLOYS = (
     ),
     in_core(
         "clean stop does not ask for a snapshot",
-        "driver/server",
-        "scheduler.is_last, node.snapshots.goal = True, node.log.applied_index\n",
-        "scheduler.is_last = True\n",
+        "driver/last_snapshot",
+        "            node.snapshots.goal = goal\n",
+        "",
     ),
     in_core(
         "schema waits for the class of a witness",

@@ -9,8 +9,9 @@ from typing import Any
 from quorate.raft.changes import Change
 from quorate.raft.driver.requests import STALE
 from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
+from quorate.raft.errors import NotLeader
 from quorate.raft.events.observer import CampaignWon, Event, FollowerHealth, TransferBegun, TransferEnded
-from quorate.raft.messages import AppendAccepted, Heartbeat, Message, SnapshotReceived
+from quorate.raft.messages import Append, AppendAccepted, Heartbeat, Message, SnapshotReceived
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
 
@@ -89,7 +90,10 @@ class Audit:
             self._follow_bootstrap(host)
         if type(message) is AppendAccepted or type(message) is SnapshotReceived:
             self._health.answers(host, message)
-        self._rules[host.id].handle(message, receive)
+        if type(message) is Append and host.stopping is not None:  # the rules apply to the part that it takes
+            self._rules[host.id].handle(host.stopping.admitted(message), lambda _: receive(message))
+        else:
+            self._rules[host.id].handle(message, receive)
         if type(message) in REPORTS and (storage := self._storage[host.id]):
             storage.reported(message)
 
@@ -124,6 +128,8 @@ class Audit:
 
     def failed(self, host: Host, request: object, error: Exception, asked_ms: int) -> None:
         """Check the error that answers a request."""
+        if type(error) is NotLeader and error.leader is None and host.stopping is not None:
+            return  # a leader that is stopping takes no more commands
         if not is_true(error, host.node, request, host.node.now - asked_ms):
             raise InvariantError("C2", f"{host.id} wrongly answers {request!r:.100} with {error!r}")
 

@@ -61,6 +61,7 @@ class RollingRestart:
 
     def _take_down(self, host: Host, waited_us: int = 0) -> None:
         if self._stopped:
+            host.cancel_stop()
             return
         if self._is_graceful and waited_us < self._timeout_us and host.take_last_snapshot():
             self._scheduler.after(POLL_US, self._take_down, host, waited_us + POLL_US)

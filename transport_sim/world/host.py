@@ -19,6 +19,7 @@ from quorate.raft.changes import Change
 from quorate.raft.config import Config
 from quorate.raft.driver.actor import RaftActor
 from quorate.raft.driver.deferred_responses import is_idle_echo
+from quorate.raft.driver.last_snapshot import LastSnapshot
 from quorate.raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
 from quorate.raft.driver.server import TypedActor, server_actor
 from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
@@ -428,6 +429,19 @@ class Host:
         if is_possible and node.features.level >= PROMPT_LEVEL and self.snapshot_index < self._stop_index:
             raise InvariantError("T5", f"{self.id} stops cleanly without a snapshot of entry {self._stop_index}")
         return False
+
+    @property
+    def stopping(self) -> LastSnapshot | None:
+        """The clean stop that `take_last_snapshot` has begun, if any."""
+        behaviour = None if self.actor is None else self.actor.behaviour
+        if isinstance(behaviour, TypedActor) and behaviour.last_snapshot.is_stopping:
+            return behaviour.last_snapshot
+        return None
+
+    def cancel_stop(self) -> None:
+        """Keep running after `take_last_snapshot`."""
+        if self.stopping is not None:
+            self.stopping.cancel()
 
     def stop(self) -> None:
         """Shut the node down cleanly, so that all its writes are durable."""

@@ -36,6 +36,7 @@ class Checksums:
         outcomes: the index, term and checksum of each command, until a `ReplayCheck` takes them; None without one. The
             list is flat, because a tuple for each command would keep the garbage collector busy.
         has_news: whether a command was applied since the last comparison.
+        has_run: whether a command or an alarm has run since `IdleSnapshots` last looked.
         tables: the index and table of the last comparison, by kind.
         unreported: the kinds whose table the leader has not been sent.
         disputes: for each kind on which no majority agrees, how this replica differs from the leader's, or "".
@@ -47,6 +48,7 @@ class Checksums:
         self.command = ""
         self.outcomes: list[int] | None = None
         self.has_news = False
+        self.has_run = False
         self.tables: dict[int, tuple[int, bytes]] = {}
         self.unreported: list[int] = []
         self.disputes: dict[int, str] = {}

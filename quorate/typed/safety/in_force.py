@@ -18,7 +18,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from quorate.actors.errors import SchemaDiffers
+from quorate.actors.errors import SAVE_FIRST, SchemaDiffers
 from quorate.actors.runtime.forks import lockless_property
 
 from ..encoding import Unacceptable
@@ -32,7 +32,7 @@ from .state_shape import StateFit, StateShape
 
 ADOPT, AMEND = "adopt", "amend"
 
-_ROLL_BACK = "start the previous release, which applies it and takes a snapshot when it stops"
+_ROLL_BACK = f"start the previous release, {SAVE_FIRST}"
 
 
 class SchemaInForce:

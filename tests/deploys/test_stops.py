@@ -1,0 +1,134 @@
+"""However a member of a typed machine stops, it leaves little or nothing for the next release to replay."""
+
+from itertools import permutations
+
+import pytest
+
+from quorate import Machine, command
+from quorate.raft.driver.idle_snapshots import MIN_REST_MS
+from quorate.raft.errors import NotLeader
+from quorate.raft.messages import AppendAccepted
+from tests.deploys.releases import Releases
+from tests.support.scenario import Scenario
+
+pytestmark = pytest.mark.contract("T5")
+
+IDS = ("n1", "n2", "n3")
+
+
+class Tally(Machine):
+    count: int
+
+    @command
+    def add(self) -> None:
+        self.count += 1
+
+    @command
+    def add_later(self, after_ms: int) -> None:
+        self.alarm(after_ms, self.add)
+
+
+@pytest.fixture
+def cluster():
+    with Scenario(3, machine=Releases(Tally), snapshot_entries=10_000) as cluster:
+        cluster.elect("n1")
+        cluster.run(2_000)  # the feature level rises
+        yield cluster
+
+
+def send(cluster, name="add", *args):
+    return cluster.propose(payload=Tally._typed.calls[name].encode(args, {}))
+
+
+def write(cluster, *call):
+    """Have a command acknowledged, and return its index."""
+    cluster.expect_success(send(cluster, *call))
+    return cluster.node(cluster.leader()).log.applied_index
+
+
+def covered(cluster):
+    return [host.snapshot_index for host in cluster.hosts]
+
+
+def test_idle_machine_is_saved_once_within_a_second(cluster):
+    index = write(cluster)
+    cluster.run(1_000)
+    saved = covered(cluster)
+    assert min(saved) >= index
+
+    cluster.expect_success(cluster.transfer("n2"))  # its entries run none of the machine's code
+    cluster.run(2 * MIN_REST_MS)
+    assert covered(cluster) == saved
+
+
+def test_effect_of_an_alarm_is_saved(cluster):
+    write(cluster, "add_later", MIN_REST_MS + 1_000)
+    cluster.run_until(lambda: cluster.host("n1").machine.inner.count == 1, 2 * MIN_REST_MS)
+    index = cluster.node("n1").log.applied_index
+    cluster.run(1_000)
+    assert min(covered(cluster)) >= index
+
+
+@pytest.mark.parametrize(("pause_ms", "snapshots"), [(300, 0), (1_000, 2)])
+def test_steady_writes_cause_few_snapshots(cluster, pause_ms, snapshots):
+    seen = {covered(cluster)[0]}
+    for _ in range(2 * MIN_REST_MS // pause_ms):
+        write(cluster)
+        cluster.run(pause_ms)
+        seen.add(covered(cluster)[0])
+    assert len(seen) - 1 == snapshots
+
+
+def test_slow_idle_snapshots_are_left_to_the_followers(cluster):
+    stall_ms = cluster.election_timeout_ms // 3
+    for id in IDS:
+        cluster.slow_snapshots(id, stall_ms)
+    term = cluster.node("n1").term
+    write(cluster)
+    cluster.run(2_000)  # the members learn how slow a snapshot is
+    index = write(cluster)
+    cluster.run_until(lambda: min(covered(cluster)[1:]) >= index, 100 * stall_ms)
+    assert covered(cluster)[0] < index
+    assert cluster.node("n1").leads(term)
+
+
+@pytest.mark.parametrize("gap_ms", [0, 4])
+@pytest.mark.parametrize("order", list(permutations(IDS))[::2] + [IDS[::-1]], ids="-".join)
+def test_majority_has_saved_every_acknowledged_command_after_clean_stops_under_load(cluster, order, gap_ms):
+    writes = []
+    counts = []
+    for now_ms in range(-30, 1_000):
+        if cluster.leader() is not None and now_ms < 100:
+            writes.append(send(cluster))
+        cluster.run(1)
+        for position, host in enumerate(map(cluster.host, order)):
+            if now_ms >= position * gap_ms and cluster.runs(host.id) and not host.take_last_snapshot():
+                host.stop()
+    for id in IDS:  # alone, a member applies nothing beyond its snapshot
+        cluster.restart(id)
+        cluster.run(100)
+        counts.append(cluster.host(id).machine.inner.count)
+        cluster.kill(id)
+    assert sorted(counts)[1] >= sum(each.succeeded for each in writes) > 0
+
+
+def test_stopping_follower_waits_for_the_commit_of_what_it_has_acknowledged(cluster):
+    follower = cluster.host("n2")
+    acknowledgements = cluster.hold(AppendAccepted)
+    send(cluster)
+    cluster.run(30)
+    index = follower.node.log.last_index
+    assert follower.take_last_snapshot()
+    send(cluster)
+    cluster.run(30)
+    cluster.release(acknowledgements)
+    cluster.run_until(lambda: not follower.take_last_snapshot())
+    assert follower.snapshot_index == follower.node.log.last_index == index
+    follower.stop()
+
+
+def test_stopping_leader_refuses_commands_until_the_stop_is_cancelled(cluster):
+    cluster.host("n1").take_last_snapshot()
+    cluster.expect_error(send(cluster), NotLeader)
+    cluster.host("n1").cancel_stop()
+    write(cluster)
