@@ -245,9 +245,8 @@ class Machine:
 
     def read(self, query: bytes) -> bytes:
         """Answer an encoded query."""
-        view = self._inside.schema.view
         if query == DESCRIBE:
-            return view.description(self._inside.version, self._inside.is_first)
+            return self._inside.schema.described.description(self._inside.version, self._inside.is_first)
         if query == DESCRIBE_STATE:
             view = self._inside.schema.stored
             return state_description_of(view.machine.version, view.fields.values(), view.alarm_kinds)

@@ -328,6 +328,9 @@ class Replica:
         except WrongState as error:
             # The state at a fence has been saved, so this one is provisional, or else only data to discard is left.
             logger.warning("the state keeps its shape until it is restored: {}", error)
+        except ValueError as error:  # it would pass for a malformed entry, which the other replicas do not ignore
+            problem = "the class cannot read the state of the code in force; start that release"
+            raise SchemaDiffers(machine.name, [problem]) from error
 
     def _converted(self, machine: Replicated, after: SchemaInForce) -> _State:
         """Return the state in another shape. A restore resets new fields, sets others aside, and brings them back."""

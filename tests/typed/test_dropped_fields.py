@@ -98,6 +98,27 @@ def test_dropped_data_comes_back_with_a_rollback(form):
         assert [each.model_fields_set for each in old.orders] == [each.model_fields_set for each in expected]
 
 
+def test_required_field_is_empty_in_newer_records_after_a_rollback():
+    rollout = with_order(FULL.replace('note: str = ""', "note: str"))
+    old = rollout.holder
+    rollout.switch(rollout.start(dropping(lean(FULL))))
+    rollout.call("place", 2)
+
+    rollout.switch(old)
+
+    assert [each.note for each in old.orders] == ["", "secret 1"]
+
+
+def test_required_field_that_calls_carry_needs_a_default_first():
+    taking = FULL.replace("id: int)", "id: int, like: Order | None = None)")
+    rollout = with_order(taking.replace('note: str = ""', "note: str"))
+
+    with pytest.raises(SchemaDiffers, match="give it a default"):
+        rollout.start(dropping(lean(taking)))
+    rollout.deploy(taking)
+    rollout.deploy(dropping(lean(taking)))
+
+
 def test_named_data_goes_once_all_replicas_name_it():
     rollout = with_order()
 
@@ -134,12 +155,16 @@ def test_new_field_cannot_overwrite_kept_data_of_its_name():
 
 def test_class_that_cannot_read_kept_data_objects():
     rollout = with_order(FULL.replace("int, str", "int, Literal['secret']"))
+    offer = rollout.holder.__quorate__.offer()
     careless = lean(FULL).replace("version = 2", "version = oldest = 2")
     rollout.deploy(careless)
 
     narrower = rollout.start(careless + "    legacy: dict[int, Literal['open']]")
 
     assert "cannot read the data that was kept of legacy" in narrower.__quorate__.objection()
+    with pytest.raises(SchemaDiffers) as refusal:
+        narrower.__quorate__.switch(offer)
+    assert not isinstance(refusal.value, ValueError)
 
 
 def test_data_that_is_set_aside_keeps_its_cycles_and_long_chains():

@@ -3,7 +3,9 @@
 import pytest
 
 from quorate import NeedsVersion, SchemaDiffers
-from quorate.typed.packing import pack
+from quorate.typed.description import DESCRIBE
+from quorate.typed.json_calls import DescribedMachine
+from quorate.typed.packing import pack, unpack
 from tests.typed.rollouts import Rollout, started
 
 pytestmark = pytest.mark.contract("T4")
@@ -143,6 +145,7 @@ def test_retry_without_defaults_does_not_get_another_default():
 
     assert isinstance(rollout.send(retry, new), NeedsVersion)
     assert rollout.call("lend") == 30
+    assert rollout.send(DescribedMachine(unpack(new.read(DESCRIBE))).request("lend", {}), new) == 30
 
 
 def test_default_that_callers_omit_cannot_change():

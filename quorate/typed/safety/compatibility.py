@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from ..packing import unpacker
+from ..records import Record
+from .parts import UNKNOWN, empty_of
 from .schema import (
     ALARM,
     COMMANDS,
@@ -113,6 +115,12 @@ class Compatibility:
     def _may_remove(self, key: Key) -> bool:
         return self._found.is_named(key, self._own.drops) or self._is_declared(key)
 
+    def _may_remove_required(self, key: Key) -> bool:
+        """Whether no call must spell a field out, and a rollback can give newer records its empty value."""
+        owners = [self._own.kinds.get(owner, [None])[0] for owner, _ in self._found.counterparts(key)]
+        is_attribute = all(isinstance(each, Record) for each in owners)
+        return is_attribute and not self._callers(key) and empty_of(self._old(key)) is not UNKNOWN
+
     def _how_to_remove(self, key: Key) -> str:
         return how_to_drop(key)
 
@@ -161,7 +169,7 @@ class Compatibility:
                 was = f'@command(was="{name}")' if owner == COMMANDS else f'Annotated[..., Was("{name}")]'
                 rename = f", declare a new name with {was}" if self._schema.is_field(key) else ""
                 yield f"{label(key)} is missing; put it back{rename}, or to remove it, {self._how_to_remove(key)}"
-            elif self._old(key).default is None:
+            elif self._old(key).default is None and not self._may_remove_required(key):
                 yield f"{label(key)} is required, so it cannot be removed; give it a default in one release first"
 
     def _changes(self) -> Iterator[str]:
@@ -232,6 +240,9 @@ class Level6Compatibility(Compatibility):
 
     def _may_remove(self, key: Key) -> bool:
         return self._is_declared(key)
+
+    def _may_remove_required(self, key: Key) -> bool:
+        return False
 
     def _how_to_remove(self, key: Key) -> str:
         if self._found.is_named(key, self._own.drops):

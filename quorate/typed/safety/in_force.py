@@ -83,6 +83,11 @@ class SchemaInForce:
         """The class as far as the state has it."""
         return self.view if self.state_fit is None else self.own.restricted(self.state_fit.restriction)
 
+    @property
+    def described(self) -> Specification:
+        """Like `view`, but with the contested defaults, which JSON callers fill in for themselves."""
+        return self.own.restricted(self.fit.restriction()) if self.contested and self.fit else self.view
+
     # Snapshots
 
     def saved(self) -> list[Any] | None:

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from ..scalars import PLAIN_TYPES
 from ..type_names import split, written
 
+UNKNOWN = object()  # a value that the schema does not record
+COLLECTIONS = ("list", "tuple", "set", "frozenset", "deque", "dict", "OrderedDict", "defaultdict", "Counter")
+
+_EMPTY = {"bool": False, "int": 0, "float": 0.0, "str": "", "bytes": b"", "timedelta": 0, "Decimal": "0"}
 _PLAIN = {written(cls): cls for cls in PLAIN_TYPES}
 
 
@@ -55,6 +59,14 @@ class Type(NamedTuple):
 def type_of(part: Part) -> Type:
     """Parse the type of a field, an argument or a union's alternative."""
     return _parsed(part.type, iter(part.owners))
+
+
+def empty_of(part: Part) -> Any:
+    """Return the encoded empty value of a scalar, a collection or an optional type; otherwise `UNKNOWN`."""
+    parsed = type_of(part)
+    if parsed.is_nullable:
+        return None
+    return [] if parsed.head in COLLECTIONS else _EMPTY.get(part.type, UNKNOWN)
 
 
 def _parsed(text: str, owners: Iterator[str]) -> Type:

@@ -12,26 +12,12 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from ..carried import Carried
-from ..packing import unpacker
+from ..packing import pack_state, unpacker
 from ..records import UNSET
-from .parts import type_of
+from .parts import COLLECTIONS, UNKNOWN, empty_of, type_of
 from .schema import FIELDS, OPTIONAL, VARYING, Difference, Key, Part, Restriction, Schema, difference
 
-UNKNOWN = object()  # an initial value that the schema does not record
-
 _RECORDS = ("{}", "model {}")
-_COLLECTIONS = ("list", "tuple", "set", "frozenset", "deque", "dict", "OrderedDict", "defaultdict", "Counter")
-_EMPTY: dict[str, Any] = {
-    "bool": False,
-    "int": 0,
-    "float": 0.0,
-    "str": "",
-    "bytes": b"",
-    "timedelta": 0,
-    "Decimal": "0",
-    **{head: [] for head in _COLLECTIONS},
-    **{head: {} for head in (*_RECORDS, "dict {}")},
-}
 
 
 def state_difference(earlier: Schema, later: Schema) -> Difference:
@@ -126,9 +112,13 @@ class StateFit:
         changed = [] if reads_any else found.changed
         unread = filter(shape.schema.is_field, found.missing | shape.aside | {old for old, _ in changed})
         self._carried = [(key, place) for key in unread for place in found.counterparts(key)]
+        # Records that are created while a required field is set aside have no value for it.
+        required = [new for old, new in self.whole.same if old in shape.aside and own.part(new).default is None]
+        empties = {key: empty_of(own.part(key)) for key in required}
+        self._stand_ins = frozenset((key, pack_state(each)) for key, each in empties.items() if each is not UNKNOWN)
         self.restriction = Restriction(
             pending=frozenset(found.only_added() | {new for _, new in changed}),
-            defaults=frozenset((new, shape.schema.part(old).default) for old, new in found.defaults),
+            defaults=self._stand_ins.union((new, shape.schema.part(old).default) for old, new in found.defaults),
             types=frozenset(found.earlier_types().items()),
             carried=frozenset(place for _, place in self._carried),
         )
@@ -137,7 +127,8 @@ class StateFit:
     def reading(self, before: StateFit) -> Restriction:
         """Return the restriction with which to read a state that was written under an earlier shape."""
         types = before.whole.earlier_types() | dict(before.restriction.types)
-        return self.restriction._replace(types=frozenset(types.items()))
+        defaults = dict(before._stand_ins) | {key: each for key, each in self.restriction.defaults if each is not None}
+        return self.restriction._replace(types=frozenset(types.items()), defaults=frozenset(defaults.items()))
 
     def filled(self, carried: Carried) -> set[Key]:
         """Return the carried fields that hold anything but their initial value."""
@@ -148,7 +139,7 @@ class StateFit:
         if key[0] == FIELDS and key[1] in carried.fields:
             parts = carried.fields[key[1]]
             stored = type_of(self._schema.part(key))
-            is_split = stored.head in _COLLECTIONS and not stored.is_nullable
+            is_split = stored.head in COLLECTIONS and not stored.is_nullable
             values = [parts] if is_split or type(parts) is not list else parts
         initial = _initial(self._schema, key)
         return any(_without_unset(value) != initial for value in values)
@@ -174,7 +165,7 @@ def _initial(schema: Schema, key: Key) -> Any:
     elif stored.head == "union {}":  # only `Sequence` and `Mapping` have an empty value
         return ["list" if "list" in schema.parts[stored.owner] else "dict", []]
     else:
-        plain = _EMPTY.get(stored.head or part.type, UNKNOWN)
+        plain = {} if stored.head in (*_RECORDS, "dict {}") else empty_of(part)
     if stored.head not in _RECORDS or type(plain) is not dict:
         return plain
     omitted = {name: _initial(schema, (stored.owner, name)) for name in schema.parts[stored.owner] if name not in plain}
