@@ -18,6 +18,7 @@ from quorate.actors.paths import with_home
 from quorate.actors.storage.policy import InvalidPolicy, SyncPolicy
 from quorate.raft.errors import PortableError
 from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL
+from quorate.raft.members.releases import MAX_LABEL_BYTES
 from quorate.raft.membership import MAX_ADDRESS_LENGTH, MAX_ID_LENGTH, MAX_MEMBERS
 from quorate.transport_zmq.errors import InvalidAddress
 from quorate.transport_zmq.security.board_keys import KEY as BOARD_KEY
@@ -29,7 +30,6 @@ LOG_LEVELS = ("error", "warning", "info", "debug", "trace")
 LOG_FORMATS = ("human", "text", "json")
 OFF = "off"
 AUTO = "auto"
-MAX_LABEL_BYTES = 128  # members report their labels to each other; any commit hash or image tag fits
 PATHS = ("DIR", "FILE")  # metavars of the options that take a path
 _YES = ("true", "yes", "on", "1")
 _NO = ("false", "no", "off", "0")

@@ -65,6 +65,7 @@ class SnapshotScheduler:
         self.is_busy = False  # whether the storage is saving a snapshot
         self._covered_bytes = 0  # the size of the entries that this snapshot will replace
         self._content_bytes = 0  # how much of the content the storage has read
+        self._urgent_index = 0  # see `hurry`
         self._looks_at = 0  # the log index at which to re-evaluate the deferral
         self._retries = BackOff(node.config.election_timeout_ms)
         self._expected_ms = 0  # estimated duration of the first snapshot
@@ -83,10 +84,10 @@ class SnapshotScheduler:
         """Start saving a snapshot that is due, unless it should be deferred."""
         if self.is_busy or now < self._retries.due_ms:
             return
-        if not self.is_allowed(not self._has_grown(1)):
+        if not self.is_allowed(not self.has_grown(1)):
             return
-        may_wait = not self.is_last and now != self._hurried_ms
-        if may_wait and (self._is_early() if self.is_short() else self._should_wait(now)):
+        is_urgent = self.is_last or self.covered < self._urgent_index
+        if not is_urgent and (self._is_early() if self.is_short() else self._should_wait(now)):
             return  # each case has its own slots
         self._has_handed_over = False
         self._covered_bytes = self._node.log.applied_bytes
@@ -100,8 +101,23 @@ class SnapshotScheduler:
         finally:
             self._lasted_ms = max(self._clock.now_ms() - began_ms, self._lasted_ms // 2)
             self._expected_ms = 0
+        self.save(snapshot, content)
+
+    def save(self, snapshot: "Snapshot", content) -> None:
+        """Hand a snapshot to the storage, which must not be busy."""
         self.is_busy = True
         self._storage.save_snapshot(snapshot, self._counted(content))
+
+    def can_save(self) -> bool:
+        """Whether a snapshot that was asked for now would be attempted."""
+        node = self._node
+        return self.is_allowed(True) and node.now >= self._retries.due_ms and not node.disk_space.is_full
+
+    def hurry(self, index: int) -> None:
+        """Take a snapshot as soon as an entry is applied, whatever the slots, because other members wait for it."""
+        snapshots = self._node.snapshots
+        snapshots.goal = max(snapshots.goal, index)
+        self._urgent_index = max(self._urgent_index, index)
 
     def _counted(self, content):
         self._content_bytes = 0
@@ -151,7 +167,7 @@ class SnapshotScheduler:
         covered = self.covered
         if covered < node.snapshots.goal or not node.config.snapshot_growth_percent:
             return False
-        if node.disk_space.is_full or self._has_grown(PATIENCE):  # on a full disk the log would never grow
+        if node.disk_space.is_full or self.has_grown(PATIENCE):  # on a full disk the log would never grow
             return False
         if index >= self._looks_at:
             if self._may_begin(index - covered):
@@ -168,7 +184,7 @@ class SnapshotScheduler:
         node = self._node
         log = node.log
         is_small = 100 * log.applied_bytes < node.config.snapshot_growth_percent * self.size_bytes
-        if is_small and not self._has_grown(MAX_THRESHOLD_MULTIPLE):
+        if is_small and not self.has_grown(MAX_THRESHOLD_MULTIPLE):
             return False
         members = node.configuration.members
         if node.id not in members:
@@ -184,7 +200,7 @@ class SnapshotScheduler:
         newest = self._node.snapshots.newest
         return 0 if newest is None else newest.index
 
-    def _has_grown(self, times: int) -> bool:
+    def has_grown(self, times: int) -> bool:
         """Whether the log has grown to this multiple of the snapshot threshold."""
         node = self._node
         config = node.config
@@ -247,7 +263,7 @@ class SnapshotScheduler:
         if covered < node.snapshots.goal:
             # All members need a snapshot at this index, and no more entries may come, so stagger them by time.
             return waited_ms >= 2 * members.index(node.id) * self.stall_ms
-        if self._has_grown(PATIENCE):
+        if self.has_grown(PATIENCE):
             return True
         entries = max(1, (PATIENCE - 1) * config.snapshot_entries // len(members))
         turn = index // entries

@@ -3,8 +3,10 @@ import pytest
 from quorate.raft.config import Config
 from quorate.raft.members.checksum_comparison import ChecksumReport
 from quorate.raft.members.machine_versions import MachineNote
+from quorate.raft.members.releases import ReleaseNote
 from quorate.raft.members.schema_changes import SchemaNote
 from quorate.raft.members.state_comparison import DigestReport
+from quorate.raft.members.state_transfer import StateChunk, StateRequest
 from quorate.raft.messages import MESSAGES
 from quorate.transport_zmq.wire.codec import KINDS, MessageUnpacker
 from quorate.transport_zmq.wire.frame import split
@@ -15,7 +17,8 @@ from tests.golden.wire.write import FOLDER, SAMPLES, file_of, golden_frame, mess
 
 
 def test_every_message_class_has_a_number_and_a_golden_frame_in_each_version():
-    of_servers = (MachineNote, DigestReport, SchemaNote, ChecksumReport)  # boards need not know them
+    # Boards need not know these.
+    of_servers = (MachineNote, DigestReport, SchemaNote, ChecksumReport, ReleaseNote, StateRequest, StateChunk)
     classes = {kind.__name__ for kind in (*MESSAGES, *of_servers)}
 
     assert {kind.__name__ for kind in KINDS.values()} == classes

@@ -27,8 +27,10 @@ from quorate.raft.entries import Entry
 from quorate.raft.errors import MalformedConfiguration
 from quorate.raft.members.checksum_comparison import ChecksumReport
 from quorate.raft.members.machine_versions import MachineNote
+from quorate.raft.members.releases import ReleaseNote
 from quorate.raft.members.schema_changes import SchemaNote
 from quorate.raft.members.state_comparison import DigestReport
+from quorate.raft.members.state_transfer import StateChunk, StateRequest
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import (
     Append,
@@ -84,6 +86,9 @@ KINDS: dict[int, type[Any]] = {
     20: DigestReport,  # since version 4
     21: SchemaNote,  # since version 5
     22: ChecksumReport,  # since version 5
+    23: ReleaseNote,  # since version 6
+    24: StateRequest,  # since version 6
+    25: StateChunk,  # since version 6
 }
 
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from functools import cache
 
-from quorate.raft.features import BASE_LEVEL, SCHEMA_LEVEL
+from quorate.raft.features import BASE_LEVEL, RELEASE_LEVEL, SCHEMA_LEVEL
 from quorate.raft.members.machine_versions import MACHINE_LEVEL
 from quorate.raft.members.removal import NOT_MEMBER_LEVEL
 
@@ -20,7 +20,14 @@ OLDEST = 1
 CLIENT_ADDRESSES = 3
 """The first version whose header has the sender's client address."""
 
-SENT_FROM = {OLDEST: BASE_LEVEL, 2: NOT_MEMBER_LEVEL, CLIENT_ADDRESSES: 3, 4: MACHINE_LEVEL, 5: SCHEMA_LEVEL}
+SENT_FROM = {
+    OLDEST: BASE_LEVEL,
+    2: NOT_MEMBER_LEVEL,
+    CLIENT_ADDRESSES: 3,
+    4: MACHINE_LEVEL,
+    5: SCHEMA_LEVEL,
+    6: RELEASE_LEVEL,
+}
 """The first feature level at which each wire version is sent. Versions and levels only increase."""
 
 

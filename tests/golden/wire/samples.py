@@ -3,8 +3,10 @@
 from raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
 from raft.members.checksum_comparison import ChecksumReport
 from raft.members.machine_versions import MachineNote
+from raft.members.releases import ReleaseNote
 from raft.members.schema_changes import SchemaNote
 from raft.members.state_comparison import DigestReport
+from raft.members.state_transfer import StateChunk, StateRequest
 from raft.membership import Configuration
 from raft.messages import (
     Append,
@@ -69,10 +71,18 @@ MESSAGES = (
     DigestReport("n1", 8, 43, 0xD1D2D3D4D5D6D7D8),
     SchemaNote("n1", 8, b"\x00a wish\xff"),
     ChecksumReport("n1", 8, 1, 43, b"\x00a table\xff"),
+    ReleaseNote("n1", 8, 1, b"\x00a plan\xff"),
+    StateRequest("n1", 8, 43, 1024),
+    StateChunk("n1", 8, 43, 0xFEDCBA9876543210, 1024, b"\x00a chunk\xff", True),
 )
 for _message in MESSAGES:
     _message.incarnation = INCARNATION
     _message.cluster = CLUSTER
 
-NEW_IN = {2: (NotMember,), 4: (MachineNote, DigestReport), 5: (SchemaNote, ChecksumReport)}
+NEW_IN = {
+    2: (NotMember,),
+    4: (MachineNote, DigestReport),
+    5: (SchemaNote, ChecksumReport),
+    6: (ReleaseNote, StateRequest, StateChunk),
+}
 """The classes that the older versions do not know."""
