@@ -101,6 +101,9 @@ class Notes(Protocol):
 
     def replace(self, data: bytes) -> None: ...
 
+    def keep_state(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> str:
+        """Keep a diverged state in place of any earlier one, and return where it is. This one may raise."""
+
 
 class Observer(Protocol):
     """Receives the events of a node."""

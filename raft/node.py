@@ -22,6 +22,8 @@ from .snapshots import Snapshots
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from .changes import Change
     from .events.tracer import Tracer
     from .leader import Leader
@@ -65,9 +67,11 @@ class Node:
         dropped: the number of dropped messages, by reason.
         tracer: creates events for observers; creates none until `tracer.listen` is called.
         yield_reason: why a server refuses commands and reads, if its cluster arose by accident (contract M19).
+        may_propose: if set, returns whether `propose` is allowed; a switch of code suspends it (contract T5).
     """
 
     yield_reason = ""
+    may_propose: "Callable[[], bool] | None" = None
 
     def __init__(
         self,
@@ -164,6 +168,8 @@ class Node:
             ProposalRefused: `NotLeader`, `Overloaded`, `NoSpace`, `EntryTooLarge` or `InvalidCommand`; the log is
                 unchanged.
         """
+        if self.may_propose is not None and not self.may_propose():
+            raise NotLeader(None)
         return self._as_leader(now).propose(data, self.now)
 
     def propose_all(self, commands: "list[bytes]", now: int) -> "tuple[int, int, ProposalRefused | None]":

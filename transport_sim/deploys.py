@@ -38,6 +38,7 @@ WARM_SHARE = 0.85
 MAX_WARM_UP_US = 4_000_000
 DETECTION_CHECKS = 10  # allows for an election
 PAUSE_US = 400_000  # maximum time between two deploys
+MAX_MISTAKE_US = 1_500_000  # until an edited class that keeps running is rolled back
 PAUSE_ENTRIES = 5  # committed between two deploys, which would otherwise keep a slow cluster from working
 
 
@@ -93,6 +94,7 @@ class Deploys:
         self._pay()  # for the next start to replay
         self._cluster.scheduler.run_until(self._cluster.scheduler.now_us + PAUSE_US)
         self._start_mistake(self._rng.pick(recovery.settled))
+        self._cluster.scheduler.run_until(self._cluster.scheduler.now_us + MAX_MISTAKE_US)
         recovery.converge()
         self._release = len(RELEASES)
         self._restart_together(recovery.settled)
@@ -105,10 +107,11 @@ class Deploys:
         )
 
     def diverge(self, members: list[Host]) -> None:
-        """Make one replica compute other results; a member must soon stop, or cease to be ready. This ends the run."""
+        """Make one replica compute other results; a member must soon heal, stop or be unready. This ends the run."""
         cluster, full = self._cluster, [host for host in members if host.replay is not None]
         victim = self._rng.pick(full)
         cluster.allow_divergence(victim)
+        restores = victim.machine.inner._inside.release.restores
 
         def check_blame(host: Host) -> None:
             listed = getattr(host.node.extensions.get(ChecksumReport), "diverged", ())
@@ -119,7 +122,10 @@ class Deploys:
         cluster.turn_checks.append(check_blame)
 
         def is_noticed() -> bool:
-            return len(full) == 1 or victim.actor is None or any("diverged" in _why_not_ready(host) for host in full)
+            if len(full) == 1 or victim.actor is None or any("diverged" in _why_not_ready(host) for host in full):
+                return True
+            release = victim.machine.inner._inside.release
+            return bool(release.is_certain and release.restores > restores)
 
         for _ in range(DETECTION_CHECKS):
             victim.machine.inner.cents += 100
@@ -196,6 +202,12 @@ class Deploys:
             type(host.machine.inner).edited = before.payments
         if type(host.machine.inner) is Undeclared:
             raise InvariantError("T4", f"{host.id} starts with a class that does not fit the schema")
+        self._cluster.scheduler.after(self._rng.between(1, MAX_MISTAKE_US), self._roll_back, host, host.starts)
+
+    def _roll_back(self, host: Host, starts: int) -> None:
+        if host.actor is not None and host.starts == starts:
+            host.crash(loses_power=False)
+            host.start()
 
     def _may_refuse(self, host: Host, error: Exception) -> bool:
         """Whether a member is right to refuse its class, to judge by the committed log."""
@@ -222,9 +234,11 @@ def _why_not_ready(host: Host) -> str:
 
 
 def _has_rewritten_history(host: Host) -> bool:
-    return getattr(host.machine.inner._inside, "has_rewritten_history", False)
+    """Whether the state has a result of an edited class, which no restore has replaced since."""
+    inside = host.machine.inner._inside
+    return bool(getattr(inside, "rewritten_after", None) == inside.release.restores)
 
 
 def _check_replay(host: Host) -> None:
-    if _has_rewritten_history(host):
-        raise InvariantError("T5", f"{host.id} keeps running although its edited class has changed a result")
+    if _has_rewritten_history(host) and not host.machine.inner._inside.release.is_lost:
+        raise InvariantError("T5", f"{host.id} keeps its state although its edited class has changed a result")

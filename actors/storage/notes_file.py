@@ -5,13 +5,16 @@ from __future__ import annotations
 import binascii
 import os
 import struct
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
 from quorate.actors.log import logger
 from quorate.actors.runtime import forks
+from quorate.raft.snapshot import Snapshot
 
 FILE = "results"
+DIVERGED = "diverged.backup"
 
 
 def holds_notes(file: Path) -> bool:
@@ -54,6 +57,12 @@ class NotesFile:
         if self._file is not None:
             with suppress(OSError):
                 os.ftruncate(self._file, self._size)
+
+    def keep_state(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> str:
+        """Write a diverged state as a backup, which `quorate state` can show."""
+        from .backup_file import write_backup  # most members never need it
+
+        return str(write_backup(self._path.with_name(DIVERGED), snapshot, chunks, force=True).file)
 
     def _write(self, data: bytes, offset: int) -> None:
         try:

@@ -29,7 +29,8 @@ SOCKET = "socket"  # at which other processes attach to an embedded member
 ORIGIN = "origin"  # since when a member has known its cluster
 
 _REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH, JOINING, ORIGIN)  # written as NAME.new first
-_AUXILIARY_FILES = (LOCK, notes_file.FILE) + tuple(name + end for name in _REPLACED for end in ("", ".new"))
+_WRITTEN_IN_PLACE = (LOCK, notes_file.FILE, notes_file.DIVERGED)
+_AUXILIARY_FILES = _WRITTEN_IN_PLACE + tuple(name + end for name in _REPLACED for end in ("", ".new"))
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
 _FIRST_BYTES = b"QUORATE"  # the prefix of every member file, unless it is empty or all zeros
 _MAX_NAME_BYTES = 255

@@ -175,6 +175,10 @@ class NodeActor(GeventActor, NodeView):
         self._node.role.deadline = self._clock.now_ms()
         self._tick()
 
+    def hand_over_code(self) -> bool:
+        """Announce a stop to the other replicas of a typed machine; return whether to wait for a switch of code."""
+        return isinstance(self._raft, TypedActor) and self._raft.hand_over_code()
+
     def take_last_snapshot(self) -> bool:
         """Ask for a snapshot of a typed machine, so that the next start replays nothing; return whether to wait."""
         return isinstance(self._raft, TypedActor) and self._raft.take_last_snapshot()

@@ -233,6 +233,11 @@ class NodeView:
         diverged = [*self._sessions.state.diverged, *getattr(self._node.extensions.get(ChecksumReport), "diverged", ())]
         return tuple(id for id in self._node.configuration.members if id in diverged)
 
+    @property
+    def is_replacing_state(self) -> bool:
+        """Whether a transfer is replacing a provisional state. Calls wait for it, but it is no reason to be unready."""
+        return self._replay is not None and self._replay.is_replacing
+
     def why_machine_not_ready(self) -> str:
         """Return why a typed machine keeps this member from being ready, or ""."""
         return "" if self._replay is None else self._replay.why_not_ready()

@@ -201,8 +201,12 @@ class Supervisor:
 async def hand_over(loop: Tasks, supervisor: Supervisor, deadline: Deadline) -> None:
     """Transfer leadership away from a node, so that stopping it does not leave the cluster leaderless.
 
-    Returns once the node is not the leader, no other member can lead, or the deadline has passed.
+    Returns once the node is not the leader, no other member can lead, or the deadline has passed. The last holder of
+    a typed machine's code in force first passes its state on, in up to half of the time.
     """
+    reserved_s = deadline.left_s / 2
+    while supervisor._actor is not None and supervisor._actor.hand_over_code() and deadline.left_s > reserved_s:
+        await loop.sleep(SNAPSHOT_POLL_S)
     pause = Pause(deadline, SOON_S)
     while True:
         node = supervisor.status().raft

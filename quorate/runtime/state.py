@@ -77,7 +77,7 @@ class State:
             return self._settings.spelled(REMOVED)
         if self._actor.is_out_of_space:
             return "the disk is full"
-        if status.restoring is not None:
+        if status.restoring is not None and not self._actor.is_replacing_state:
             taken_bytes, size_bytes = status.restoring
             return f"its state machine is being restored: {100 * taken_bytes // size_bytes} % of {size_bytes:,} bytes"
         if status.leader is None:

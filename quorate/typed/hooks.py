@@ -20,9 +20,10 @@ from .determinism import Probe
 from .encoding import LEVEL, Unacceptable
 from .errors import WrongState
 from .packing import pack, pack_state, unpack_request, unpacker
-from .replica import HELPERS, Replica, Replicated
+from .releases import entries
+from .replica import HELPERS, Replica, Replicated, name_in
 from .safety.bytecode import mentions, noted_fingerprint
-from .safety.checksums import by_field, difference, state_table
+from .safety.checksums import by_field, difference, fields_table, state_table
 from .safety.fingerprints import whole_code
 from .safety.in_force import SchemaInForce
 from .safety.replay_check import ReplayCheck
@@ -47,6 +48,7 @@ class Hooks:
         self._replica = machine._inside
         self.name = machine.name
         self.checksums = machine._inside.checksums
+        self.release = machine._inside.release
         self._fields: dict[str, int] = {}  # the checksums of the last `comparable`
 
     @property
@@ -109,6 +111,23 @@ class Hooks:
         with self._machine._typed.defaultdicts.lock:
             return self._replica.objection(self._machine)
 
+    def change_release(self, entry: tuple[bytes, int]) -> bool:
+        """Apply a `RELEASE` entry, given as its payload and its index.
+
+        Return whether to take a snapshot, because the log names no code for the commands before it.
+        """
+        is_first = not self.release.code
+        self.release.apply(self, *entry)
+        return is_first and self._replica.has_history
+
+    def switch_command(self, label: str) -> bytes:
+        """Return the command that puts this class in force."""
+        return entries.encode(self.release.own_switch(self, label))
+
+    def is_own_query(self, query: object) -> bool:
+        """Whether a member with the code in force could not answer a query as this class does."""
+        return type(query) is bytes and self.release.is_own_query(name_in(query))
+
     def saved_schema(self) -> bytes:
         """Return the schema in force, for `check_schema`."""
         return pack_state([self.schema.saved(), self._replica.version])
@@ -141,7 +160,7 @@ class Hooks:
             layout, fields = self.layout, self.by_field()[1]
         except WrongState:
             return b""
-        return state_table((1 << 15 | layout % (1 << 15)) << 48, fields)
+        return fields_table(layout, fields)
 
     def state_difference(self, table: bytes) -> str:
         """Name the fields in which the state differs from a table; "" if none does, or it cannot be read."""

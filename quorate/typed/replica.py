@@ -29,6 +29,7 @@ from .failures import Failures, stops_member
 from .packing import Refusal, pack, pack_refusal, unpack, unpacker
 from .records import Field, Named, initial
 from .references import Rows, Survey
+from .releases.in_force import ReleaseInForce
 from .requests import Rejected, Requests, Shape
 from .safety.checksums import Checksums
 from .safety.in_force import SchemaInForce
@@ -84,7 +85,8 @@ class Replica:
     def __init__(self, specification: Specification) -> None:
         self.version: int = specification.machine.version
         self.schema = SchemaInForce(specification)
-        self.checksums = Checksums(specification.machine.name)
+        self.release = ReleaseInForce(specification)
+        self.checksums = Checksums(specification.machine.name, self.release)
         self.wall = WallTime()
         self.skipped = ""
         self.has_history = False
@@ -101,12 +103,12 @@ class Replica:
     def apply(self, machine: Replicated, request: bytes) -> bytes:
         """Run a command as the schema in force defines it, and record the outcome."""
         schema = self.schema
-        if schema.watched and (name := _name_in(request)) in schema.watched:
+        if schema.watched and (name := name_in(request)) in schema.watched:
             request = schema.admit(name, request)
         outcome = answer = self.answer(machine, schema.view.commands, request)
         checksums = self.checksums  # updated here, since a call would cost 1 % of a write
         if answer[0] in _EXTENSIONS and type(refusal := unpack(answer)) is Refusal:
-            name = _name_in(request)
+            name = name_in(request)
             if refusal.code == answers.UNKNOWN:
                 answer = self._unknown(machine, name, request) or answer
             # Only the code counts, because a message may be reworded. Any caller can invent names.
@@ -118,8 +120,15 @@ class Replica:
         checksums.results[name] = crc32(outcome, checksums.results.get(name, 0) ^ 1)  # an empty outcome counts too
         if checksums.outcomes is not None and not (schema.watched and schema.lacks_result_of(name)):
             checksums.outcomes += entry.index, entry.term, crc32(outcome)
+        if self.release.is_foreign:
+            self._note_foreign_code()
         checksums.has_news = checksums.has_run = self.has_history = True
         return answer
+
+    def _note_foreign_code(self) -> None:
+        entry = self.checksums.entry
+        if entry is not None:  # a copy that is called directly has no log
+            self.release.ran(entry.index)
 
     def _unknown(self, machine: Replicated, name: str, request: bytes) -> bytes | None:
         schema = self.schema
@@ -209,6 +218,8 @@ class Replica:
 
     def ring(self, machine: Replicated, alarm: Alarm) -> None:
         """Call the method of an alarm that is due."""
+        if self.release.is_foreign:
+            self._note_foreign_code()
         if self._unfit_alarms and self._unfit_alarms.pop(alarm, None):
             return
         name, args = call_of(self.schema, alarm)
@@ -360,6 +371,8 @@ class Replica:
         if is_trial and self.schema.schema is None:
             _check_calls(self.schema, alarms[1])
         fields = specification.fields.values()
+        if is_exact and self.release.code:
+            heading["release"] = self.release.saved()
         if is_exact and self.wall.saved():
             heading["wall"] = self.wall.saved()
         if is_exact and self.schema.generation:
@@ -409,6 +422,7 @@ class Replica:
         self.wall.now_ms = found.now_ms
         self.has_history = True
         self.wall.restore(heading.get("wall"))
+        self.release.restore(heading.get("release"))
         self.checksums.restore(heading.get("checksums"))
         self._warn(machine)
         name = type(machine).__name__
@@ -487,7 +501,8 @@ class Replica:
                 return found, schema, heading
 
 
-def _name_in(request: bytes) -> str:
+def name_in(request: bytes) -> str:
+    """Return the name of the command or query in an untrusted request."""
     return request[:256].partition(b"(")[0].partition(b" ")[2].decode(errors="replace")
 
 

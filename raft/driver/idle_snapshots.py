@@ -65,7 +65,7 @@ class IdleSnapshots:
         due_ms = self.deadline(now)
         if due_ms is not None and due_ms <= now:
             self._began_ms = now
-            self._scheduler.hurry(now)
+            self._scheduler.hurry(self._node.log.applied_index)
 
     def _is_possible(self) -> bool:
         node = self._node

@@ -53,7 +53,7 @@ class MachineReads:
     def _serve(self, read: ReadAll) -> None:
         """Answer at least one query of `read`, and more while the batch's time budget lasts."""
         if self._node.snapshots.restoring is not None:
-            _fail(read, RESTORING)
+            fail(read, RESTORING)
             return
         answers: "list[object]" = []
         try:
@@ -91,7 +91,7 @@ class MachineReads:
         ready = self.ready
         self.ready = []
         for read in ready:
-            _fail(read, reason)
+            fail(read, reason)
 
     def _described(self) -> "Snapshot":
         described = self._node.snapshots.present()
@@ -107,7 +107,8 @@ def _answer(read: ReadAll, answers: "list[object]") -> None:
         read.reply(None, answers, start, read.served)
 
 
-def _fail(read: "Read | ReadAll | Backup", reason: str) -> None:
+def fail(read: "Read | ReadAll | Backup", reason: str) -> None:
+    """Fail what is left of a read, so that its client asks another member."""
     if isinstance(read, ReadAll):
         read.reply(ReadFailed(reason), None, read.served, len(read.queries))
         read.served = len(read.queries)

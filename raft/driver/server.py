@@ -11,10 +11,12 @@ from ..members.machine_setup import MachineSetup
 from ..members.machine_versions import MachineVersions
 from ..members.schema_changes import SchemaChanges
 from ..members.state_comparison import StateComparison
+from ..members.state_transfer import StateChunkRequest, StateFetch, StateSource
 from ..members.wall_clock import WallClock
 from ..messages import Append
 from ..node import Node
 from .actor import RaftActor
+from .certain_reads import CertainReads
 from .idle_snapshots import IdleSnapshots
 from .last_snapshot import LastSnapshot
 from .requests import Backup
@@ -24,6 +26,8 @@ from .snapshot_schedule import SnapshotScheduler
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from .requests import Propose, ProposeAll
+
+MAX_HELD = 10_000  # requests that wait for a switch of code; the clients of any more try again
 
 
 class SharingActor(RaftActor):
@@ -133,12 +137,27 @@ class TypedActor(SharingActor):
         if hasattr(sessions, "store_only"):
             duties = [MachineAddition(node, sessions, duties[0], self._wall_clock)] + duties[1:]
         schemas = SchemaChanges(node, sessions, machine.may_report_class, _may_raise(machine, ports[0]))
-        first = [self._wall_clock, machine, schemas]
-        duties = first + duties + [ChecksumComparison(node, sessions)]
+        comparison = ChecksumComparison(node, sessions)
+        reads = CertainReads(node, machine, features["is_late"], sessions.typed)
+        fetch = StateFetch(node, snapshots, self._restore_fetched)
+        self._source = StateSource(node, ports[3], snapshots)
+        self._in_force = sessions.typed.release
+        self._checksums = sessions.typed.checksums
+        self._rollout = machine.begin_rollouts(snapshots, fetch, reads, lambda: comparison.diverged)
+        node.may_propose = self._rollout.may_append
+        duties = [self._wall_clock, machine, self._rollout, schemas] + duties + [comparison]
         self.last_snapshot = LastSnapshot(node, snapshots, self._wake)
         self.idle_snapshots = IdleSnapshots(node, snapshots, sessions.typed)
         duties.append(self.idle_snapshots)
         super().__init__(lock, node, *ports, snapshots=snapshots, duties=duties, **features)
+        self._reads: CertainReads = reads
+
+    def hand_over_code(self) -> bool:
+        """Announce that this member stops; return whether to wait, because it may be the last holder (contract T5)."""
+        must_wait: bool = self._rollout.leave()
+        if self._rollout.is_mixed:
+            self._wake()
+        return must_wait
 
     def take_last_snapshot(self) -> bool:
         """Take no more commands, and ask for a snapshot; return whether to wait, and call this again."""
@@ -150,23 +169,61 @@ class TypedActor(SharingActor):
         self._timer.set(self._alarm)
 
     def _propose(self, proposal, now: int) -> None:
-        if self.last_snapshot.is_stopping and self.node.leading is not None:
+        is_full = self._held and len(self._held) >= MAX_HELD
+        if is_full or (self.last_snapshot.is_stopping and self.node.leading is not None):
             proposal.settle(NotLeader(None), None, 0, len(proposal.commands))
             return
         self._wall_clock.settle(now)
         super()._propose(proposal, now)
 
+    def _must_hold(self, now: int) -> bool:
+        if self._rollout.open_term == self.node.term and self._in_force.is_authoritative:
+            return False
+        return super()._must_hold(now) or not self._rollout.may_append()
+
     def _settle(self, first: int, answers: "list[object]") -> None:
         self._machine.flush()
+        if not self._in_force.is_authoritative:
+            self._abandon_proposals("the leader's state has turned out to differ from the majority's")
+            return
+        if self._rollout.is_mixed:
+            self._transport.send(self.node.outbox.take())  # the checksums must not die with this member
+        self._checksums.answered_index = first
         super()._settle(first, answers)
+
+    def _on_transfer_leadership(self, message, now: int) -> None:
+        target = self._rollout.successor() if message.target is None else message.target
+        self._ask(message.reply, self.node.transfer_leadership, target, now)
+
+    def _on_chunk_read(self, message, now: int) -> None:
+        if isinstance(message.request, StateChunkRequest):
+            self._source.on_chunk_read(message)
+        else:
+            super()._on_chunk_read(message, now)
+
+    def _on_snapshot_saved(self, message, now: int) -> None:
+        super()._on_snapshot_saved(message, now)
+        self._source.on_saved(now)
+
+    def _restore_fetched(self, snapshot) -> None:
+        self._restore(snapshot)
+        if self.node.snapshots.restoring is None:
+            self.node.reads.applied(snapshot.index)
+            self._reads.resume()
+            if self._blocking_queries is not None:
+                self._blocking_queries.settle(True)
 
     def on_drained(self) -> None:
         """End the batch."""
+        if self._reads.parked:
+            self._reads.resume()  # before any entry makes the state provisional again
         try:
             super().on_drained()
         except StateDiffers:
             self._machine.forget()
             raise
+        if self._held and not self._must_hold(self.node.now):
+            self._wake()
 
 
 def _may_raise(machine, clock):

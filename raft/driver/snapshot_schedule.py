@@ -73,12 +73,6 @@ class SnapshotScheduler:
         self._has_handed_over = False  # whether a leadership transfer was tried for the due snapshot
         self._goal = (0, 0)  # (index that the next snapshot must cover, time of that request)
         self._led_ms = -node.config.election_timeout_ms  # when the node was last the leader while a snapshot was due
-        self._hurried_ms = -1
-
-    def hurry(self, now: int) -> None:
-        """Take a snapshot at the end of this batch, without waiting for a slot or transferring leadership."""
-        self._node.snapshots.goal = self._node.log.applied_index
-        self._hurried_ms = now
 
     def begin(self, now: int) -> None:
         """Start saving a snapshot that is due, unless it should be deferred."""
@@ -114,7 +108,7 @@ class SnapshotScheduler:
         return self.is_allowed(True) and node.now >= self._retries.due_ms and not node.disk_space.is_full
 
     def hurry(self, index: int) -> None:
-        """Take a snapshot as soon as an entry is applied, whatever the slots, because other members wait for it."""
+        """Take a snapshot as soon as an entry is applied, without waiting for a slot or transferring leadership."""
         snapshots = self._node.snapshots
         snapshots.goal = max(snapshots.goal, index)
         self._urgent_index = max(self._urgent_index, index)

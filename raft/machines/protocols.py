@@ -220,10 +220,34 @@ class ResultChecksums(Protocol):
     tables: dict[int, tuple[int, bytes]]
     unreported: list[int]
     disputes: dict[int, str]
+    answered_index: int
+    disowned_index: int
+    heal: Callable[[int, str], bool]
 
     def judge(self, kind: int, index: int, has_majority: bool, table: bytes) -> bool: ...
 
+    def take_doubt(self) -> bool: ...
+
     def report(self, kind: int, members: Iterable[str], one: bytes, other: bytes) -> None: ...
+
+
+class ReplicatedRelease(Protocol):
+    """What the layers around a typed machine need of `quorate.typed.releases.in_force.ReleaseInForce`."""
+
+    code: bytes
+    is_foreign: bool
+    is_certain: bool
+    is_authoritative: bool
+    is_lost: bool
+    base_index: int
+    ran_index: int
+    restores: int
+
+    def ran(self, index: int) -> None: ...
+
+    def contradict(self, index: int, what: str) -> None: ...
+
+    def diverge(self, index: int, what: str) -> None: ...
 
 
 class DeterminismProbe(Protocol):
@@ -243,6 +267,9 @@ class TypedMachine(Protocol):
 
     @property
     def checksums(self) -> ResultChecksums: ...
+
+    @property
+    def release(self) -> ReplicatedRelease: ...
 
     @property
     def fingerprint(self) -> bytes: ...
@@ -277,6 +304,12 @@ class TypedMachine(Protocol):
 
     @property
     def has_extra_state(self) -> bool: ...
+
+    def change_release(self, entry: tuple[bytes, int]) -> bool: ...
+
+    def switch_command(self, label: str) -> bytes: ...
+
+    def is_own_query(self, query: object) -> bool: ...
 
     def silence(self) -> None: ...
 

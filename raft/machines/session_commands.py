@@ -17,6 +17,7 @@
 - `TOKENS`: revokes, reinstates or lists client tokens, from feature level 5 on; `revocations.py` decodes it.
 - `SCHEMA`, `CLOCK`, `CHECK`, `VERDICT`: proposed by the leader for a typed machine; see `schema_changes.py`,
   `wall_clock.py` and `checksum_comparison.py` in `raft/members`. For any other machine they are invalid.
+- `RELEASE`: likewise, from feature level 7 on; see `quorate.typed.releases.entries`.
 
 Releases at feature level 1 treat `LIMITS`, `CLOSE` and `OPEN` as invalid, so none is proposed below `CLOSING_LEVEL`.
 The same holds for `MACHINE`, `COMPARE` and `EXPECT` below `MACHINE_LEVEL`, and for the store's kinds below
@@ -46,6 +47,7 @@ SCHEMA = 13
 CLOCK = 14
 CHECK = 15
 VERDICT = 16
+RELEASE = 17
 TYPED_KINDS = (b"\x0d", b"\x0e", b"\x0f", b"\x10")
 
 CLOSING_LEVEL = 2  # the feature level (see `raft.features`) that introduces `LIMITS`, `CLOSE` and `OPEN`
@@ -156,6 +158,11 @@ def check() -> bytes:
 def verdict(kind: int, index: int, has_majority: bool, table: bytes) -> bytes:
     """Encode a command by which members judge their checksums at an index."""
     return struct.pack(">BBQB", VERDICT, kind, index, has_majority) + table
+
+
+def release_command(payload: bytes) -> bytes:
+    """Encode a step by which a typed machine's state passes from one release to the next."""
+    return b"\x11" + payload
 
 
 def close(session: int) -> bytes:

@@ -7,7 +7,7 @@ before, under any leader, the wrapper returns the original reply, and the state 
 
 from ..entries import COMMAND
 from ..errors import ReadFailed
-from ..features import BASE_LEVEL, FEATURE_LEVEL, SCHEMA_LEVEL
+from ..features import BASE_LEVEL, FEATURE_LEVEL, RELEASE_LEVEL, SCHEMA_LEVEL
 from ..members.state_comparison import PROMPT_LEVEL
 from . import result_codec, revocations, sections
 from .capabilities import Capabilities
@@ -29,6 +29,7 @@ from .session_commands import (
     OPEN,
     PLAIN,
     REGISTER,
+    RELEASE,
     SCHEMA,
     STAMP,
     STORE,
@@ -156,8 +157,12 @@ class SessionMachine:
         typed = self.typed
         if typed is not None:
             typed.checksums.entry = entry
-            if numbers is None and entry.data and entry.data[0] == CLOCK:  # first: alarms that are due read the clock
-                typed.set_clock((entry.data[1:], entry.stamp_ms))
+            if numbers is None and entry.data:
+                if entry.data[0] == CLOCK:  # first: alarms that are due read the clock
+                    typed.set_clock((entry.data[1:], entry.stamp_ms))
+                elif entry.data[0] == RELEASE and self._level_at(entry.index) >= RELEASE_LEVEL:
+                    self.state.wants_snapshot |= typed.change_release((entry.data[1:], entry.index))
+                    return Reply(APPLIED)
         if self._pass_time is not None:
             try:
                 self._pass_time(entry.stamp_ms)
@@ -336,6 +341,8 @@ class SessionMachine:
             return Reply(INVALID, str(error))
         if has_version:
             self.version.tell()  # this runs the user's migration, whose errors must stop the member
+            if self.typed is not None and self.typed.release.is_foreign:
+                self.typed.release.ran(entry.index)
         if command.kind == REGISTER:
             return table.register(entry.index, entry.stamp_ms)
         if command.kind == OPEN:
@@ -369,6 +376,8 @@ class SessionMachine:
             self.state.expect(int.from_bytes(command.payload[:8], "big"), int.from_bytes(command.payload[8:], "big"))
         elif self.state.is_outdated(entry.index, entry.stamp_ms):
             self.state.suspect()
+        elif self.typed is not None and not self.typed.release.is_certain:
+            self.state.suspect()  # a provisional state may rightly differ
         elif self.typed is not None and level >= PROMPT_LEVEL:
             self.state.begin(entry.index, self._comparable)
         else:
@@ -407,6 +416,9 @@ class SessionMachine:
         elif kind != CLOCK and len(payload) > 10:
             at = int.from_bytes(payload[1:9], "big")
             needs_snapshot = self.typed.checksums.judge(payload[0], at, payload[9] == 1, payload[10:])
+            if self.typed.checksums.take_doubt():
+                self.state.suspect(index)
+                self.state.is_urgent = True
         if needs_snapshot:
             self.version.raised_index = index  # new members must get a snapshot instead of the earlier entries
         return Reply(APPLIED)
@@ -474,6 +486,8 @@ class SnapshotSessionMachine(SessionMachine):
             raise MalformedSnapshot("it is from the built-in store, which has this name; give the class another name")
         self._snapshots.restore(reader.rest())
         self.version.tell()
+        if self.typed is not None:
+            self.state.cancel()  # the state that it has captured may have been wrong
         self.state.suspect()
         if self._use_level is not None:
             self._level = 0  # unknown, since the snapshot has set the machine's level

@@ -43,6 +43,7 @@ class StateDigest:
         is_outdated: returns whether the comparison at a given entry and log time is too old to be worth computing.
         failures: returns how many exceptions the machine has caught.
         suspect_index: set if the state needs a comparison after this entry, for instance because it was restored.
+        is_urgent: whether that comparison is worth a slow snapshot, because results have differed.
         wants_snapshot: whether a snapshot is needed so that the next start does not replay the entries applied so far.
         diverged: the members whose digests differed while this member was leader.
     """
@@ -58,6 +59,7 @@ class StateDigest:
         self.is_outdated: Callable[[int, int], bool] = lambda index, stamp_ms: False
         self.failures: Callable[[], int] | None = None
         self.suspect_index: int | None = None
+        self.is_urgent = False
         self.wants_snapshot = False
         self.diverged: tuple[str, ...] = ()
         self._layout: int | None = None
@@ -105,12 +107,17 @@ class StateDigest:
         self.size_factor = 1
         if self.suspect_index is not None and index > self.suspect_index:
             self.suspect_index = None
+            self.is_urgent = False
         if self._snapshot is not None:
             try:
                 self._layout, content = (None, self._snapshot()) if comparable is None else comparable()
                 self._chunks = iter(content)
             except Exception:  # a failing `snapshot` is reported when a real snapshot is due
                 self._chunks = None
+
+    def cancel(self) -> None:
+        """Drop a digest that is being computed."""
+        self._chunks = None
 
     def advance(self) -> bool:
         """Hash the next chunk of the state; return whether it was the last.

@@ -61,6 +61,7 @@ class ChecksumComparison:
         self._node = node
         self._machine = machine
         self._checksums = machine.typed.checksums
+        self._release = machine.typed.release
         self._tallies = [_Tally() for _ in KINDS]
         self._term = 0  # the last term in which this leader proposed a check
         self._due_ms: "int | None" = None
@@ -119,9 +120,11 @@ class ChecksumComparison:
                 return
             usual = tally.tables[node.id]
         differing = [one for one in reported if _differ(tally.tables[one], usual)]
-        if any(one not in tally.diverged for one in differing):
-            self._checksums.report(kind, differing, usual, tally.tables[differing[0]])
-        tally.diverged = [one for one in full if one in differing or (one in tally.diverged and one not in reported)]
+        # With a release in force, only the states decide: a command may merely return the time.
+        diverged = [] if kind == RESULTS and self._release.code else differing
+        if any(one not in tally.diverged for one in diverged):
+            self._checksums.report(kind, diverged, usual, tally.tables[diverged[0]])
+        tally.diverged = [one for one in full if one in diverged or (one in tally.diverged and one not in reported)]
         if differing or (has_majority and kind in self._checksums.disputes):
             command = verdict(kind, tally.index, has_majority, usual)
             if command != tally.verdict and self._propose(command, now):

@@ -19,13 +19,13 @@ DEPLOYS = (
     ),
     _in_replay(
         "edited class starts although it changes a replayed result",
-        "        if not self._accepts_results:\n",
-        "        if self._accepts_results:\n",
+        "        if not self.accepts_results:\n",
+        "        if self.accepts_results:\n",
     ),
     _in_replay(
         "replay may contradict its notes if the fingerprint is unchanged",
-        "        if not self._accepts_results:\n",
-        "        if not self._accepts_results and self._has_code_changed:\n",
+        "        if not self.accepts_results:\n",
+        "        if not self.accepts_results and self._has_code_changed:\n",
         _REPLAYS,
     ),
     _in_replay(

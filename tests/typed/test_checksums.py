@@ -2,14 +2,15 @@
 
 import pytest
 
+from quorate import Machine
 from quorate.raft.errors import StateDiffers
 from quorate.raft.members.checksum_comparison import STATE
-from quorate.typed.safety.checksums import Checksums, state_table
+from quorate.typed.safety.checksums import state_table
 
 
 @pytest.mark.contract("M16")
 def test_verdict_stops_a_diverged_replica_whose_digest_comes_later():
-    checksums = Checksums("Bank")
+    checksums = Machine().__quorate__.checksums
     checksums.judge(STATE, 7, True, state_table(1, {"accounts": 1}))
 
     with pytest.raises(StateDiffers, match="the field accounts"):

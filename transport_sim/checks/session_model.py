@@ -12,7 +12,7 @@ from operator import attrgetter
 from typing import Any, NamedTuple
 
 from quorate.raft.entries import Entry
-from quorate.raft.features import SCHEMA_LEVEL
+from quorate.raft.features import RELEASE_LEVEL, SCHEMA_LEVEL
 from quorate.raft.machines import result_codec
 from quorate.raft.machines.revocations import REINSTATE, REVOCATION_LEVEL, REVOKE
 from quorate.raft.machines.session_commands import (
@@ -24,6 +24,7 @@ from quorate.raft.machines.session_commands import (
     OPEN,
     PLAIN,
     REGISTER,
+    RELEASE,
     SCHEMA,
     SESSION,
     STORE,
@@ -108,6 +109,9 @@ class SessionModel:
         elif feature_level != self._level and hasattr(self._machine, "__quorate_level__"):
             self._machine.__quorate_level__(feature_level)
         self._level = feature_level
+        if typed is not None and kind == RELEASE and feature_level >= RELEASE_LEVEL:
+            typed.change("change_release", (entry.data[1:], entry.index))
+            return
         pass_time = getattr(self._machine, "pass_time", None)
         if pass_time is not None:
             pass_time(entry.stamp_ms)

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from typing import cast
+
 from quorate.raft.driver.actor import SnapshotSaved
 from quorate.raft.driver.restoring import MachineRestored
 from quorate.raft.driver.snapshot_schedule import SnapshotAborted, SnapshotScheduler
+from quorate.raft.members.state_transfer import StateChunk, StateFetch
 from quorate.transport_sim.world.host import Host
 
 from .step import Step
@@ -26,6 +29,8 @@ class StorageRules:
         self._aborted: Exception | None = None  # in this batch
         self._failures = self._done = 0
         self._retry_ms = (0, 0)  # earliest and latest: after a jump, the node's time is ahead of its clock
+        self._fetch = cast("StateFetch | None", host.node.extensions.get(StateChunk))
+        self._fetches_stored = self._fetches_completed = 0
         self._waiting_since_ms: int | None = None
 
     def reported(self, message: object) -> None:
@@ -36,7 +41,8 @@ class StorageRules:
         elif isinstance(message, SnapshotSaved) and message.snapshot is not None:
             self._is_saving, self._failure, self._failures, self._retry_ms = False, None, 0, (0, 0)
             self._covered = max(self._covered, message.snapshot.index)
-            is_compacted = self._node.log.base_index >= self._covered - self._node.config.snapshot_tail_entries
+            compactable = min(self._applied, self._covered - self._node.config.snapshot_tail_entries)
+            is_compacted = self._node.log.base_index >= compactable
             self._require(is_compacted and self._host.snapshot_index == self._covered, "N1", "ignores its snapshot")
 
     def _failed(self, error: Exception | None) -> None:
@@ -55,6 +61,8 @@ class StorageRules:
         if log.base_index > self._applied:  # a snapshot was installed
             self._covered = self._applied = log.base_index
             self._log_bytes = 0
+        if self._fetch is not None:
+            self._follow_fetch(self._fetch)
         has_failed = scheduler.failure is not self._failure
         has_begun = has_failed or self._host.disk.snapshots_begun != self._begun
         if log.applied_index == self._applied and not has_begun:
@@ -76,6 +84,18 @@ class StorageRules:
         elif multiple and not self._is_saving:
             self._check_not_late(multiple)
         self._require(log.applied_bytes == self._log_bytes, "N1", "miscounts the log since its last snapshot")
+
+    def _follow_fetch(self, fetch: StateFetch) -> None:
+        """Account for another member's snapshot, which the node stores, and then skips to."""
+        if fetch.stored > self._fetches_stored:
+            self._require(not self._is_saving, "N8", "stores a fetched snapshot during another one")
+            self._fetches_stored = fetch.stored
+            self._begun += 1
+            self._is_saving = True
+        if fetch.completed > self._fetches_completed:
+            self._fetches_completed = fetch.completed
+            self._applied = self._covered
+            self._log_bytes = 0
 
     def _check_not_early(self, multiple: int) -> None:
         """Check a snapshot that has just begun, at this multiple of the threshold."""

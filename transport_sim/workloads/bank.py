@@ -126,7 +126,7 @@ def edited(release: type[Any]) -> type[Any]:
     class Edited(release):  # type: ignore[misc]
         def receipt(self, balance: int) -> Receipt:
             if self.payments + 1 == getattr(Edited, "edited", None):
-                self._inside.has_rewritten_history = True
+                self._inside.rewritten_after = self._inside.release.restores
                 balance = -1
             return _Bank.receipt(self, balance)
 

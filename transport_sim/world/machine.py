@@ -124,6 +124,11 @@ class Machine:
         """The key-value store: the machine under test, or the store beside it."""
         return self.inner if self.side is None else self.side.inner
 
+    @property
+    def _is_provisional(self) -> bool:
+        """Whether a node's state may rightly differ. The reference replica, which checks restores, never does."""
+        return self.typed is not None and not self.typed.release.is_certain and not self.checks_restores
+
     def has_versions(self, name: str, oldest: int, newest: int, versions: MachineVersions | None) -> None:
         """Enable versioning: set the machine's name and versions, and check the active version at each command."""
         self.name, self.oldest, self.version = name, oldest, newest
@@ -195,7 +200,7 @@ class Machine:
         if self._journal is not None:
             encoded = answer.problem.encode() if answer.encoded is None else answer.encoded
             self._journal.add("apply", payload, self._position, encoded)
-        if self._agreement is not None:
+        if self._agreement is not None and not self._is_provisional:
             failure = ""
             if self.typed is not None and self.typed.failures > failures:
                 failure = self._broken(f"raises {self.typed.inner.last_failure}").message
@@ -371,7 +376,7 @@ class SnapshotMachine(Machine):
             self._agree(self._inner_snapshot())
 
     def _agree(self, contents: bytes, restored: bool = False) -> None:
-        if self._agreement is None or (self.typed is not None and self.typed.schema.is_lacking):
+        if self._agreement is None or self._is_provisional or (self.typed is not None and self.typed.schema.is_lacking):
             return
         fields = {}
         if self.typed is not None:

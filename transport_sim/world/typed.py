@@ -34,6 +34,7 @@ class TypedHooks:
         record: Callable[[str, object], None],
     ) -> None:
         self.inner = inner
+        self.release = inner.release
         self._commands = commands
         self._follows_levels = follows_levels
         self._record = record
@@ -56,6 +57,10 @@ class TypedHooks:
         """Call a hook that changes the reference replica."""
         getattr(self.inner, hook)(argument)
         self._record(f"__quorate__.{hook}", argument)
+
+    def is_own_query(self, query: object) -> bool:
+        """Ask about the query inside a `machine.Query`."""
+        return bool(self.inner.is_own_query(getattr(query, "query", query)))
 
     def use_level(self, level: int) -> bool:
         """Set the feature level for the next entry."""
@@ -95,6 +100,7 @@ class SimNotes:
 
     def __init__(self, rng: RandomSource) -> None:
         self._rng = rng
+        self.kept_state = b""
         self._content = bytearray()
 
     def read(self) -> bytes:
@@ -105,6 +111,10 @@ class SimNotes:
 
     def replace(self, data: bytes) -> None:
         self._content[:] = data
+
+    def keep_state(self, snapshot: object, chunks: Iterable[bytes]) -> str:
+        self.kept_state = b"".join(chunks)
+        return "memory"
 
     def close(self) -> None:
         pass

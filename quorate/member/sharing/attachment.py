@@ -276,6 +276,7 @@ class Attachment(MemberConnections, Receiver):
             self._advance()
 
     def on_chunk(self, chunk: bytes) -> None:
+        self.drop_copy()  # it is behind, or the owner's state has been replaced
         self._chunks.append(chunk)
 
     def on_snapshot(self, chunk: bytes, index: int, skipped: dict[int, int]) -> None:
@@ -337,13 +338,19 @@ class Attachment(MemberConnections, Receiver):
                 has_work_left = copy.advance()
                 if has_work_left:
                     self._advance_alarm.set()
-                if checksums:
+                if checksums and copy.is_authoritative:
                     copy.verify(*checksums)
+                elif checksums and copy.index >= checksums[0]:
+                    self._follow_afresh()  # the owner has the state of the code in force, and this copy does not
             except Exception as error:
                 self._give_up(f"its copy of the state has diverged; make the machine deterministic: {describe(error)}")
             if len(copy.unapplied) > MAX_UNAPPLIED:
                 self._give_up("a query on its copy of the state does not return")
         self._publish()
+
+    def _follow_afresh(self) -> None:
+        self.drop_copy()
+        self.tell("follow", NO_COPY)
 
     def _give_up(self, reason: str) -> None:
         logger.error(_NO_COPY, self.member, reason)

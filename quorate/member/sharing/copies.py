@@ -41,6 +41,7 @@ class Feed:
         self._snapshot: Iterator[Message] | None = None  # stays until the copy has restored it
         self._held: deque[Row] = deque()
         self._held_bytes = 0
+        self._restores = _restores(self._sessions)
 
     @property
     def is_holding(self) -> bool:
@@ -69,6 +70,9 @@ class Feed:
         """Return the next message, or None while there is none."""
         if self._snapshot is not None:
             return next(self._snapshot, None)
+        if self._restores != _restores(self._sessions):  # the copy has the state that a transfer has replaced
+            self._restores = _restores(self._sessions)
+            self.follow(NO_COPY)
         if self._held:
             return "entries", self._take_held()
         if not self._has_news():
@@ -122,13 +126,20 @@ def _snapshot(sessions: SessionMachine, index: int) -> Iterator[Message]:
 
 
 def checksums(sessions: SessionMachine | None, index: int) -> Sequence[Any]:
-    """Return the checksums of a typed machine's results as of this index, and the latest digest of the state."""
-    if sessions is None:
+    """Return the checksums of a typed machine's results as of this index, and the latest digest of the state.
+
+    There are none unless the code in force has made the state: copies of a provisional one may rightly differ.
+    """
+    if sessions is None or (sessions.typed is not None and not sessions.typed.release.is_authoritative):
         return ()
     results = {}
     if sessions.typed is not None and sessions.compares_checksums:
         results = dict(sessions.typed.checksums.results)
     return index, results, sessions.state.index, sessions.state.value
+
+
+def _restores(sessions: SessionMachine) -> int:
+    return 0 if sessions.typed is None else sessions.typed.release.restores
 
 
 def _is_lacking(sessions: SessionMachine) -> bool:
@@ -160,8 +171,15 @@ class Copy:
             sessions.typed.silence()  # the owner logs the commands that fail
         if isinstance(sessions, SnapshotSessionMachine):
             sessions.restore(chunks)
+        if sessions.typed is not None and sessions.typed.release.is_foreign:
+            sessions.typed.release.ran(index)  # the owner's state may be provisional
         if sessions.side is not None:
             self.store = sessions.side.store
+
+    @property
+    def is_authoritative(self) -> bool:
+        """Whether this copy has the code in force, and no entry has put its state in doubt."""
+        return bool(checksums(self._sessions, self.index))
 
     def advance(self) -> bool:
         """Apply the entries unless a reader has the state, and continue a digest; return whether work is left."""

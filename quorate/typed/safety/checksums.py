@@ -7,8 +7,8 @@ from classes with different fields, and prove nothing.
 from __future__ import annotations
 
 from binascii import crc32
-from collections.abc import Iterable, Iterator
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator
+from typing import TYPE_CHECKING, Any
 
 import msgpack
 
@@ -19,6 +19,16 @@ from quorate.raft.members.checksum_comparison import LAYOUT_BYTES, RESULTS, STAT
 from ..packing import pack, unpack
 from ..snapshots import ALARMS, LINKED, ROWS
 
+if TYPE_CHECKING:
+    from quorate.raft.machines.protocols import ReplicatedRelease
+
+MAX_WARNINGS = 100
+DOUBT_PAUSE_MS = 60_000
+
+_RESULTS_DIFFER = (
+    "replicas of {} differ in {}, so their states are compared now; if a command merely returns the real time or a "
+    "random value, use self.now(), self.uuid() or self.random()"
+)
 _KEEPS_VOTING = (
     "{} has diverged from the leader's replica as of entry {}, in {}, and no majority agrees on either; this member "
     "keeps voting, but is not ready; make the machine deterministic, and replace this member to give it the leader's "
@@ -40,9 +50,20 @@ class Checksums:
         tables: the index and table of the last comparison, by kind.
         unreported: the kinds whose table the leader has not been sent.
         disputes: for each kind on which no majority agrees, how this replica differs from the leader's, or "".
+        answered_index: the last entry that this replica has applied as leader.
+        disowned_index: a comparison at which the majority contradicted results that callers got from this replica.
+        heal: called with the index and the place of a difference; returns whether the majority's state is taken.
     """
 
-    def __init__(self, machine: str) -> None:
+    def __init__(self, machine: str, release: ReplicatedRelease) -> None:
+        self.answered_index = 0
+        self.disowned_index = 0
+        self.heal: Callable[[int, str], bool] = lambda index, where: False
+        self._release = release
+        self._previous = dict.fromkeys((RESULTS, STATE), 0)  # the index of the comparison before the last
+        self._differing: set[str] = set()  # the results that have been warned of
+        self._has_doubt = False
+        self._doubted_ms: int | None = None  # in log time
         self.results: dict[str, int] = {}
         self.entry: Any = None
         self.command = ""
@@ -67,7 +88,12 @@ class Checksums:
     def check_results(self, index: int) -> None:
         """Capture the results so far, for a comparison."""
         self.has_news = False
-        self._publish(RESULTS, index, _table(0, self.results))
+        if self._release.is_certain:
+            self._publish(RESULTS, index, self.results_table())
+
+    def results_table(self) -> bytes:
+        """Return the table of the results so far."""
+        return _table(0, self.results)
 
     def check_state(self, index: int, table: bytes) -> None:
         """Capture the table of the fields, for a comparison."""
@@ -76,6 +102,7 @@ class Checksums:
             self.judge(*self._verdict)
 
     def _publish(self, kind: int, index: int, table: bytes) -> None:
+        self._previous[kind], _ = self.tables.get(kind, (0, b""))
         self.tables[kind] = index, table
         if kind not in self.unreported:
             self.unreported.append(kind)
@@ -91,8 +118,14 @@ class Checksums:
             self._verdict = (kind, index, has_majority, table) if own_index < index else None
         before = self.disputes.get(kind)
         where = difference(kind, own, table) if own_index == index else before or ""
-        if has_majority and where and own_index == index:
-            raise StateDiffers(index, where)
+        if kind == RESULTS and self._release.code:
+            self._judge_results(index, has_majority, where if own_index == index else "")
+            return False
+        if has_majority and where and own_index == index and self._release.is_certain:
+            # The majority's state must not replace the one that explains what callers were told.
+            is_disowned = self.disowned_index > self._previous[STATE]
+            if is_disowned or not (self._release.code and self.heal(index, where)):
+                raise StateDiffers(index, where)
         if has_majority and not where:
             self.disputes.pop(kind, None)
         elif not has_majority:
@@ -100,6 +133,27 @@ class Checksums:
             if where and where != before:
                 logger.error(_KEEPS_VOTING, self._machine, index, where)
         return before is None and not has_majority
+
+    def _judge_results(self, index: int, has_majority: bool, where: str) -> None:
+        """Leave the decision to a comparison of the states, and let all replicas start over from equal checksums."""
+        self.results.clear()
+        self.disputes.pop(RESULTS, None)
+        if where and has_majority and self.answered_index > self._previous[RESULTS]:
+            self.disowned_index = index
+        if where and where not in self._differing and len(self._differing) < MAX_WARNINGS:
+            self._differing.add(where)
+            logger.warning(_RESULTS_DIFFER, self._machine, where)
+        # Results that differ at every check are the time or chance, and not worth a comparison each.
+        stamp_ms = self.entry.stamp_ms
+        self._has_doubt = self._doubted_ms is None or stamp_ms - self._doubted_ms > DOUBT_PAUSE_MS
+        if self._has_doubt:
+            self._doubted_ms = stamp_ms
+
+    def take_doubt(self) -> bool:
+        """Return whether the last verdict calls for a comparison of the states."""
+        has_doubt = self._has_doubt
+        self._has_doubt = False
+        return has_doubt
 
     def report(self, kind: int, members: Iterable[str], one: bytes, other: bytes) -> None:
         """Log, on the leader, that members have diverged."""
@@ -122,6 +176,11 @@ def by_field(chunks: Iterable[bytes], fields: dict[str, int]) -> Iterator[bytes]
 def state_table(digest: int, fields: dict[str, int]) -> bytes:
     """Return the table of the fields, given the digest of the whole state, which includes the store."""
     return _table(digest >> 48, {**fields, ROWS: digest})
+
+
+def fields_table(layout: int, fields: dict[str, int]) -> bytes:
+    """Return the table of the fields alone. Its layout has the form that `StateDigest` gives it."""
+    return state_table((1 << 15 | layout % (1 << 15)) << 48, fields)
 
 
 def _table(layout: int, checksums: dict[str, int]) -> bytes:

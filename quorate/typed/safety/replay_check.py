@@ -6,6 +6,9 @@ entries that they covered are then replayed unchecked.
 
 A replay that contradicts the notes is refused, whatever the fingerprint says: it misses data files, libraries and much
 else. The one exception is a command that merely returns the time or a random value; see `second_replay.py`.
+
+That is for the code in force. Other code is expected to contradict the notes: its state is then lost, and the replica
+gets another from its peers, if it has any; see `typed/releases/`.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ import binascii
 import struct
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from quorate.actors.accepted_changes import RESULTS, SCHEMA, SKIPPED
 from quorate.actors.errors import ReplayDiffers
@@ -23,16 +26,21 @@ from quorate.actors.machine import with_sessions
 from quorate.raft.driver.ports import MachineWrapper
 from quorate.raft.entries import COMMAND
 from quorate.raft.errors import ReadFailed
-from quorate.raft.features import SCHEMA_LEVEL
+from quorate.raft.features import RELEASE_LEVEL, SCHEMA_LEVEL
 from quorate.raft.machines.session_commands import set_schema
+from quorate.raft.members.machine_versions import other_replicas
+from quorate.raft.members.releases import MAX_LABEL_BYTES
 
+from ..releases.evidence import MAX_KEPT, Evidence, Outcome
+from ..releases.healing import Healing
+from ..releases.rollout import Rollout
 from .migration import Migration
 from .second_replay import SecondReplay
 
 if TYPE_CHECKING:
     from quorate.actors.ports import Notes, Wall
     from quorate.raft.entries import Entry
-    from quorate.raft.machines.sessions import SessionMachine
+    from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
     from quorate.raft.node import Node
 
 FLUSH_MS = 50  # until a result that no caller waits for is written
@@ -40,6 +48,7 @@ TRIAL_MS = 2000  # after a write, until the state is saved on trial
 TRIAL_BYTES = 1 << 16  # the pause grows by `TRIAL_MS` for this much state, which keeps the cost near 0.1 % of a core
 
 _CODE, _DIGEST, _RESULTS, _SCHEMA = b"c", b"d", b"o", b"s"
+_DISOWNED = b"x"  # see `Checksums.disowned_index`
 _FRAME = struct.Struct("<II")  # size and CRC-32
 _RESULT = struct.Struct("<QQQ")  # index, term, checksum
 _ENTRY = struct.Struct("<QQ")  # index, term
@@ -102,6 +111,12 @@ class ReplayCheck(MachineWrapper):
         self._trial_bytes = self._tried_index = 0
         self._is_saveable = None if self._stored_index else True  # None until the first trial
         self._read()
+        self._release = typed.release
+        self._checksums.disowned_index = int.from_bytes(self._latest.pop(_DISOWNED, b""))
+        self.evidence = Evidence(typed.release)
+        self.evidence.add_recorded((index, *self._expected[index]) for index in sorted(self._expected)[-MAX_KEPT:])
+        self.rollout: Rollout | None = None
+        self._healing = Healing(node, cast("SnapshotSessionMachine", sessions), notes, self._forget_outcomes)
         # After a power failure the notes may go further than the log, and the leader sends those entries again.
         lost = ((term, index) for index, term in self._noted() if index > self._stored_index and term <= node.term)
         self._last_lost = max(lost, default=None)
@@ -126,6 +141,12 @@ class ReplayCheck(MachineWrapper):
         self.sessions.on_digest = self._note_digest
         self._hold_level()
 
+    def begin_rollouts(self, *parts: Any) -> Rollout:
+        """Take part in switches of code, with the actor's parts that `Rollout` names. Offline tools do not."""
+        self.rollout = Rollout(self._node, self, *parts)
+        self._checksums.heal = self._healing.begin
+        return self.rollout
+
     def _level_at(self, index: int) -> int:
         return self._node.log.configurations.at(index).feature_level
 
@@ -141,6 +162,8 @@ class ReplayCheck(MachineWrapper):
         """Log and return why the class's schema does not fit into an entry, or return ""."""
         config = self._node.config
         size = len(set_schema(self.typed.schema.adoption([]))) + 8  # its generation may take up to 8 more bytes
+        if config.feature_level >= RELEASE_LEVEL:
+            size = max(size, len(self.typed.switch_command("")) + 2 + MAX_LABEL_BYTES)
         if size <= config.max_entry_bytes or config.feature_level < SCHEMA_LEVEL:
             return ""
         problem = (
@@ -153,6 +176,7 @@ class ReplayCheck(MachineWrapper):
     # Applying entries
 
     def _recorded_restore(self, chunks: Iterable[bytes]) -> None:
+        self._unwritten.clear()  # they may be provisional, and the snapshot covers them
         self._restore(chunks if self._second is None else self._second.record_snapshot(chunks))
 
     def apply(self, entry: Entry) -> Any:
@@ -187,6 +211,11 @@ class ReplayCheck(MachineWrapper):
             self._contradict(entry.index, self.typed.state_difference(digest[_ENTRY.size :]))
         skipped = self.typed.take_skipped()
         term, checksum = self._expected.pop(entry.index, (0, 0))
+        if latest is not None and not self._release.is_certain:
+            if term == entry.term and checksum != latest[1]:
+                self._contradict(entry.index, f"the result of {latest[0] or 'a call that the class rejects'}")
+            self.evidence.add_replayed([(entry.index, entry.term, latest[1])])
+            return False
         if latest is not None and term == entry.term:
             if checksum == latest[1]:
                 return False
@@ -212,11 +241,14 @@ class ReplayCheck(MachineWrapper):
         return self._saw_skipped and self.typed.schema.schema is None
 
     @property
-    def _accepts_results(self) -> bool:
+    def accepts_results(self) -> bool:
+        """Whether the user has allowed a replay to contradict the notes."""
         return RESULTS in self._accepted or self.typed.schema.accepts_any
 
     @property
     def _has_code_changed(self) -> bool:
+        if self._release.code:
+            return not self._release.is_certain
         return self._latest.get(_CODE) != self._fingerprint
 
     @cached_property
@@ -225,7 +257,7 @@ class ReplayCheck(MachineWrapper):
 
     def _is_unrepeatable(self, command: str, noted: int, replayed: int) -> bool:
         """Whether the last command has returned another value because no two runs of it need agree."""
-        if self._second is None or self._accepts_results:
+        if self._second is None or self.accepts_results:
             return False
         if self._has_code_changed:
             return False  # the time in a result could hide what the edit has changed
@@ -258,7 +290,10 @@ class ReplayCheck(MachineWrapper):
     def _contradict(self, index: int, what: str) -> None:
         if not what:
             return
-        if not self._accepts_results:
+        if not self._release.is_certain and self.rollout is not None and other_replicas(self._node):
+            self._release.contradict(index, what)
+            return
+        if not self.accepts_results:
             raise ReplayDiffers(self.typed.name, index, what, has_code_changed=self._has_code_changed)
         if what not in self._contradicted:
             self._contradicted.add(what)
@@ -280,6 +315,8 @@ class ReplayCheck(MachineWrapper):
 
     def allows_snapshot(self, is_extra: bool) -> bool:
         """Whether a snapshot is safe. It would make the effects of a class that may yet be refused permanent."""
+        if not self._release.is_certain:
+            return False
         return self.is_verified() and not self.typed.schema.is_lacking and not (is_extra and self._has_skipped)
 
     def _whole_snapshot(self) -> Iterable[bytes]:
@@ -289,15 +326,24 @@ class ReplayCheck(MachineWrapper):
         chunks: Iterable[bytes] = self._snapshot()
         return chunks
 
+    @property
+    def is_replacing(self) -> bool:
+        """Whether a member that was ready is fetching another's state."""
+        return self._has_started and self.rollout is not None and self.rollout.is_replacing
+
     def release_status(self) -> dict[str, Any] | None:
         """Return what `NodeView.release` shows."""
-        return None
+        if self.rollout is None or not self._release.code:
+            return None
+        return self.rollout.status() | {"heals": self._healing.count}
 
     def why_not_ready(self) -> str:
         """Return why the machine keeps this member from being ready, or ""."""
         node, schema = self._node, self.typed.schema
         if where := next(filter(None, self._checksums.disputes.values()), ""):
             return f"it has diverged from the leader in {where}; see Diverged replicas in docs/runbook.md"
+        if self.rollout is not None and self.rollout.refusal:
+            return self.rollout.refusal
         if not self._has_started:
             is_alone = node.configuration.members == (node.id,)
             level = node.features.offered if is_alone else node.configuration.feature_level
@@ -307,6 +353,8 @@ class ReplayCheck(MachineWrapper):
                 return "it is trying migrate on a copy of its state"
             if level >= SCHEMA_LEVEL and not schema.is_known and not self.sessions.is_postponed:
                 return self._oversize or "it waits for the members to compare their classes"
+            if self.rollout is not None and schema.schema is not None and (why := self.rollout.why_not_started()):
+                return self._oversize or why
             self._has_started = True
         return ""
 
@@ -343,12 +391,38 @@ class ReplayCheck(MachineWrapper):
             self._generation = self.typed.schema.generation
             self._note(_CODE, self._fingerprint)
             self._note(_SCHEMA, self.typed.saved_schema())
-        if self._unwritten:
-            if self._notes is not None and not self._has_skipped:  # a note would vouch for the skipped entry
-                frame = _framed(_RESULTS + struct.pack(f"<{len(self._unwritten)}Q", *self._unwritten))
-                self._frames.append((self._unwritten[-3], frame))
-                self._notes.append(frame)
-            self._unwritten.clear()
+        unwritten = self._unwritten
+        if not self._release.is_certain:
+            self._compare_provisional()
+        if not unwritten:
+            return
+        results = struct.pack(f"<{len(unwritten)}Q", *unwritten)
+        if self._notes is not None and not self._has_skipped:  # a note would vouch for the skipped entry
+            frame = _framed(_RESULTS + results)
+            self._frames.append((unwritten[-3], frame))
+            self._notes.append(frame)
+        if self.rollout is not None and self.rollout.is_mixed:
+            self.rollout.share(results)
+        unwritten.clear()
+
+    def _compare_provisional(self) -> None:
+        """Take the provisional results out of those to be noted."""
+        flat = self._unwritten
+        outcomes: list[Outcome] = list(zip(flat[::3], flat[1::3], flat[2::3], strict=True))
+        base_index = self._release.base_index
+        flat[:] = [number for each in outcomes if each[0] <= base_index for number in each]
+        self.evidence.add_replayed(each for each in outcomes if each[0] > base_index)
+
+    def add_notes(self, results: bytes) -> None:
+        """Note the results that the leader has sent, and compare them with this replica's."""
+        if not results or len(results) % _RESULT.size:
+            raise ValueError("they are not results")
+        outcomes = list(_RESULT.iter_unpack(results))
+        self.evidence.add_recorded(outcomes)
+        if self._notes is not None:
+            frame = _framed(_RESULTS + results)
+            self._frames.append((outcomes[-1][0], frame))
+            self._notes.append(frame)
 
     def _note_digest(self, index: int, table: bytes) -> None:
         term = self._node.log.term_at(index)
@@ -363,8 +437,15 @@ class ReplayCheck(MachineWrapper):
     def forget(self) -> None:
         """Drop the notes of a member that has diverged, so that they do not contradict the right class."""
         if self._notes is not None:
-            self._notes.replace(b"")
+            index = self._checksums.disowned_index  # a restart must not heal what this run did not
+            self._notes.replace(_framed(_DISOWNED + index.to_bytes(8)) if index else b"")
         self._notes = None
+
+    def _forget_outcomes(self) -> None:
+        self._latest.pop(_DIGEST, None)
+        self._frames = []
+        self._withheld.clear()
+        self._trim(self._covered)
 
     def _trim(self, index: int) -> None:
         self._covered = index
@@ -408,7 +489,7 @@ class ReplayCheck(MachineWrapper):
         if self._trial is None:
             self._tried_index, self._trial_ms = self._node.log.applied_index, None
             is_worthwhile = self.sessions.state.is_cheap() or self._node.features.is_held
-            if self._node.snapshots.restoring is not None or not is_worthwhile:
+            if self._node.snapshots.restoring is not None or not (is_worthwhile and self._release.is_certain):
                 return
             self._trial, self._trial_bytes, self._trial_ms = self.typed.trial(), 0, now
         try:

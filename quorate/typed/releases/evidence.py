@@ -1,0 +1,59 @@
+"""The checksums of results that the code in force has returned, beside those of a provisional replica."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import islice
+
+from quorate.raft.machines.protocols import ReplicatedRelease
+
+from .in_force import Contradiction
+
+MAX_KEPT = 4096  # of each kind; a result that is compared no sooner is left to the next digest
+
+Outcome = tuple[int, int, int]  # an entry's index and term, and the checksum of its result
+Outcomes = dict[tuple[int, int], int]
+
+_WHAT = "its result"
+
+
+class Evidence:
+    """Compares the two checksums of an entry, whichever arrives first.
+
+    Attributes:
+        recorded: those of the code in force, by index and term.
+        replayed: this replica's own.
+    """
+
+    def __init__(self, release: ReplicatedRelease) -> None:
+        self.recorded: Outcomes = {}
+        self.replayed: Outcomes = {}
+        self._release = release
+
+    def add_recorded(self, outcomes: Iterable[Outcome]) -> None:
+        self._add(outcomes, self.recorded, self.replayed)
+
+    def add_replayed(self, outcomes: Iterable[Outcome]) -> None:
+        self._add(outcomes, self.replayed, self.recorded)
+
+    def _add(self, outcomes: Iterable[Outcome], kept: Outcomes, others: Outcomes) -> None:
+        release = self._release
+        for index, term, checksum in outcomes:
+            kept[index, term] = checksum
+            is_in_doubt = not release.is_certain and index > release.base_index
+            if is_in_doubt and others.get((index, term), checksum) != checksum:
+                release.contradict(index, _WHAT)
+        if len(kept) > 2 * MAX_KEPT:
+            for key in list(islice(kept, len(kept) - MAX_KEPT)):
+                del kept[key]
+
+
+def latest(outcomes: Outcomes) -> tuple[Outcome, ...]:
+    """Return as many as a report may carry."""
+    return tuple((*key, outcomes[key]) for key in sorted(outcomes)[-MAX_KEPT:])
+
+
+def contradictions(recorded: Iterable[Outcome], replayed: Iterable[Outcome]) -> list[Contradiction]:
+    """Compare one replica's records with the replay of another."""
+    theirs = {(index, term): checksum for index, term, checksum in replayed}
+    return [Contradiction(index, _WHAT) for index, term, own in recorded if theirs.get((index, term), own) != own]

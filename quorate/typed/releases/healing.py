@@ -1,0 +1,70 @@
+"""What a replica does when its state differs from the majority's (contract M16)."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from quorate.actors.log import logger
+from quorate.raft.snapshot import Snapshot
+
+if TYPE_CHECKING:
+    from quorate.actors.ports import Notes
+    from quorate.raft.machines.sessions import SnapshotSessionMachine
+    from quorate.raft.node import Node
+
+MAX_HEALS = 3  # within the period; a machine that is not deterministic must not be papered over
+PERIOD_MS = 3_600_000
+
+
+class Healing:
+    """Gives up a diverged state, so that the `Rollout` fetches the majority's.
+
+    Args:
+        forget_notes: drops what the wrong state has noted.
+
+    Attributes:
+        count: how often it has done so.
+    """
+
+    def __init__(
+        self, node: Node, sessions: SnapshotSessionMachine, notes: Notes | None, forget_notes: Callable[[], None]
+    ) -> None:
+        assert sessions.typed is not None
+        self.count = 0
+        self._node = node
+        self._sessions = sessions
+        self._typed = sessions.typed
+        self._notes = notes
+        self._forget_notes = forget_notes
+        self._healed_ms: deque[int] = deque(maxlen=MAX_HEALS)
+
+    def begin(self, index: int, where: str) -> bool:
+        """Handle a difference as of an entry; return False if the member must stop instead."""
+        now = self._node.now
+        if len(self._healed_ms) == MAX_HEALS and now - self._healed_ms[0] < PERIOD_MS:
+            return False
+        self._healed_ms.append(now)
+        self.count += 1
+        self._typed.release.diverge(index, where)
+        self._forget_notes()
+        logger.error(
+            "{} has diverged from the majority as of entry {}, in {}, and takes the majority's state; {}. Make the "
+            "machine deterministic, or check this host: see Diverged replicas in docs/runbook.md",
+            self._typed.name,
+            index,
+            where,
+            self._keep_copy(),
+        )
+        return True
+
+    def _keep_copy(self) -> str:
+        if self._notes is None:
+            return "it has no directory in which to keep its own"
+        entry = self._typed.checksums.entry
+        snapshot = Snapshot(entry.index, entry.term, entry.stamp_ms, self._node.configuration)
+        try:
+            return f"its own is in {self._notes.keep_state(snapshot, self._sessions.snapshot())}"
+        except Exception as error:  # a full disk, or a state that cannot be saved
+            return f"its own could not be kept: {error}"

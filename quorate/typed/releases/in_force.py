@@ -1,0 +1,230 @@
+"""The release in force, and how far one replica's state can be trusted."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator
+from functools import cached_property
+from typing import Any, NamedTuple, Protocol
+
+from quorate.raft.members.checksum_comparison import STATE
+
+from ..safety.checksums import Checksums, by_field, difference, fields_table
+from ..safety.fingerprints import code_of, query_codes
+from ..specification import Specification
+from .entries import Mark, Seal, Switch, decode
+
+PYTHON = sys.implementation.cache_tag
+
+
+class State(Protocol):
+    """What the entries need of a machine's `Hooks`."""
+
+    checksums: Checksums
+
+    @property
+    def layout(self) -> int: ...
+
+    def trial(self) -> Iterator[bytes]: ...
+
+    def offer(self) -> bytes: ...
+
+    def switch(self, offer: bytes) -> None: ...
+
+
+class Contradiction(NamedTuple):
+    """An entry at which a provisional state is known to be wrong, and the result or the fields that show it."""
+
+    at_index: int
+    what: str
+
+
+class Digest:
+    """The tables of a state at a `Mark`. The state is captured at once, and read between other work.
+
+    Unlike a comparison of holders, this reads a real snapshot: an edit may change only a time zone or what is shared.
+
+    Attributes:
+        state: None until it is complete; empty if the state cannot be read.
+    """
+
+    def __init__(self, state: State, mark_index: int) -> None:
+        self.mark_index = mark_index
+        self.state: bytes | None = None
+        self.results = state.checksums.results_table()
+        self._steps = self._read(state)
+        self.advance()
+
+    def advance(self) -> None:
+        """Read the next chunk."""
+        next(self._steps, None)
+
+    def finish(self) -> bytes:
+        """Read the rest, and return `state`."""
+        while self.state is None:
+            self.advance()
+        return self.state
+
+    def _read(self, state: State) -> Iterator[bytes]:
+        layout = state.layout
+        fields: dict[str, int] = {}
+        try:
+            yield from by_field(state.trial(), fields)
+        except Exception:  # a trial reports why the state cannot be saved
+            self.state = b""
+        else:
+            self.state = fields_table(layout, fields)
+
+
+class ReleaseInForce:
+    """One replica's view of the release in force.
+
+    Attributes:
+        code, label: those of the last `Switch`; empty before the first.
+        switches: how often the code in force has changed.
+        is_foreign: whether this class is not the code in force.
+        is_certain: whether the state is the one that the log defines.
+        is_authoritative: whether it is, and this class is the code in force, so that it may answer commands.
+        base_index: the last entry up to which a provisional state was certain.
+        ran_index: the last entry at which other code has run, since the last restore.
+        is_lost: whether a provisional state needs a transfer, because a check has failed or was not possible.
+        contradiction: the latest check that has failed.
+        digest: the one for the last `Mark`, if this replica has computed it.
+        wants_digest: returns whether it should, given the index of a `Mark`.
+        restores: counts the restores, after which a copy of this replica is out of date.
+    """
+
+    def __init__(self, own: Specification) -> None:
+        self._own = own
+        self.wants_digest: Callable[[int], bool] = lambda index: False
+        self.restores = 0
+        self.restore(None)
+
+    @cached_property
+    def own_code(self) -> bytes:
+        """The fingerprint of this class."""
+        return code_of(self._own)
+
+    def own_switch(self, state: State, label: str) -> Switch:
+        """Return the entry that puts this class in force."""
+        return Switch(self.own_code, label, PYTHON, query_codes(self._own), state.offer())
+
+    def is_own_query(self, name: str) -> bool:
+        """Whether the code in force lacks one of this class's queries, or is known to have another form of it."""
+        own = query_codes(self._own).get(name)
+        theirs = self._queries.get(name)
+        if own is None or not self.is_foreign:
+            return False
+        return theirs is None or (self._python == PYTHON and theirs != own)
+
+    # Snapshots
+
+    def saved(self) -> list[Any]:
+        """Return the replicated state."""
+        return [self.code, self.label, self._python, self._queries, self.switches]
+
+    def restore(self, saved: list[Any] | None) -> None:
+        """Continue from a snapshot. Only certain states are saved."""
+        self._adopt(*saved or (b"", "", "", {}, 0))
+        self.restores += 1
+        self.ran_index = 0
+        self.digest: Digest | None = None
+        self._trust()
+
+    def _adopt(self, code: bytes, label: str, python: str, queries: dict[str, bytes], switches: int) -> None:
+        self.code = code
+        self.label = label
+        self._python = python
+        self._queries = queries
+        self.switches = switches
+        self.is_foreign = bool(code) and code != self.own_code
+
+    # Certain, provisional and lost
+
+    def ran(self, index: int) -> None:
+        """Record that this class has run a command, an alarm or a migration, although it is not in force."""
+        self.ran_index = index
+        self._doubt(index)
+
+    def contradict(self, index: int, what: str) -> None:
+        """Record that the state is wrong as of an entry."""
+        self._lose(index)
+        if self.contradiction is None or index > self.contradiction.at_index:
+            self.contradiction = Contradiction(index, what)
+
+    def diverge(self, index: int, what: str) -> None:
+        """Record that the state differs from the majority's. Nobody knows since when."""
+        self.contradict(index, what)
+        self.base_index = 0
+
+    def _doubt(self, index: int) -> None:
+        if self.is_certain:
+            self.is_certain = self.is_authoritative = False
+            self.base_index = index - 1
+
+    def _lose(self, index: int) -> None:
+        self._doubt(index)
+        self.is_lost = True
+
+    def _trust(self) -> None:
+        self.is_certain: bool = True
+        self.is_authoritative: bool = not self.is_foreign
+        self.base_index: int = 0
+        self.is_lost = False
+        self.contradiction: Contradiction | None = None
+        self._unconfirmed = ""  # how the state differs from an adopted replay, which a later seal may still overrule
+
+    # Entries
+
+    def apply(self, state: State, payload: bytes, index: int) -> None:
+        """Apply a `RELEASE` entry. Every replica ignores one that is malformed."""
+        entry = decode(payload)
+        if isinstance(entry, Mark):
+            self.digest = Digest(state, index) if self.wants_digest(index) else None
+        elif isinstance(entry, Seal):
+            self._seal(state, entry, index)
+        elif isinstance(entry, Switch):
+            self._switch(state, entry, index)
+
+    def digest_at(self, mark_index: int) -> Digest | None:
+        """Return the digest for a `Mark`, if this replica has begun one."""
+        return self.digest if self.digest is not None and self.digest.mark_index == mark_index else None
+
+    def _seal(self, state: State, seal: Seal, index: int) -> None:
+        if not seal.replayed_by and (self.is_certain or self.is_lost):
+            return  # holders that differ are judged by a majority, not by one of them
+        digest = self.digest_at(seal.mark_index)
+        if digest is None and seal.is_fence:
+            digest = self.digest = Digest(state, seal.mark_index)
+        if digest is None:
+            return
+        own = digest.finish()
+        if seal.state:
+            agrees = (own, digest.results) == (seal.state, seal.results)
+        else:
+            agrees = (self.own_code, self.base_index) == (seal.replayed_by, seal.base_index)
+        if agrees:
+            self._trust()
+            if self.ran_index > seal.mark_index:
+                self._doubt(seal.mark_index + 1)
+            return
+        self._lose(index)
+        what = difference(STATE, own, seal.state, other="")
+        if seal.replayed_by:
+            self._unconfirmed = what
+        elif what and self._own.machine.comparable:
+            self.contradict(seal.mark_index, what)
+
+    def _switch(self, state: State, switch: Switch, index: int) -> None:
+        try:
+            state.switch(switch.schema)
+        except ValueError:
+            return
+        is_first = not self.code
+        switches = self.switches if is_first or switch.code == self.code else self.switches + 1
+        self._adopt(switch.code, switch.label, switch.python, switch.queries, switches)
+        self.is_authoritative = self.is_certain and not self.is_foreign
+        if is_first and self.is_foreign:
+            self.ran(index)  # this class has made the initial state, or applied the earlier entries
+        if self._unconfirmed:
+            self.contradict(index, self._unconfirmed)

@@ -1,0 +1,452 @@
+"""Every replica's part in a rollout: it reports to the leader, follows its plan, and fetches a state if it must."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Protocol
+
+from quorate.actors.errors import SchemaDiffers
+from quorate.actors.log import logger
+from quorate.raft.errors import ProposalRefused
+from quorate.raft.features import RELEASE_LEVEL
+from quorate.raft.members.machine_versions import other_replicas
+from quorate.raft.members.releases import PLAN, REPORT, RESULTS, ReleaseNote
+
+from . import reports
+from .evidence import Evidence, latest
+from .in_force import Digest, ReleaseInForce
+from .reports import LIFETIME, NO_PLAN, SENDS_PER_TIMEOUT, AtFence, Plan, Report
+from .switching import MARK_MS, Switching
+
+if TYPE_CHECKING:
+    from quorate.raft.driver.certain_reads import CertainReads
+    from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
+    from quorate.raft.members.state_transfer import StateFetch
+    from quorate.raft.node import Node
+
+MIXED_WARNING_MS = 15 * 60_000
+FETCH_PAUSE = 10  # between two transfers that nobody waits for, in multiples of the time that the last one took
+MAX_LOG_GROWTH = 4  # in snapshot thresholds; a provisional replica cannot take a snapshot, so it then fetches one
+
+
+class Guard(Protocol):
+    """What a `Rollout` needs of the `ReplayCheck`."""
+
+    label: str | None
+    evidence: Evidence
+
+    @property
+    def typed(self) -> Any: ...
+
+    @property
+    def accepts_results(self) -> bool: ...
+
+    def may_report_class(self) -> bool: ...
+
+    def flush(self) -> None: ...
+
+    def add_notes(self, results: bytes) -> None: ...
+
+
+class Rollout:
+    """A duty of a typed machine's actor; see `raft.driver.log_timer`.
+
+    Attributes:
+        open_term: a term in which the node is known to be free to append commands; a shortcut for `may_append`.
+        is_mixed: whether the last plan has named replicas with other code.
+        is_replacing: whether a transfer, or the restore that ends it, is in progress.
+    """
+
+    def __init__(
+        self,
+        node: Node,
+        guard: Guard,
+        scheduler: SnapshotScheduler,
+        fetch: StateFetch,
+        reads: CertainReads,
+        diverged: Callable[[], Collection[str]],
+    ) -> None:
+        node.extensions[ReleaseNote] = self
+        self.open_term = 0
+        self.is_mixed = False
+        self.is_replacing = False
+        self._node = node
+        self._guard = guard
+        self._typed = guard.typed
+        self._release: ReleaseInForce = guard.typed.release
+        self._release.wants_digest = self._wants_digest
+        self._scheduler = scheduler
+        self._fetch = fetch
+        self._reads = reads
+        self._diverged = diverged
+        self._switching: Switching | None = None
+        self._plan = NO_PLAN
+        self._plan_term = 0
+        self._plan_ms = 0
+        self._sent: tuple[int, str | None, Report] | None = None  # with the term and the leader
+        self._due_ms: int | None = 0  # of the next periodic step; None outside a rollout
+        self._first_switch_term = 0
+        self._is_leaving = False
+        self._has_fitted = False  # whether the class has been checked against a certain state
+        self._fetch_ms = 0  # when the last transfer began, and then when it ended
+        self._fetch_took_ms = 0
+        self._mixed_ms: int | None = None
+        self._warnings = 0
+        self._logged: tuple[bytes, str] = (b"", "")  # the code in force, and the refusal
+
+    # For the actor
+
+    def may_append(self) -> bool:
+        """Whether a command that this node appended now would be applied by the code in force, here."""
+        node = self._node
+        if node.leading is None or node.configuration.feature_level < RELEASE_LEVEL:
+            return True
+        switching = self._current_switching()
+        is_fenced = switching is not None and switching.fence is not None
+        if is_fenced or node.log.readable_index < node.leading.first_index or not self._release.is_authoritative:
+            return False
+        self.open_term = node.term
+        return True
+
+    def successor(self) -> str | None:
+        """Return the member that should lead next, if the rollout decides that."""
+        switching = self._current_switching()
+        return None if switching is None or self._plan == NO_PLAN else switching.successor()
+
+    def leave(self) -> bool:
+        """Announce that this member stops; return whether it should wait, because its state may be needed."""
+        self._is_leaving = True
+        plan = self._current_plan()
+        return self._release.is_authoritative and plan != NO_PLAN and self._node.id not in plan.dismissed
+
+    def share(self, results: bytes) -> None:
+        """Send the checksums of this leader's latest results to the replicas that have other code."""
+        if self._node.leading is not None:
+            for member, _, _ in self._plan.others:
+                self._send(member, RESULTS, results)
+
+    def why_not_started(self) -> str:
+        """Return why a deploy must not go on to the next replica yet, or ""."""
+        release = self._release
+        plan = self._current_plan()
+        if not release.code:
+            is_due = self._node.configuration.feature_level >= RELEASE_LEVEL
+            return "it waits for the leader to log the code in force" if is_due else ""
+        if release.is_authoritative:
+            return ""
+        if plan.is_switching:
+            return f"the switch of code waits for {plan.waits_for}"
+        if not release.is_foreign:
+            return "it waits for the state of the code in force"
+        is_known = any((id, code) == (self._node.id, release.own_code) for id, code, _ in plan.others)
+        return "" if is_known else "it waits for the members to compare their code"
+
+    @property
+    def refusal(self) -> str:
+        """Why no replica can take the state over, or ""."""
+        return self._current_plan().refusal
+
+    def status(self) -> dict[str, Any]:
+        """Return what `NodeView.release` shows."""
+        release = self._release
+        plan = self._current_plan()
+        return {
+            "code": release.code.hex(),
+            # A release that changes no command is in force at once, under its own label.
+            "label": (release.label if release.is_foreign else self._guard.label or release.label) or None,
+            "own_code": release.own_code.hex(),
+            "own_label": self._guard.label,
+            "provisional": not release.is_certain,
+            "others": {id: {"code": code.hex(), "label": label or None} for id, code, label in plan.others},
+            "waits_for": plan.waits_for if plan.others else None,
+            "mixed_s": 0.0 if self._mixed_ms is None else (self._node.now - self._mixed_ms) / 1000,
+            "switches": release.switches,
+            "transfers": self._fetch.completed,
+        }
+
+    # Messages
+
+    def on_release_note(self, note: ReleaseNote, now: int) -> None:
+        """Record a report, a plan or the leader's checksums."""
+        node = self._node
+        try:
+            if note.kind == RESULTS:
+                self._guard.add_notes(note.content)
+            elif note.kind == PLAN and node.leading is None:
+                self._follow(reports.decode_plan(note.content), now)
+                self._due_ms = self._due_ms or now
+            elif note.kind == REPORT and (switching := self._begin_switching()) is not None:
+                switching.receive(note.sender, reports.decode_report(note.content), now)
+                self._due_ms = now
+        except (ValueError, TypeError):
+            node.drop("malformed", "the content of a release note")
+
+    def _send(self, member: str, kind: int, content: bytes) -> None:
+        node = self._node
+        if member != node.id:
+            node.outbox.send_in_term(member, ReleaseNote(node.id, node.term, kind, content))
+
+    def _current_plan(self) -> Plan:
+        node = self._node
+        is_fresh = node.now - self._plan_ms <= LIFETIME * node.config.election_timeout_ms
+        if not is_fresh:
+            return NO_PLAN
+        if self._plan_term == node.term or self._plan == NO_PLAN:
+            return self._plan
+        return Plan(self._plan.others, self._plan.sources, waits_for="the new leader", is_switching=True)
+
+    def _follow(self, plan: Plan, now: int) -> None:
+        self.is_mixed = bool(plan.others)
+        self._plan = plan
+        self._plan_term = self._node.term
+        self._plan_ms = now
+
+    def _current_switching(self) -> Switching | None:
+        switching = self._switching
+        return switching if switching is not None and switching.leader is self._node.leading else None
+
+    def _begin_switching(self) -> Switching | None:
+        leader = self._node.leading
+        if leader is not None and self._current_switching() is None:
+            self._switching = Switching(leader, self._release, self._typed.name, self._diverged)
+        return self._current_switching()
+
+    # As a duty
+
+    def deadline(self, now: int) -> int | None:
+        """Return when `settle` must be called next. Outside a rollout, that is never."""
+        release = self._release
+        if self._due_ms is None:
+            if release.is_authoritative:
+                return None
+            self._due_ms = now
+        if not release.code and self._plan is NO_PLAN:
+            return max(now, self._due_ms) if self._owes_first_switch() else None
+        switching = self._current_switching()
+        has_news = self._sent != self._addressed_report() or (switching is not None and switching.has_work())
+        if has_news or self._is_digesting():
+            return now
+        fetch_ms = self._fetch_deadline(now)
+        return self._due_ms if fetch_ms is None else min(self._due_ms, fetch_ms)
+
+    def settle(self, now: int) -> None:
+        """Take the steps that are due.
+
+        Raises:
+            SchemaDiffers, ReplayDiffers: this release cannot take the state.
+        """
+        deadline = self.deadline(now)
+        if deadline is None or deadline > now:
+            return
+        node = self._node
+        release = self._release
+        is_due = self._due_ms is not None and self._due_ms <= now
+        if is_due:
+            self._due_ms = now + max(1, node.config.election_timeout_ms // SENDS_PER_TIMEOUT)
+        if self._owes_first_switch():
+            with suppress(ProposalRefused):
+                node.propose(self._own_switch(), now)
+                self._first_switch_term = node.term
+        self._replace_state(now)
+        self._advance_digest()
+        if is_due or self._sent != self._addressed_report() or node.leading is not None:
+            self._exchange(now)
+        self._log_progress(now)
+        if self._current_plan() == NO_PLAN:
+            self._follow(NO_PLAN, now)
+            if release.code and release.is_authoritative and not self.is_replacing:
+                self._due_ms = None
+
+    def _owes_first_switch(self) -> bool:
+        node = self._node
+        if self._release.code or not self._has_applied_term() or self._first_switch_term == node.term:
+            return False
+        schema = self._typed.schema
+        has_schema = schema.schema is not None and not schema.is_lacking
+        return has_schema and node.configuration.feature_level >= RELEASE_LEVEL and self._guard.may_report_class()
+
+    def _has_applied_term(self) -> bool:
+        leader = self._node.leading
+        return leader is not None and self._node.log.applied_index >= leader.first_index
+
+    def _own_switch(self) -> bytes:
+        return bytes(self._typed.switch_command(self._guard.label or ""))
+
+    # Reports
+
+    def _addressed_report(self) -> tuple[int, str | None, Report]:
+        node = self._node
+        is_early = node.leading is not None and not self._has_applied_term()
+        return node.term, None if is_early else node.role.leader, self._report()
+
+    def _report(self) -> Report:
+        """Return the report without its large fields, which `_detailed` adds."""
+        release = self._release
+        report = Report(release.own_code, self._guard.label or "", self._is_leaving)
+        if self._node.snapshots.restoring is not None or not release.code:
+            return report
+        report = report._replace(
+            is_offered=self._guard.may_report_class(),
+            is_certain=release.is_certain,
+            is_lost=release.is_lost,
+            wants_mark=not release.is_certain or bool(self._reads.parked),
+            can_save=self._scheduler.can_save(),
+        )
+        plan = self._current_plan()
+        applied_index = self._node.log.applied_index
+        if not 0 < plan.fence_index <= applied_index:
+            return report
+        digest = release.digest_at(plan.fence_index)
+        is_sealed = release.is_certain and 0 < plan.seal_index <= applied_index
+        return report._replace(
+            fence_index=plan.fence_index,
+            has_digest=not plan.seal_index and digest is not None and digest.state is not None,
+            takes_over=is_sealed and report.is_offered and plan.target == release.own_code,
+            is_saved=is_sealed and self._scheduler.covered >= plan.fence_index,
+        )
+
+    def _detailed(self, report: Report) -> Report:
+        if report.takes_over:
+            return report._replace(switch=self._own_switch())
+        if not report.has_digest:
+            return report
+        release = self._release
+        assert release.digest is not None
+        self._guard.flush()
+        evidence = self._guard.evidence
+        at_fence = AtFence(
+            state=release.digest.finish(),
+            results=release.digest.results,
+            base_index=release.base_index,
+            contradiction=release.contradiction,
+            recorded=latest(evidence.recorded),
+            replayed=latest(evidence.replayed),
+            accepts_loss=self._guard.accepts_results,
+        )
+        return report._replace(at_fence=at_fence)
+
+    def _exchange(self, now: int) -> None:
+        """Report to the leader, or lead."""
+        had_taken_over = self._sent is not None and self._sent[2].takes_over
+        self._sent = _, leader, report = self._addressed_report()
+        is_unchecked = not self._has_fitted or (report.takes_over and not had_taken_over)
+        if is_unchecked and report.is_offered and report.is_certain:
+            self._check_fit()
+        if report.fence_index and report.is_certain:
+            self._scheduler.hurry(report.fence_index)
+        if leader is None or not (self._release.code or self._plan != NO_PLAN):
+            return
+        switching = self._begin_switching()
+        if switching is not None:
+            switching.receive(leader, self._detailed(report), now)
+            self._lead(switching, now)
+        elif not self._release.is_authoritative or self._plan != NO_PLAN:
+            self._send(leader, REPORT, reports.encode(self._detailed(report)))
+
+    def _check_fit(self) -> None:
+        self._has_fitted = True
+        if self._release.is_foreign and (objection := self._typed.objection()):
+            raise SchemaDiffers(self._typed.name, [objection])
+
+    def _lead(self, switching: Switching, now: int) -> None:
+        node = self._node
+        self.open_term = 0
+        plan = switching.step(now)
+        is_stale = SENDS_PER_TIMEOUT * (now - self._plan_ms + 1) >= node.config.election_timeout_ms
+        if plan != self._current_plan() or (plan != NO_PLAN and is_stale):
+            self._follow(plan, now)
+            for member in other_replicas(node):
+                self._send(member, PLAN, reports.encode(plan))
+
+    # Digests and transfers
+
+    def _wants_digest(self, index: int) -> bool:
+        node = self._node
+        if node.log.last_stamp_ms - node.log.stamp_at(index) > MARK_MS + node.config.election_timeout_ms:
+            return False  # a replay would repeat each one
+        return node.leading is not None or not (self._release.is_certain or self._release.is_lost)
+
+    def _lacks_digest(self) -> bool:
+        """Whether the leader may need this replica's digest at the fence. If it has a certain state, it needs none."""
+        plan = self._current_plan()
+        node = self._node
+        is_asked = not plan.seal_index and (node.leading is not None or node.role.leader not in plan.sources)
+        is_at_fence = 0 < plan.fence_index <= node.log.applied_index and node.snapshots.restoring is None
+        return is_asked and is_at_fence and self._release.digest_at(plan.fence_index) is None
+
+    def _is_digesting(self) -> bool:
+        digest = self._release.digest
+        return self._lacks_digest() or (digest is not None and digest.state is None)
+
+    def _advance_digest(self) -> None:
+        release = self._release
+        if self._lacks_digest():
+            release.digest = Digest(self._typed, self._plan.fence_index)
+        if release.digest is not None:
+            release.digest.advance()
+
+    def _sources(self) -> list[str]:
+        return [each for each in self._current_plan().sources if each != self._node.id]
+
+    def _fetch_deadline(self, now: int) -> int | None:
+        node = self._node
+        release = self._release
+        if node.snapshots.restoring is not None or node.snapshots.installing is not None:
+            return None
+        if self.is_replacing:
+            return self._fetch.deadline(now) or now
+        plan = self._current_plan()
+        if not self._sources() or self._is_leaving or self._scheduler.is_busy or node.transfer is not None:
+            return None
+        if node.log.applied_index < plan.fence_index:
+            return None  # an earlier state would be of no use
+        if release.is_lost and (plan.fence_index or not release.is_foreign):
+            return self._fetch_ms + node.config.heartbeat_interval_ms
+        if self._reads.parked:
+            return self._fetch_ms + self._fetch_took_ms
+        if release.is_lost or (not self._scheduler.can_save() and self._scheduler.has_grown(MAX_LOG_GROWTH)):
+            is_needed = release.is_foreign and not plan.is_switching
+            return self._fetch_ms + max(MARK_MS, FETCH_PAUSE * self._fetch_took_ms) if is_needed else None
+        return None
+
+    def _replace_state(self, now: int) -> None:
+        due_ms = self._fetch_deadline(now)
+        if due_ms is None or due_ms > now:
+            return
+        if not self.is_replacing:
+            sources = self._sources()
+            self.is_replacing = True
+            self._fetch_ms = now
+            self._fetch.begin(sources[self._fetch.failed % len(sources)], now)
+        elif self._fetch.deadline(now) is not None:
+            self._fetch.settle(now)
+        else:
+            self.is_replacing = False
+            self._fetch_took_ms = now - self._fetch_ms
+            self._fetch_ms = now
+
+    def _log_progress(self, now: int) -> None:
+        release = self._release
+        plan = self._current_plan()
+        name = self._typed.name
+        code, refusal = self._logged
+        self._logged = release.code, plan.refusal
+        if code and code != release.code:
+            logger.info("release {} of {} is in force", release.label or release.code.hex(), name)
+        if plan.refusal and not refusal:
+            logger.error("{} takes no commands: {}", name, plan.refusal)
+        if not plan.others:
+            self._mixed_ms = None
+            self._warnings = 0
+        elif self._mixed_ms is None:
+            self._mixed_ms = now
+        elif (now - self._mixed_ms) // MIXED_WARNING_MS > self._warnings:
+            self._warnings += 1
+            logger.warning(
+                "for {} minutes, {} has had other code than the release in force on {}; finish the deploy, or roll it "
+                "back. If there is none, a constant that commands use differs between the hosts",
+                (now - self._mixed_ms) // 60_000,
+                name,
+                ", ".join(id for id, _, _ in plan.others),
+            )

@@ -1,0 +1,347 @@
+"""The leader's part in a rollout: when to switch, to which code, and from whose state.
+
+Nothing here is replicated. Each step follows from the replicas' latest reports, so a new leader simply starts over.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from quorate.actors.errors import ReplayDiffers
+from quorate.actors.log import logger
+from quorate.raft.errors import ProposalRefused, TransferRefused
+from quorate.raft.members.machine_versions import other_replicas
+from quorate.raft.quorum import reached
+
+from .entries import Mark, Seal, encode
+from .evidence import contradictions
+from .in_force import Contradiction, ReleaseInForce
+from .reports import LIFETIME, NO_PLAN, AtFence, Plan, Report
+
+if TYPE_CHECKING:
+    from quorate.raft.leader import Leader
+
+# In election timeouts:
+ABSENT_GRACE = 1  # how long a leader without a holder waits for a replica that it does not hear
+REPLAYING_GRACE = 10  # likewise, for one that it hears
+FENCE_TIMEOUT = 3  # doubles after each fence that has timed out, so that a large state passes in the end
+MAX_FENCE_TIMEOUT = 100
+FORCED_PAUSE = 60  # before the majority's code is tried again, after none of its holders could lead
+
+MAX_TRANSFERS = 3  # of the leadership, before a leader that is no holder takes the state over itself
+MARK_MS = 1000
+MARK_PAUSE = 20  # between two marks, in multiples of the time that the last one took
+FENCE_PAUSE = 4  # likewise, after a fence that has timed out
+
+Reports = dict[str, Report]
+
+
+@dataclass
+class Fence:
+    """A switch in progress, and the indexes of its entries."""
+
+    mark_index: int
+    since_ms: int
+    seal_index: int = 0
+    switch_index: int = 0
+
+
+class Switching:
+    """Makes one leader's plans.
+
+    Args:
+        diverged: returns the members that have failed their last comparison.
+
+    Attributes:
+        fence: while there is one, the leader appends no commands.
+        reports: the latest of each replica that the leader still hears, its own included.
+    """
+
+    def __init__(
+        self, leader: Leader, release: ReleaseInForce, machine: str, diverged: Callable[[], Collection[str]]
+    ) -> None:
+        self.leader = leader
+        self.fence: Fence | None = None
+        self.reports: Reports = {}
+        self._node = leader.node
+        self._timeout_ms: int = leader.node.config.election_timeout_ms
+        self._release = release
+        self._machine = machine
+        self._diverged = diverged
+        self._reported_ms: dict[str, int] = {}
+        self._served_ms: int = leader.node.now  # when this leader was last fit to answer commands, or was elected
+        self._transfers = 0
+        self._fence_timeout_ms = FENCE_TIMEOUT * self._timeout_ms
+        self._retry_ms = 0  # no switch begins before this, unless it must
+        self._mark_index = 0  # of the mark that is yet to be sealed
+        self._mark_ms = 0  # when that was logged, or else when the next is due
+        self._refusal = ""
+
+    def receive(self, member: str, report: Report, now: int) -> None:
+        """Record a replica's report."""
+        self.reports[member] = report
+        self._reported_ms[member] = now
+
+    def has_work(self) -> bool:
+        """Whether applying entries has made the next step possible."""
+        if self.fence is not None:
+            return 0 < self.fence.switch_index <= self._node.log.applied_index
+        digest = self._release.digest_at(self._mark_index)
+        return digest is not None and digest.state is not None
+
+    def successor(self) -> str | None:
+        """Return the holder that should lead after this leader."""
+        return self._best_of(self._holders())
+
+    def step(self, now: int) -> Plan:
+        """Take the next step, and return the plan. The leader must have applied all entries of earlier terms.
+
+        Raises:
+            ReplayDiffers: this is the only replica, and its replay contradicts its records.
+        """
+        self._forget_absent(now)
+        if self.fence is not None and self.has_work():
+            self.fence = None
+            self._transfers = 0
+        if self._release.is_authoritative and not self._own.is_leaving:
+            self._served_ms = now
+        if self.fence is not None and self.fence.switch_index:
+            return self._plan("its entry to commit")
+        if self._own.is_lost:
+            # A leader cannot replace its state while it leads.
+            self._transfer(self.successor() or self._best_of(self._sources()), now)
+        target = self._target(now)
+        if target:
+            return self._plan(self._switch(target, now), target)
+        self.fence = None
+        self._refusal = ""
+        if not self._release.is_authoritative:
+            self._transfer(self.successor(), now)
+            return self._plan("a member with the code in force to lead")
+        self._verify(now)
+        if all(each.code == self._release.code and each.is_certain for each in self.reports.values()):
+            return NO_PLAN
+        return self._plan("another attempt" if self._majority() else "most replicas to have the same other code")
+
+    # Who has what
+
+    @property
+    def _own(self) -> Report:
+        return self.reports[self._node.id]
+
+    def _forget_absent(self, now: int) -> None:
+        replicas = [self._node.id, *other_replicas(self._node)]
+        since_ms = now - LIFETIME * self._timeout_ms
+        current = [id for id in replicas if id in self.reports and self._reported_ms[id] >= since_ms]
+        self.reports = {id: self.reports[id] for id in current}
+
+    def _candidates(self) -> Reports:
+        """Return the replicas that could lead from now on."""
+        may_lead = self._node.configuration.may_lead
+        able = {id: each for id, each in self.reports.items() if may_lead(id) and not each.is_leaving}
+        if self._transfers >= MAX_TRANSFERS and self._node.transfer is None and self._node.id in able:
+            return {self._node.id: self._own}
+        return able
+
+    def _holders(self) -> list[str]:
+        code = self._release.code
+        return [id for id, each in self._candidates().items() if each.code == code and each.is_certain]
+
+    def _sources(self) -> list[str]:
+        """Return the replicas with a certain state. That of a holder stays certain, and the leader has other work."""
+        reports = self.reports
+        diverged = self._diverged()
+        certain = [id for id, each in reports.items() if each.is_certain and each.is_offered and id not in diverged]
+        return sorted(certain, key=lambda id: (reports[id].code != self._release.code, id == self._node.id))
+
+    def _best_of(self, members: list[str]) -> str | None:
+        node = self._node
+        others = [id for id in members if id != node.id and node.configuration.may_lead(id)]
+        heard = [id for id in others if self.leader.hears(id, node.now)]
+        return heard[self._transfers % len(heard)] if heard else None
+
+    def _awaited(self, has_answered: Callable[[Report], bool], now: int) -> list[str]:
+        """Return the replicas that are still worth waiting for."""
+        awaited = []
+        for id in [self._node.id, *other_replicas(self._node)]:
+            if id in self.reports and has_answered(self.reports[id]):
+                continue
+            is_heard = self.leader.hears(id, now)
+            is_restoring = is_heard and id != self._node.id and self.leader.progress[id].restoring is not None
+            grace = REPLAYING_GRACE if is_heard else ABSENT_GRACE
+            if is_restoring or now - self._served_ms < grace * self._timeout_ms:
+                awaited.append(id)
+        return awaited
+
+    # Which code
+
+    def _majority(self) -> bytes:
+        """Return the other code that most replicas have, if one of them could lead."""
+        counts = Counter(each.code for each in self.reports.values() if not each.is_leaving)
+        replicas = 1 + len(other_replicas(self._node))
+        for each in self._candidates().values():
+            if each.code != self._release.code and 2 * counts[each.code] > replicas:
+                return each.code
+        return b""
+
+    def _target(self, now: int) -> bytes:
+        """Return the code to switch to, if any. It may be the one in force, if none of its holders has the state."""
+        majority = self._majority()
+        is_serving = self._release.is_authoritative and not self._own.is_leaving
+        if is_serving or self._holders():
+            # A fence would stop the writes for as long as a replica still replays its log.
+            is_offered = all(each.is_offered for each in self.reports.values() if each.code == majority)
+            return majority if (is_offered or self.fence is not None) and now >= self._retry_ms else b""
+        if majority:
+            return majority
+        if not self._release.is_authoritative and self._awaited(lambda each: each.is_offered, now):
+            return b""
+        codes = [each.code for each in self._candidates().values()]  # the leader's own comes first, and wins a tie
+        return self._release.code if self._release.code in codes else max(codes, key=codes.count, default=b"")
+
+    # The steps of a switch
+
+    def _switch(self, target: bytes, now: int) -> str:
+        """Take the next step towards a code, and return what it waits for."""
+        fence = self.fence
+        if fence is None:
+            self._mark_index = 0
+            if index := self._propose(encode(Mark()), now):
+                self.fence = Fence(index, now)
+            return "the replicas to reach its fence"
+        fenced = {id: each for id, each in self.reports.items() if each.fence_index == fence.mark_index}
+        is_late = now - fence.since_ms > self._fence_timeout_ms
+        if fence.seal_index:
+            waits_for = self._confirm(fence, fenced, target, is_late, now)
+        else:
+            waits_for = self._seal(fence, fenced, now)
+        if is_late and not (fence.switch_index or self._refusal):
+            logger.warning(
+                "the switch of {} has timed out, waiting for {}; it is tried again", self._machine, waits_for
+            )
+            self.fence = None
+            self._retry_ms = now + FENCE_PAUSE * self._fence_timeout_ms
+            self._fence_timeout_ms = min(2 * self._fence_timeout_ms, MAX_FENCE_TIMEOUT * self._timeout_ms)
+        return waits_for
+
+    def _seal(self, fence: Fence, fenced: Reports, now: int) -> str:
+        states = {id: each.at_fence for id, each in fenced.items() if each.at_fence is not None}
+        certain = [id for id in states if fenced[id].is_certain]
+        if self._own.is_certain:
+            certain = [id for id in certain if id == self._node.id]  # its state has answered the callers
+        if certain:
+            seal = Seal(fence.mark_index, states[certain[0]].state, states[certain[0]].results, is_fence=True)
+        else:
+            awaited = self._awaited(lambda each: each.fence_index == fence.mark_index and bool(each.at_fence), now)
+            awaited += [id for id, each in fenced.items() if each.at_fence is None and id not in awaited]
+            if awaited or self._node.id not in states:
+                return f"the state of {', '.join(awaited) or self._node.id}"
+            best = self._best_replay(states)
+            if best is None:
+                fence.since_ms = now
+                return "a member with the code in force"
+            state = states[best]
+            seal = Seal(fence.mark_index, state.state, state.results, True, fenced[best].code, state.base_index)
+        self._refusal = ""
+        fence.seal_index = self._propose(encode(seal), now)
+        if fence.seal_index and seal.replayed_by:
+            logger.warning(
+                "no member has the code of {} that was in force for entries {} to {}, so other code has replayed them; "
+                "an effect that no recorded result or digest shows may have changed. Close members before a deploy",
+                self._machine,
+                seal.base_index + 1,
+                seal.mark_index,
+            )
+        return "its seal to commit"
+
+    def _best_replay(self, states: dict[str, AtFence]) -> str | None:
+        """Return a replica whose state was certain for longest, and whose replay nothing contradicts."""
+        base_index = max(each.base_index for each in states.values())
+        found: list[Contradiction] = []
+        for id in [id for id, each in states.items() if each.base_index == base_index]:
+            found = []
+            for other, theirs in states.items():
+                if theirs.contradiction is not None and self.reports[other].code == self.reports[id].code:
+                    found.append(Contradiction(*theirs.contradiction))
+            for theirs in states.values():
+                found += contradictions(theirs.recorded, states[id].replayed)
+            found = [each for each in found if each.at_index > base_index]
+            if not found or any(each.accepts_loss for each in states.values()):
+                return id
+        error = ReplayDiffers(self._machine, *found[0])
+        if not other_replicas(self._node):
+            raise error
+        self._refusal = str(error)
+        return None
+
+    def _confirm(self, fence: Fence, fenced: Reports, target: bytes, is_late: bool, now: int) -> str:
+        takers = [id for id in self._candidates() if id in fenced and fenced[id].code == target and fenced[id].switch]
+        if not takers:
+            return "a voter with the new code to have the state"
+        saved = [id for id, each in fenced.items() if each.is_saved]
+        is_durable = any(id in saved for id in takers) and self._is_quorum(saved)
+        # The new release may be the very fix for a state that cannot be saved.
+        is_hopeless = is_late or not any(each.can_save or each.is_saved for each in fenced.values())
+        if not is_durable and not (is_hopeless and not self._holders()):
+            return "a quorum to save the state"
+        fence.switch_index = self._propose(fenced[takers[0]].switch, now)
+        if self._transfers >= MAX_TRANSFERS:
+            self._retry_ms = now + FORCED_PAUSE * self._timeout_ms
+        return "its entry to commit"
+
+    def _is_quorum(self, members: list[str]) -> bool:
+        configuration = self._node.configuration
+        counted = {id: int(id in members or id in configuration.witnesses) for id in configuration.members}
+        return bool(reached(counted, configuration.voter_sets))
+
+    # Between switches
+
+    def _verify(self, now: int) -> None:
+        """Log a mark and its seal now and then, while a replica is provisional."""
+        if not self._mark_index:
+            if now >= self._mark_ms and any(each.wants_mark for each in self.reports.values()):
+                self._mark_index = self._propose(encode(Mark()), now)
+                self._mark_ms = now
+            return
+        digest = self._release.digest_at(self._mark_index)
+        if digest is None and self._node.log.applied_index >= self._mark_index:
+            self._mark_index = 0
+        elif digest is not None and digest.state is not None:
+            self._propose(encode(Seal(digest.mark_index, digest.state, digest.results)), now)
+            self._mark_index = 0
+            self._mark_ms = now + max(MARK_MS, MARK_PAUSE * (now - self._mark_ms))
+
+    def _transfer(self, member: str | None, now: int) -> None:
+        self._mark_index = 0
+        if member is not None and self._transfers < MAX_TRANSFERS:
+            with suppress(TransferRefused):
+                self.leader.transfers.begin(0, member, now)
+                self._transfers += 1
+
+    def _propose(self, command: bytes, now: int) -> int:
+        """Append an entry, also behind a fence; return its index, or 0 if the next step must try again."""
+        try:
+            return self.leader.propose(command, now)
+        except ProposalRefused:
+            return 0
+
+    def _plan(self, waits_for: str, target: bytes = b"") -> Plan:
+        reports = sorted(self.reports.items())
+        fence = self.fence
+        is_switching = bool(target) or fence is not None or not self._release.is_authoritative
+        is_imminent = bool(self._majority()) and self._node.now >= self._retry_ms
+        return Plan(
+            others=tuple((id, each.code, each.label) for id, each in reports if each.code != self._release.code),
+            sources=tuple(self._sources()),
+            dismissed=() if is_switching else tuple(id for id, each in reports if each.is_leaving),
+            waits_for=waits_for,
+            is_switching=is_switching or is_imminent,
+            refusal=self._refusal,
+            target=target,
+            fence_index=0 if fence is None else fence.mark_index,
+            seal_index=0 if fence is None else fence.seal_index,
+        )

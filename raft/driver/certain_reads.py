@@ -1,0 +1,68 @@
+"""Keeps linearizable reads and backups away from a provisional state (contract T5)."""
+
+from .machine_reads import MachineReads, fail
+from .requests import Read, ReadAll
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ..machines.protocols import TypedMachine
+    from ..node import Node
+
+PROVISIONAL = "this member's state is provisional, because it has not run the code in force"
+MAX_WAIT = 5  # in election timeouts
+
+
+class CertainReads(MachineReads):
+    """Refuses a read that another member can serve. A query that only this release has waits for a certain state.
+
+    Attributes:
+        parked: those that wait, each with its deadline.
+    """
+
+    def __init__(self, node: "Node", machine, is_late, typed: "TypedMachine") -> None:
+        super().__init__(node, machine, is_late or (lambda: False))
+        self.parked: "list[tuple[int, Read | ReadAll]]" = []
+        self._typed = typed
+
+    def serve_some(self) -> None:
+        """Serve the ready reads, if the state allows that."""
+        if self._typed.release.is_authoritative or self._can_serve():
+            super().serve_some()
+            return
+        config = self._node.config
+        due_ms = self._node.now + MAX_WAIT * config.election_timeout_ms
+        ready = self.ready
+        self.ready = []
+        for read in ready:
+            if self.needs_this_release(read) and len(self.parked) < config.max_pending_reads:
+                self.parked.append((due_ms, read))
+            else:
+                fail(read, PROVISIONAL)
+
+    def needs_this_release(self, read: object) -> bool:
+        """Whether a read has a query that the code in force lacks, or has in another form."""
+        if isinstance(read, ReadAll):
+            return any(self._typed.is_own_query(query) for query in read.queries)
+        return isinstance(read, Read) and self._typed.is_own_query(read.query)
+
+    def resume(self) -> None:
+        """Make the parked reads ready if the state is certain, and otherwise fail those that have waited too long."""
+        if self._can_serve():
+            self.ready = [read for _, read in self.parked] + self.ready
+            self.parked = []
+        while self.parked and self.parked[0][0] <= self._node.now:
+            _, read = self.parked.pop(0)
+            fail(read, PROVISIONAL)
+
+    def abandon(self, reason: str) -> None:
+        """Fail all reads, because the node stops."""
+        self.ready += [read for _, read in self.parked]
+        self.parked = []
+        super().abandon(reason)
+
+    def _can_serve(self) -> bool:
+        if self._node.snapshots.restoring is not None:
+            return False
+        release = self._typed.release
+        # No digest covers the fields that only this class has, and the switch resets them.
+        return release.is_certain and not (release.ran_index and self._typed.has_extra_state)
