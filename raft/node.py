@@ -22,8 +22,6 @@ from .snapshots import Snapshots
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from .changes import Change
     from .events.tracer import Tracer
     from .leader import Leader
@@ -71,7 +69,7 @@ class Node:
     """
 
     yield_reason = ""
-    may_propose: "Callable[[], bool] | None" = None
+    may_propose = None
 
     def __init__(
         self,

@@ -33,7 +33,7 @@ SAVING = (
     in_core(
         "snapshots of a large state as often as of a small one",
         "driver/snapshot_schedule",
-        "        if is_small and not self._has_grown(MAX_THRESHOLD_MULTIPLE):\n",
+        "        if is_small and not self.has_grown(MAX_THRESHOLD_MULTIPLE):\n",
         "        if False:\n",
         _LARGE,
     ),
