@@ -31,6 +31,7 @@ class Plan:
     Attributes:
         members, spares: how many hosts are deployed at first, and how many may follow.
         workloads: all workloads of the run.
+        witnesses: the ids of the first members that are witnesses.
         kinds: the kinds of faults that they may inject, see `faults.KINDS`.
         max_workers: the most processes that a deploy starts on one host.
         machine: the first release of the state machine; None for one that only records its commands.
@@ -47,6 +48,7 @@ class Plan:
     members: int
     spares: int = 0
     workloads: Sequence[type[Any]] = ()
+    witnesses: Sequence[str] = ()
     kinds: Collection[str] = KINDS
     max_workers: int = 1
     machine: type[Any] | None = None
@@ -115,8 +117,8 @@ class Environment:
         plan = self.plan
         return Setting(
             ids=plan.ids,
-            configuration=Configuration(tuple(plan.ids[: plan.members])),
-            witnesses=(),
+            configuration=Configuration(tuple(plan.ids[: plan.members]), witnesses=tuple(plan.witnesses)),
+            witnesses=plan.witnesses,
             config=Config(**plan.config),
             limits=SessionLimits(),
             network_conditions=NetworkConditions(),

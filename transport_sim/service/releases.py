@@ -7,7 +7,7 @@ from typing import Any
 from quorate.raft.machines.side_store import new_store
 from quorate.transport_sim.world.agreement import Answer
 from quorate.transport_sim.world.application import Application
-from quorate.transport_sim.world.machine import Machine, RecordingStore, SnapshotMachine
+from quorate.transport_sim.world.machine import Machine, Query, RecordingStore, SnapshotMachine
 
 
 class Releases(Application):
@@ -28,6 +28,7 @@ class Releases(Application):
         if owner:
             machine = super().machine(owner, agrees=False, version=1, make=make)
             self._record_answers(machine)
+            _accept_encoded_queries(machine)
         else:
             machine = self.model = SnapshotMachine()
             machine.has_versions("", 1, 1, None)
@@ -43,6 +44,19 @@ class Releases(Application):
             return answer
 
         machine.apply = record  # type: ignore[method-assign]
+
+
+def _accept_encoded_queries(machine: Machine) -> None:
+    """Let queries reach a typed machine as bytes, since a `Query` cannot travel between workers or members."""
+    read = machine.read
+
+    def read_encoded(query: Query | bytes | None) -> Any:
+        if not isinstance(query, bytes):
+            return read(query)
+        encoded = read(Query(query))
+        return Answer(len(machine.commands), encoded, encoded)
+
+    machine.read = read_encoded  # type: ignore[method-assign]
 
 
 class _UnrecordedStore(RecordingStore):

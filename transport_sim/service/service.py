@@ -154,7 +154,7 @@ class Service(Environment, ExitStack):
         recovery.converge()
         recovery.check_outcomes(self.ledgers, [command for each in self.ledgers for command in each.proposed])
         check_final_states(self.releases, recovery.settled)
-        if len({b"".join(host.machine.store.snapshot()) for host in recovery.settled}) > 1:
+        if len({b"".join(host.machine.store.snapshot()) for host in recovery.settled if not host.is_witness}) > 1:
             raise InvariantError("S5", "the members' stores differ after the same entries")
 
     # For workloads and scripts

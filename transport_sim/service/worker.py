@@ -41,6 +41,7 @@ class Site:
         started: all workers that it has ever had.
         holder, runtime: the worker that has the directory's lock, and the member that it runs.
         launches, power_losses: how often a worker has tried to launch the member, and the host has lost power.
+        clean_runs: the values of `Host.starts` with which its member has shut down to the end.
         traps: by step, what happens to the next worker that reaches it.
         claims: by each `current_ms` of its nodes, how many commands the node had then.
         tenures: those of its nodes, by token.
@@ -68,6 +69,7 @@ class Site:
         self.runtime: MemberRuntime | None = None
         self.launches = 0
         self.power_losses = 0
+        self.clean_runs: set[int] = set()
         self.traps: dict[str, Callable[[Worker], None]] = {}
         self.claims: dict[int | None, int] = {}
         self.tenures: dict[int, Tenure] = {}
@@ -175,6 +177,7 @@ class Worker:
             site.host,
             partial(service.releases.machine, site.host.id, make=self.release),
             peers={id: service.cluster.host(id).address for id in site.peers},
+            witnesses=[id for id in service.plan.witnesses if id in site.peers],
             join=site.join,
             accept_changes=site.accept_changes,
             remove_absent_after_ms=service.plan.remove_absent_after_ms,
@@ -390,6 +393,8 @@ class _WatchedLauncher:
         self._worker.reach("shut down")
         if self._worker.is_alive:
             await self._launcher.shut_down(runtime, timeout_s)
+            if runtime.failure is None:
+                self._worker.site.clean_runs.add(self._worker.site.host.starts)
 
     def release(self, runtime: MemberRuntime) -> None:
         worker = self._worker
