@@ -1,0 +1,24 @@
+"""Rolling deploys that each change a constant, on real processes under load."""
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+from tests.docs.pages import CHECKOUT
+
+pytestmark = [pytest.mark.system, pytest.mark.contract("T5")]
+
+
+@pytest.mark.parametrize(("deploys", "records"), [(2, 100), pytest.param(20, 10_000, marks=pytest.mark.extended)])
+def test_no_request_fails_and_the_replicas_stay_equal(deploys, records):
+    command = [sys.executable, "-m", "bench.deploys", str(deploys), "--records", str(records), "--json"]
+    ran = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=False)
+
+    assert ran.returncode == 0, ran.stdout + ran.stderr
+    figures = json.loads(ran.stdout)
+    assert figures["failed_requests"] == 0
+    assert figures["replicas_are_equal"]
+    assert figures["state_matches_results"]
+    assert len(figures["pauses_ms"]) == deploys
