@@ -11,13 +11,16 @@ from quorate import Simulation
 from quorate.transport_sim.replay.users_runs import shrink
 from quorate.transport_sim.world.rng import RandomSource
 from tests.deploys.deploys import Deploys
+from tests.deploys.rollouts import Releases
 from tests.lives.lives import Lives
 from tests.workers.programs import Calls, Jobs, Leases
 from tests.workers.queues import Queues
 from tests.workers.schedules import Schedules
 from tests.workers.workers import Workers
 
-WORKLOADS = {each.__name__.lower(): each for each in (Workers, Calls, Jobs, Leases, Schedules, Queues, Deploys, Lives)}
+WORKLOADS = {
+    each.__name__.lower(): each for each in (Workers, Calls, Jobs, Leases, Schedules, Queues, Deploys, Releases, Lives)
+}
 
 
 def simulation(seed, *workloads):
@@ -25,6 +28,10 @@ def simulation(seed, *workloads):
     rng = RandomSource(seed).fork("size")
     if workloads == (Lives,):
         return Simulation(seed, rng.pick((1, 1, 3, 3, 3, 5)), seconds=rng.between(1, 40), workloads=workloads)
+    if Releases in workloads:
+        return Simulation(
+            seed, rng.pick((1, 1, 2, 3, 3, 3, 3, 3, 4, 5)), seconds=rng.between(1, 4), workloads=workloads
+        )
     nodes = rng.pick((1, 3, 3) if Deploys in workloads or Lives in workloads else (1, 1, 3))
     return Simulation(seed, nodes, seconds=rng.between(1, 5), workloads=workloads)
 

@@ -1,0 +1,112 @@
+"""The releases of a machine whose bodies and constants are edited, and whose `version` never rises.
+
+Every command and alarm appends its effect to a trail, so that the last state shows what each of them did.
+"""
+
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+SOURCE = """
+from quorate import Machine, command, query
+
+FEE = {pay}
+
+def bonus(number):
+    return number * {ring}
+
+class Shop(Machine):
+    trail: list[tuple[str, int, int, int]]
+    paid: int
+    junk: int
+{fields}
+    @command
+    def pay(self, number: int) -> int:
+        self._record("pay", number, number * FEE{padding})
+        self.paid += number * FEE
+        return self.paid
+
+    @command
+    def tip(self, number: int) -> None:
+        self._record("tip", number, number * {tip})
+
+    @command
+    def remind(self, number: int) -> None:
+        self._record("remind", number, 0)
+        self.alarm(1 + number * 97 % {max_alarm_ms}, self.ring, number)
+
+    def ring(self, number: int) -> None:
+        self._record("ring", number, bonus(number))
+
+    @command
+    def audit(self, number: int) -> int:
+        self._record("audit", number, 0)
+        return sum(each[2] for each in self.trail)
+
+    def _record(self, method, number, value):
+        self.trail.append((method, number, value, self.now_ms))
+{writes}"""
+QUERY = """
+    @query
+    def {name}(self) -> tuple[int, int, int, dict[str, int]]:
+        return {view}, len(self.trail), sum(each[2] for each in self.trail), dict({counts})
+"""
+MAX_ALARM_MS = 900
+EDITS = ("pay", "pay", "tip", "tip", "ring", "refactoring", "field", "changed query", "new query")
+
+
+@dataclass(frozen=True)
+class Release:
+    """One release of the shop.
+
+    Attributes:
+        pay, tip, ring: the factors in these methods.
+        style: changes the bytecode, and nothing else.
+        fields: added lists, to which every command and alarm appends the length of the trail.
+        view: a constant that the queries return.
+    """
+
+    number: int = 1
+    pay: int = 1
+    tip: int = 1
+    ring: int = 1
+    style: int = 0
+    fields: tuple[str, ...] = ()
+    queries: tuple[str, ...] = ("report",)
+    view: int = 1
+
+    def __str__(self):
+        return f"release {self.number}"
+
+    @property
+    def factors(self):
+        return {"pay": self.pay, "tip": self.tip, "ring": self.ring, "remind": 0, "audit": 0}
+
+    @property
+    def code(self):
+        """All that its commands and alarms can reach."""
+        return self.pay, self.tip, self.ring, self.style, self.fields
+
+    def edited(self, edit, number):
+        """Return the release with this number, after one of the `EDITS`."""
+        changes = {
+            "refactoring": {"style": number},
+            "field": {"fields": (*self.fields, f"field{number}")},
+            "changed query": {"view": number},
+            "new query": {"queries": (*self.queries, f"report{number}")},
+        }
+        return replace(self, number=number, **changes.get(edit, {edit: number}))
+
+    @cached_property
+    def machine(self):
+        source = SOURCE.format(
+            **self.factors,
+            padding=" + 0" * self.style,
+            max_alarm_ms=MAX_ALARM_MS,
+            fields="".join(f"    {name}: list[int]\n" for name in self.fields),
+            writes="".join(f"        self.{name}.append(len(self.trail))\n" for name in self.fields),
+        )
+        counts = ", ".join(f"{name}=len(self.{name})" for name in self.fields)
+        source += "".join(QUERY.format(name=name, view=self.view, counts=counts) for name in self.queries)
+        names = {"__name__": "shop"}
+        exec(source, names)
+        return names["Shop"]
