@@ -67,7 +67,10 @@ class Transfers:
     Attributes:
         sent_timeout_now: whether any member was sent `TimeoutNow`. A delayed copy could elect another leader at any
             time, so leases are disabled for the rest of this term (contract L2).
+        unfit: the members whose priority does not count, because they would hand leadership back (contract T5).
     """
+
+    unfit: "tuple[str, ...]" = ()
 
     def __init__(self, leader: "Leader", now: int) -> None:
         self._leader = leader
@@ -116,6 +119,8 @@ class Transfers:
         for voter in configuration.voters:
             priority = configuration.priority(voter)
             if voter == leader.node.id or not configuration.may_lead(voter) or priority < least_priority:
+                continue
+            if least_priority and voter in self.unfit:
                 continue
             progress = leader.progress[voter]
             index = progress.match_index

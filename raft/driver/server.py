@@ -188,12 +188,20 @@ class TypedActor(SharingActor):
             return
         if self._rollout.is_mixed:
             self._transport.send(self.node.outbox.take())  # the checksums must not die with this member
-        self._checksums.answered_index = first
+        self._checksums.answered_index = first + len(answers) - 1
         super()._settle(first, answers)
 
     def _on_transfer_leadership(self, message, now: int) -> None:
         target = self._rollout.successor() if message.target is None else message.target
         self._ask(message.reply, self.node.transfer_leadership, target, now)
+
+    def _on_change_membership(self, message, now: int) -> None:
+        try:
+            self._rollout.check_changes(message.changes, now)
+        except ProposalRefused as refusal:
+            message.reply(refusal, None)
+        else:
+            super()._on_change_membership(message, now)
 
     def _on_chunk_read(self, message, now: int) -> None:
         if isinstance(message.request, StateChunkRequest):

@@ -1,97 +1,121 @@
-"""Replicas with different releases of a machine, which apply the same entries without a cluster around them."""
+"""A scripted cluster whose members run different releases of one machine."""
 
-from quorate.raft.features import RELEASE_LEVEL
-from tests.typed.releases import request
+from contextlib import contextmanager
 
-IMPORTS = """
-from collections import defaultdict
-from collections.abc import Sequence
-from dataclasses import dataclass, field
-from datetime import date
-from decimal import Decimal
-from enum import Enum
-from typing import Annotated, Literal, NamedTuple, Optional, TypedDict
-from pydantic import BaseModel
-from quorate import Machine, Since, Was, command
+from quorate.raft.driver.requests import LINEARIZABLE
+from quorate.raft.errors import StateDiffers
+from quorate.transport_sim.world.machine import Query
+from tests.deploys.releases import Releases
+from tests.support.scenario import PendingRequest, Scenario
+
+SHOP = """
+import time
+from quorate import Machine, command, query
+
+FEE = 10
+
+class Shop(Machine):
+    total: int
+
+    @command
+    def pay(self, cents: int) -> int:
+        self.total += cents - FEE
+        return self.total
+
+    @command
+    def tip(self, cents: int) -> None:
+        self.total += cents - FEE
+
+    @command
+    def clock(self) -> int:
+        return time.perf_counter_ns()
+
+    @query
+    def revenue(self) -> int:
+        return self.total
 """
+DEARER = SHOP.replace("FEE = 10", "FEE = 12")
+REFACTORED = SHOP.replace("cents - FEE", "-FEE + cents")
 
 
-def started(source):
-    """Return the machine `Shop` of a module, and the module's names."""
+def compiled(source):
     names = {"__name__": "shop"}
-    exec(IMPORTS + source, names)
-    machine = names["Shop"]()
-    machine.__quorate__.use_level(RELEASE_LEVEL)
-    return machine, names
+    exec(source, names)
+    return names["Shop"]
 
 
-class Rollout:
-    """The replicas of a cluster after its first switch, of which `holder` has the code in force."""
+class Shop:
+    """Deploys releases, and makes calls.
 
-    def __init__(self, source):
-        self.holder, names = started(source)
-        self.replicas = {self.holder: names}
-        self.log = []
-        self.poll()
-        self.switch(self.holder)
+    Attributes:
+        stopped: the members that have stopped because their state differs.
+    """
 
-    def start(self, source):
-        """Add a replica, which restores the holder's snapshot."""
-        machine, names = started(source)
-        machine.__quorate__.check_schema(self.holder.__quorate__.saved_schema())
-        machine.restore(self.holder.snapshot())
-        self.replicas[machine] = names
-        self.poll()
-        return machine
+    def __init__(self, cluster, releases):
+        self.cluster = cluster
+        self.stopped = []
+        self._releases = releases
+        cluster._cluster.world.broke = self._on_failure
 
-    def poll(self):
-        """Apply the schema entry that the replicas' classes call for."""
-        wishes = [each.__quorate__.schema.wish() for each in self.replicas if each is not self.holder]
-        if decision := self.holder.__quorate__.schema.decide(wishes, is_complete=True, may_wait=False):
-            self._apply(lambda machine: machine.__quorate__.change_schema(decision[0]))
+    def start(self, source, *ids):
+        """Kill these members, and start them with a release."""
+        self.cluster.kill(*filter(self.cluster.runs, ids))
+        self._releases.classes.update(dict.fromkeys(ids, compiled(source)))
+        self.cluster.restart(*ids)
 
-    def fence(self):
-        """Give every replica the holder's state."""
-        for each in self.replicas.keys() - {self.holder}:
-            each.restore(self.holder.snapshot())
+    def deploy(self, source, *ids):
+        """Like `start`, and wait until they are ready."""
+        self.start(source, *ids)
+        self.wait_ready(*ids)
 
-    def switch(self, machine):
-        """Put a replica's code in force. All that can hold the state must then have the same."""
-        self.fence()
-        assert machine.__quorate__.objection() == ""
-        self._apply(lambda each: each.__quorate__.switch(machine.__quorate__.offer()))
-        self.holder = machine
-        assert not (machine.__quorate__.lacks_state or machine.__quorate__.has_extra_state)
-        for each in self.replicas:
-            if each.__quorate__.lacks_state:
-                assert each.__quorate__.layout != machine.__quorate__.layout
-            else:
-                assert each.__quorate__.layout == machine.__quorate__.layout
-                assert each.__quorate__.by_field() == machine.__quorate__.by_field()
-                assert list(each.snapshot()) == list(machine.snapshot())
-        return machine
+    def wait_ready(self, *ids):
+        self.cluster.run_until(lambda: all(self.status(id) and not self.why_not_ready(id) for id in ids))
 
-    def deploy(self, source):
-        """Give all replicas a release."""
-        machine = self.switch(self.start(source))
-        self.replicas = {machine: self.replicas[machine]}
-        self.poll()
-        assert machine.__quorate__.schema.is_settled
-        return machine
+    def why_not_ready(self, id):
+        return self.cluster.host(id).replay.why_not_ready()
 
-    def call(self, name, *args, caller=None):
-        """Apply a command everywhere, and return the holder's result or error."""
-        caller = caller or self.holder
-        return self.send(request(caller, name, *args), caller)
+    def status(self, id):
+        return self.cluster.host(id).replay.release_status()
 
-    def send(self, command, caller):
-        """Like `call`, for an encoded command."""
-        return caller.decode_answer(command, self._apply(lambda machine: machine.apply(command)))
+    def machine(self, id):
+        return self.cluster.host(id).machine.inner
 
-    def value(self, expression):
-        """Evaluate an expression in the holder's module."""
-        return eval(expression, self.replicas[self.holder])
+    def holds(self, id):
+        return self.status(id)["code"] == self.status(id)["own_code"]
 
-    def _apply(self, entry):
-        self.log.append(entry)
-        return {each: entry(each) for each in self.replicas}[self.holder]
+    def call(self, name, *args):
+        cluster = self.cluster
+        cluster.run_until(lambda: cluster.leader() is not None and cluster.node(cluster.leader()).may_propose())
+        declared = self.machine(cluster.leader())._typed.calls[name]
+        outcome = cluster.propose(payload=declared.encode(args, {}))
+        cluster.expect_success(outcome)
+        return declared.answer(outcome.result.value.value)
+
+    def query(self, id, name):
+        """Return a member's linearizable answer, or its error."""
+        declared = self.machine(id)._typed.calls[name]
+        outcome = PendingRequest(name)
+        self.cluster.host(id).read(LINEARIZABLE, outcome.settle, Query(declared.encode((), {})))
+        self.cluster.expect_settled(outcome)
+        return outcome.error or declared.answer(outcome.result)
+
+    def _on_failure(self, id, error):
+        if not isinstance(error, StateDiffers):
+            raise error
+        self.cluster._cluster.checker.stopped(self.cluster.host(id))
+        self.cluster.host(id).disk.crash(loses_power=False)
+        self.stopped.append(id)
+
+
+@contextmanager
+def new_shop(nodes=3, **settings):
+    """Yield a `Shop` that has taken 90 cents, and that n1 leads."""
+    releases = Releases(compiled(SHOP))
+    with Scenario(nodes, machine=releases, **settings) as cluster:
+        shop = Shop(cluster, releases)
+        cluster.elect("n1")
+        shop.wait_ready("n1")
+        assert shop.call("pay", 100) == 90
+        cluster.run(1500)
+        yield shop
+        cluster.abandon()

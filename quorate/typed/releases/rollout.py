@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -20,6 +20,7 @@ from .reports import LIFETIME, NO_PLAN, SENDS_PER_TIMEOUT, AtFence, Plan, Report
 from .switching import MARK_MS, Switching
 
 if TYPE_CHECKING:
+    from quorate.raft.changes import Change
     from quorate.raft.driver.certain_reads import CertainReads
     from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
     from quorate.raft.members.state_transfer import StateFetch
@@ -113,6 +114,12 @@ class Rollout:
         """Return the member that should lead next, if the rollout decides that."""
         switching = self._current_switching()
         return None if switching is None or self._plan == NO_PLAN else switching.successor()
+
+    def check_changes(self, changes: Sequence[Change], now: int) -> None:
+        """See `Switching.check_changes`."""
+        switching = self._current_switching()
+        if switching is not None and self.is_mixed:
+            switching.check_changes(changes, now)
 
     def leave(self) -> bool:
         """Announce that this member stops; return whether it should wait, because its state may be needed."""

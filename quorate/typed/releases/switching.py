@@ -6,14 +6,15 @@ Nothing here is replicated. Each step follows from the replicas' latest reports,
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from quorate.actors.errors import ReplayDiffers
 from quorate.actors.log import logger
-from quorate.raft.errors import ProposalRefused, TransferRefused
+from quorate.raft.changes import LEARNER, VOTER, Change
+from quorate.raft.errors import ChangeInProgress, InvalidChange, ProposalRefused, TransferRefused
 from quorate.raft.members.machine_versions import other_replicas
 from quorate.raft.quorum import reached
 
@@ -73,6 +74,7 @@ class Switching:
         self._machine = machine
         self._diverged = diverged
         self._reported_ms: dict[str, int] = {}
+        self._departing: dict[str, int] = {}  # until when each replica counts as leaving, since it is to be removed
         self._served_ms: int = leader.node.now  # when this leader was last fit to answer commands, or was elected
         self._transfers = 0
         self._fence_timeout_ms = FENCE_TIMEOUT * self._timeout_ms
@@ -83,7 +85,8 @@ class Switching:
 
     def receive(self, member: str, report: Report, now: int) -> None:
         """Record a replica's report."""
-        self.reports[member] = report
+        is_departing = now < self._departing.get(member, 0)
+        self.reports[member] = report._replace(is_leaving=True) if is_departing else report
         self._reported_ms[member] = now
 
     def has_work(self) -> bool:
@@ -97,6 +100,22 @@ class Switching:
         """Return the holder that should lead after this leader."""
         return self._best_of(self._holders())
 
+    def check_changes(self, changes: Sequence[Change], now: int) -> None:
+        """Raise `ChangeRefused` if no voter with the code in force would be left. A removal works after a switch."""
+        parts = {change.member: change.part for change in changes}
+        holders = [id for id, each in self.reports.items() if each.code == self._release.code]
+        seated = [id for id in holders if self._node.configuration.may_lead(id)]
+        if not seated or any(parts.get(id, VOTER if id in seated else LEARNER) == VOTER for id in holders):
+            return
+        for id in seated:
+            if parts[id] == LEARNER:
+                raise InvalidChange(
+                    id, "no voter would have the code in force; finish the deploy or roll it back first"
+                )
+        if self._candidates().keys() - seated:
+            self._departing = dict.fromkeys(seated, now + LIFETIME * self._timeout_ms)
+            raise ChangeInProgress(0)
+
     def step(self, now: int) -> Plan:
         """Take the next step, and return the plan. The leader must have applied all entries of earlier terms.
 
@@ -104,6 +123,7 @@ class Switching:
             ReplayDiffers: this is the only replica, and its replay contradicts its records.
         """
         self._forget_absent(now)
+        self.leader.transfers.unfit = tuple(id for id, each in self.reports.items() if each.code != self._release.code)
         if self.fence is not None and self.has_work():
             self.fence = None
             self._transfers = 0

@@ -1,0 +1,175 @@
+"""The log says which code is in force, and the state passes to the next release at one index."""
+
+import pytest
+
+from quorate.raft.errors import ChangeInProgress, InvalidChange, ReadFailed
+from quorate.raft.members.state_transfer import StateChunk
+from quorate.typed.releases import rollout
+from tests.support.logs import captured_log
+from tests.typed.rollouts import DEARER, REFACTORED, SHOP, new_shop
+
+pytestmark = pytest.mark.contract("T5")
+
+ALL = ("n1", "n2", "n3")
+WINDOW = "WARNING no member has the code of Shop"
+
+
+@pytest.fixture
+def shop():
+    with new_shop() as shop:
+        yield shop
+
+
+@pytest.fixture
+def pair():
+    """Two replicas and a witness."""
+    with new_shop(witnesses=["n3"]) as shop:
+        yield shop
+
+
+def test_code_switches_before_the_replica_that_completes_the_majority_is_ready(shop):
+    shop.deploy(DEARER, "n3")
+    assert shop.call("pay", 100) == 180
+
+    shop.deploy(DEARER, "n2")
+    assert shop.holds("n2")
+    assert shop.call("pay", 100) == 268
+
+    shop.deploy(DEARER, "n1")
+    assert [shop.query(id, "revenue") for id in ALL] == [268] * 3
+
+
+def test_harmless_edit_needs_no_transfer(shop):
+    for id in reversed(ALL):
+        shop.deploy(REFACTORED, id)
+        shop.call("pay", 100)
+        shop.cluster.run(1500)
+        assert [shop.status(id)["transfers"] for id in ALL] == [0] * 3
+    assert all(map(shop.holds, ALL))
+
+
+def test_edited_query_is_no_other_code(shop):
+    shop.deploy(SHOP.removesuffix("\n") + " * 2\n", "n3")
+
+    assert shop.holds("n3")
+    assert shop.query("n3", "revenue") == 180
+
+
+def test_provisional_replica_passes_a_query_on_unless_only_it_has_it(shop):
+    shop.deploy(DEARER + "\n    @query\n    def doubled(self) -> int:\n        return 2 * self.total\n", "n3")
+    shop.call("pay", 100)
+    shop.cluster.run_until(lambda: shop.status("n3")["transfers"] == 1)
+    shop.call("tip", 100)
+
+    assert isinstance(shop.query("n3", "revenue"), ReadFailed)
+    assert shop.query("n3", "doubled") == 540
+
+
+def test_canary_that_is_elected_hands_the_leadership_back(shop):
+    shop.deploy(DEARER, "n3")
+
+    shop.cluster.expect_success(shop.cluster.transfer("n3"))
+
+    assert shop.call("pay", 100) == 180
+    assert shop.status("n3")["switches"] == 0
+
+
+def test_priority_of_a_canary_causes_no_elections():
+    with new_shop(priorities={"n1": 1}) as shop:
+        shop.deploy(DEARER, "n1")
+        shop.call("pay", 100)
+        elections = shop.cluster.elections
+
+        shop.cluster.run(10 * shop.cluster.election_timeout_ms)
+
+        assert shop.cluster.elections == elections
+
+
+def test_busy_canary_compacts_its_log():
+    with new_shop(snapshot_entries=10, snapshot_tail_entries=0) as shop:
+        shop.deploy(REFACTORED, "n3")
+        for _ in range(100):
+            shop.cluster.propose(payload=shop.machine("n1")._typed.calls["tip"].encode((1,), {}))
+            shop.cluster.run(1)
+        log = shop.cluster.node("n3").log
+
+        assert log.base_index > 40
+
+
+def test_switch_that_cannot_move_the_state_lets_writes_continue(shop):
+    chunks = shop.cluster.drop(StateChunk)
+    shop.deploy(DEARER, "n3")
+    shop.call("tip", 100)
+    shop.cluster.run(20)
+
+    shop.deploy(DEARER, "n2")
+    assert shop.call("pay", 100) == 270
+
+    shop.cluster.release(chunks)
+    shop.cluster.run_until(lambda: shop.holds("n2"), timeout_ms=30 * shop.cluster.election_timeout_ms)
+    assert shop.call("pay", 100) == 358
+
+
+def test_last_holder_keeps_its_seat(pair):
+    pair.deploy(DEARER, "n2")
+    pair.cluster.expect_error(pair.cluster.demote("n1"), InvalidChange)
+
+    pair.deploy(SHOP, "n2")
+    pair.cluster.run_until(lambda: not pair.status("n1")["others"])
+    pair.cluster.demote("n1")
+    pair.cluster.expect_leader("n2")
+
+
+def test_last_holder_is_removed_only_after_a_switch(pair):
+    pair.deploy(DEARER, "n2")
+    pair.call("tip", 100)
+
+    pair.cluster.expect_error(pair.cluster.remove("n1"), ChangeInProgress)
+    pair.cluster.run_until(lambda: pair.holds("n2"))
+
+    assert pair.call("pay", 100) == 268
+    pair.cluster.expect_success(pair.cluster.remove("n1"))
+
+
+def test_code_that_agrees_on_the_log_takes_over_from_a_dead_holder_with_a_warning(pair):
+    pair.deploy(REFACTORED, "n2")
+    pair.call("pay", 100)
+
+    with captured_log() as lines:
+        pair.cluster.kill("n1")
+        assert pair.call("pay", 100) == 270
+
+    assert sum(line.startswith(WINDOW) for line in lines) == 1
+
+
+def test_result_that_only_the_dead_holder_has_computed_is_not_contradicted(pair):
+    pair.deploy(DEARER, "n2")
+    assert pair.call("pay", 100) == 180
+
+    pair.cluster.kill("n1")
+    pair.cluster.run_until(lambda: "start the previous release" in pair.why_not_ready("n2"))
+
+    pair.deploy(SHOP, "n1")
+    assert pair.call("pay", 100) == 270
+
+
+def test_previous_release_on_one_member_recovers_a_refused_deploy(shop):
+    assert shop.call("pay", 100) == 180
+    shop.start(DEARER, *ALL)
+    shop.cluster.run_until(lambda: all("start the previous release" in shop.why_not_ready(id) for id in ALL))
+
+    shop.deploy(SHOP, "n2")
+
+    shop.wait_ready(*ALL)
+    assert shop.call("pay", 100) == 268
+
+
+def test_rollout_that_stays_mixed_warns(shop, monkeypatch):
+    monkeypatch.setattr(rollout, "MIXED_WARNING_MS", 4000)
+    with captured_log() as lines:
+        shop.deploy(DEARER, "n3")
+        shop.cluster.run(3000)
+        assert not [line for line in lines if "finish the deploy" in line]
+        shop.cluster.run(3000)
+
+    assert sum("on n3; finish the deploy" in line for line in lines) == 3
