@@ -221,7 +221,7 @@ class ResultChecksums(Protocol):
     unreported: list[int]
     disputes: dict[int, str]
     answered_index: int
-    disowned_index: int
+    is_outvoted: bool
     heal: Callable[[int, str], bool]
 
     def judge(self, kind: int, index: int, has_majority: bool, table: bytes) -> bool: ...

@@ -50,17 +50,17 @@ class Checksums:
         tables: the index and table of the last comparison, by kind.
         unreported: the kinds whose table the leader has not been sent.
         disputes: for each kind on which no majority agrees, how this replica differs from the leader's, or "".
-        answered_index: the last entry that this replica has applied as leader.
-        disowned_index: a comparison at which the majority contradicted results that callers got from this replica.
+        answered_index: the last entry whose result this replica has given to a caller.
+        is_outvoted: whether a majority has contradicted results that callers got from this replica.
         heal: called with the index and the place of a difference; returns whether the majority's state is taken.
     """
 
     def __init__(self, machine: str, release: ReplicatedRelease) -> None:
         self.answered_index = 0
-        self.disowned_index = 0
+        self.is_outvoted = False
         self.heal: Callable[[int, str], bool] = lambda index, where: False
         self._release = release
-        self._previous = dict.fromkeys((RESULTS, STATE), 0)  # the index of the comparison before the last
+        self._previous_index = 0  # of the comparison of results before the last
         self._differing: set[str] = set()  # the results that have been warned of
         self._has_doubt = False
         self._doubted_ms: int | None = None  # in log time
@@ -89,6 +89,7 @@ class Checksums:
         """Capture the results so far, for a comparison."""
         self.has_news = False
         if self._release.is_certain:
+            self._previous_index, _ = self.tables.get(RESULTS, (0, b""))
             self._publish(RESULTS, index, self.results_table())
 
     def results_table(self) -> bytes:
@@ -102,7 +103,6 @@ class Checksums:
             self.judge(*self._verdict)
 
     def _publish(self, kind: int, index: int, table: bytes) -> None:
-        self._previous[kind], _ = self.tables.get(kind, (0, b""))
         self.tables[kind] = index, table
         if kind not in self.unreported:
             self.unreported.append(kind)
@@ -119,12 +119,12 @@ class Checksums:
         before = self.disputes.get(kind)
         where = difference(kind, own, table) if own_index == index else before or ""
         if kind == RESULTS and self._release.code:
-            self._judge_results(index, has_majority, where if own_index == index else "")
+            self._judge_results(has_majority, where if own_index == index else "")
             return False
         if has_majority and where and own_index == index and self._release.is_certain:
             # The majority's state must not replace the one that explains what callers were told.
-            is_disowned = self.disowned_index > self._previous[STATE]
-            if is_disowned or not (self._release.code and self.heal(index, where)):
+            may_heal = self._release.code and not self.is_outvoted
+            if not (may_heal and self.heal(index, where)):
                 raise StateDiffers(index, where)
         if has_majority and not where:
             self.disputes.pop(kind, None)
@@ -134,12 +134,12 @@ class Checksums:
                 logger.error(_KEEPS_VOTING, self._machine, index, where)
         return before is None and not has_majority
 
-    def _judge_results(self, index: int, has_majority: bool, where: str) -> None:
+    def _judge_results(self, has_majority: bool, where: str) -> None:
         """Leave the decision to a comparison of the states, and let all replicas start over from equal checksums."""
         self.results.clear()
         self.disputes.pop(RESULTS, None)
-        if where and has_majority and self.answered_index > self._previous[RESULTS]:
-            self.disowned_index = index
+        if where and has_majority and self.answered_index > self._previous_index:
+            self.is_outvoted = True
         if where and where not in self._differing and len(self._differing) < MAX_WARNINGS:
             self._differing.add(where)
             logger.warning(_RESULTS_DIFFER, self._machine, where)

@@ -48,7 +48,7 @@ TRIAL_MS = 2000  # after a write, until the state is saved on trial
 TRIAL_BYTES = 1 << 16  # the pause grows by `TRIAL_MS` for this much state, which keeps the cost near 0.1 % of a core
 
 _CODE, _DIGEST, _RESULTS, _SCHEMA = b"c", b"d", b"o", b"s"
-_DISOWNED = b"x"  # see `Checksums.disowned_index`
+_OUTVOTED = b"x"  # see `Checksums.is_outvoted`
 _FRAME = struct.Struct("<II")  # size and CRC-32
 _RESULT = struct.Struct("<QQQ")  # index, term, checksum
 _ENTRY = struct.Struct("<QQ")  # index, term
@@ -112,7 +112,7 @@ class ReplayCheck(MachineWrapper):
         self._is_saveable = None if self._stored_index else True  # None until the first trial
         self._read()
         self._release = typed.release
-        self._checksums.disowned_index = int.from_bytes(self._latest.pop(_DISOWNED, b""))
+        self._checksums.is_outvoted = _OUTVOTED in self._latest
         self.evidence = Evidence(typed.release)
         self.evidence.add_recorded((index, *self._expected[index]) for index in sorted(self._expected)[-MAX_KEPT:])
         self.rollout: Rollout | None = None
@@ -437,8 +437,8 @@ class ReplayCheck(MachineWrapper):
     def forget(self) -> None:
         """Drop the notes of a member that has diverged, so that they do not contradict the right class."""
         if self._notes is not None:
-            index = self._checksums.disowned_index  # a restart must not heal what this run did not
-            self._notes.replace(_framed(_DISOWNED + index.to_bytes(8)) if index else b"")
+            # A restart must not heal what this run did not.
+            self._notes.replace(_framed(_OUTVOTED) if self._checksums.is_outvoted else b"")
         self._notes = None
 
     def _forget_outcomes(self) -> None:

@@ -1,0 +1,75 @@
+"""A replica that differs takes the majority's state, unless that would contradict what callers were told."""
+
+import pytest
+
+from quorate.typed.releases.healing import MAX_HEALS
+from tests.support.logs import captured_log
+from tests.typed.rollouts import new_shop
+
+pytestmark = pytest.mark.contract("M16")
+
+ALL = ("n1", "n2", "n3")
+
+
+@pytest.fixture
+def shop():
+    with new_shop(compare_ms=2000) as shop:
+        yield shop
+
+
+def corrupt(shop, command, **amounts):
+    for id, amount in amounts.items():
+        shop.machine(id).total += amount
+    shop.call(command, 100)
+    shop.call(command, 100)
+    shop.cluster.run(5000)
+
+
+@pytest.mark.parametrize(("id", "command"), [("n3", "pay"), ("n3", "tip"), ("n1", "tip")])
+def test_replica_that_differs_heals_and_keeps_a_copy(shop, id, command):
+    with captured_log() as lines:
+        corrupt(shop, command, **{id: 1})
+
+    assert [shop.machine(each).total for each in ALL] == [270] * 3
+    assert shop.status(id)["heals"] == 1
+    assert b"\xa5total\xcd\x01\x0f" in shop.cluster.host(id).notes.kept_state  # 271
+    assert [line for line in lines if line.startswith("ERROR Shop has diverged") and "the field total" in line]
+
+
+def test_replica_that_keeps_differing_stops(shop):
+    for _ in range(MAX_HEALS):
+        corrupt(shop, "tip", n3=1)
+    assert not shop.stopped
+
+    corrupt(shop, "tip", n3=1)
+
+    assert shop.stopped == ["n3"]
+
+
+def test_state_that_explains_the_acknowledged_results_is_not_overwritten(shop):
+    corrupt(shop, "pay", n2=1, n3=1)
+    assert shop.stopped == ["n1"]
+
+    shop.cluster.restart("n1")
+    shop.cluster.run(5000)
+
+    assert shop.stopped == ["n1", "n1"]
+    assert shop.machine("n1").total == 270
+
+
+def test_nothing_is_overwritten_without_a_majority(shop):
+    corrupt(shop, "tip", n2=1, n3=2)
+
+    assert [shop.machine(id).total for id in ALL] == [270, 271, 272]
+    assert ["diverged" in shop.why_not_ready(id) for id in ALL] == [False, True, True]
+
+
+def test_results_that_differ_while_the_states_agree_only_warn(shop):
+    with captured_log() as lines:
+        for _ in range(3):
+            shop.call("clock")
+            shop.cluster.run(2000)
+
+    assert [shop.why_not_ready(id) for id in ALL] == [""] * 3
+    assert sum(line.startswith("WARNING replicas of Shop differ in the results of clock") for line in lines) == 2
+    assert not [line for line in lines if line.startswith("ERROR")]
