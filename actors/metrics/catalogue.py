@@ -178,7 +178,7 @@ SECTIONS = {
             GAUGE,
             "Whether the member's state comes from other code, and has not been verified since: 1 or 0.",
         ),
-        Metric("release_switches_total", COUNTER, "Switches of the code in force that the member has applied."),
+        Metric("release_switches", GAUGE, "Times that the code in force has changed, in the life of the cluster."),
         Metric("release_transfers_total", COUNTER, "States that the member has fetched from another replica."),
     ),
     "Key-value store": (

@@ -55,11 +55,7 @@ _COUNTED: dict[type, tuple[str, str]] = {
 _TRANSFERS = "raft_leadership_transfers_total"
 
 # The counters among the fields of `Member.release`.
-_RELEASE_COUNTERS = {
-    "release_switches_total": "switches",
-    "release_transfers_total": "transfers",
-    "machine_heals_total": "heals",
-}
+_RELEASE_COUNTERS = {"release_transfers_total": "transfers", "machine_heals_total": "heals"}
 
 # The core's reasons, listed here because its constants would cost memory on boards. A test keeps the lists complete.
 _EITHER_LOST = (
@@ -264,6 +260,7 @@ def _of_release(release: dict[str, Any]) -> Iterator[Sample]:
     yield Sample("release_other_code_members", len(release["others"]))
     yield Sample("release_mixed_seconds", release["mixed_s"])
     yield Sample("release_provisional", release["provisional"])
+    yield Sample("release_switches", release["switches"])
 
 
 def _of_store(store: KeyValue) -> Iterator[Sample]:

@@ -38,6 +38,7 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
         "release_other_code_members",
         "release_mixed_seconds",
         "release_provisional",
+        "release_switches",
     }, "the store does not time its commands, and has no releases"
     assert found["client_requests_failed_total", "NoSpace"] == 0
     assert found["client_request_duration_seconds_count", "write"] >= 2, "the session and the put"
