@@ -7,9 +7,11 @@ from selenium.webdriver.common.by import By
 
 from quorate import Machine, command
 from quorate.client.client import Client
+from quorate.raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
 from tests.browser.browsers import browser, prefer, resize
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import Daemon, bootstrapper, free_ports, leader_of
+from tests.support.rollout import Rollout
 from tests.support.waiting import until
 
 __all__ = ["browser"]
@@ -220,17 +222,38 @@ def test_unprintable_id_is_shown_escaped(tmp_path, closing, pages):
     assert "n2\\xad\\u200b" in titles
 
 
+def test_page_shows_a_rollout_with_its_labels_as_text(tmp_path, closing, pages):
+    cluster = closing(Rollout(tmp_path)).begin("<b>v1</b>")
+    page = pages(cluster.members["n1"])
+    cluster.deploy("n3", 2, "<i>v2</i>")
+
+    page.until("#release", "In force: <b>v1</b> (code ", "n3 has other code: <i>v2</i> (code ", "A switch waits for")
+    assert page.elements("#release")[0].is_displayed()
+    page.until("#verdict", "All is well")
+    later = """
+        const { cluster } = window.quorate;
+        const release = { ...cluster.release, mixed_s: 900 };
+        return import("./verdict.js").then(({ verdict }) => verdict({ ...cluster, release }).words);
+    """
+    until(lambda: "n3 still has other code" in page.run(later))
+
+
 class Dice(Machine):
-    """Returns another result on each member that has its own `FACE`."""
+    """Has another state on each member that has its own `FACE`."""
+
+    face: str
 
     @command
     def roll(self) -> str:
-        return os.environ["FACE"]
+        self.face = os.environ["FACE"]
+        return self.face
 
 
-@pytest.mark.parametrize("faces", ["112", "123"], ids=["with a majority", "without one"])
-def test_diverged_replicas_turn_the_page_red(tmp_path, closing, pages, faces):
-    three = trio(tmp_path)
+@pytest.mark.parametrize(
+    ("faces", "level"), [("112", SCHEMA_LEVEL), ("123", FEATURE_LEVEL)], ids=["without healing", "without a majority"]
+)
+def test_diverged_replicas_turn_the_page_red(tmp_path, closing, pages, faces, level):
+    three = trio(tmp_path, ("--feature-level", level))
     for daemon, face in zip(three, faces, strict=True):
         closing(daemon).start(options=("--machine", f"{__name__}:Dice"), environment={"FACE": face})
     until(lambda: all(daemon.is_ready for daemon in three))

@@ -2,7 +2,7 @@
 
 import json
 import subprocess
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 
 import pytest
 
@@ -13,6 +13,7 @@ from tests.ops.prometheus import Prometheus, hastened, program, promtool
 from tests.ops.troubled import TroubledCluster
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import quorate
+from tests.support.rollout import Rollout
 from tests.support.waiting import until
 from tests.typed.machines import Process
 
@@ -123,3 +124,21 @@ def test_diverged_replicas_show_in_status_and_fire_their_alert(tmp_path):
         until(lambda: any(len(member.status["diverged"]) == 2 for member in members), "all but the leader")
         with quorate("status", "--endpoints", endpoints, stdout=subprocess.PIPE) as status:
             assert "replicas have diverged" in status.stdout.read()
+
+
+def test_healed_replica_and_stalled_rollout_fire_their_alerts(tmp_path):
+    program("prometheus")
+    with ExitStack() as stack:
+        cluster = stack.enter_context(closing(Rollout(tmp_path))).begin("v1")
+        prometheus = Prometheus(tmp_path / "prometheus", JOB, [member.http for member in cluster.members.values()])
+        stack.callback(prometheus.close)
+        until(lambda: prometheus.ask('quorate_machine_heals_total{node="n2"}'), "has it been scraped")
+
+        cluster.diverge("n2")
+        until(lambda: (HEALED, "n2") in prometheus.firing(), "does the heal fire")
+
+        cluster.deploy("n3", 2, "v2")
+        until(lambda: (STALLED, None) in prometheus.firing(), "does the canary fire")
+        assert promtool("check", "metrics", input=cluster.members["n3"].ask("/metrics")[1]) == ""
+        cluster.deploy("n3", 1, "v1")
+        until(lambda: (STALLED, None) not in prometheus.firing(), "does the rollback end it")
