@@ -254,6 +254,8 @@ class Replica:
             self._follow_schema(machine, after, is_first_schema)
         elif after.shape != before.shape:
             self._reshape(machine, after)
+        if after.shape and after.is_lacking and after.unused.keys() - before.unused.keys():
+            self._note_foreign_code()  # a switch would now set aside additions that this class has never held
         self.schema = after
         if not (is_first_schema or after.has_removed_from(before)):
             return False
@@ -311,6 +313,8 @@ class Replica:
         if adds_inside or live.missing or live.changed or live.retyped or old.aside != new.aside or before.filled:
             self._reshape(machine, after)
         self.schema = after
+        if after.is_lacking and before.filled and (found.added or found.retyped):
+            self._note_foreign_code()  # holders have converted the data that this class only carries
         assert after.state_fit is not None
         fresh = found.added | {key for _, key in replaced}
         _reset(machine, after.state_fit, [name for owner, name in fresh if owner == FIELDS])
@@ -334,6 +338,12 @@ class Replica:
         return ""
 
     def _reshape(self, machine: Replicated, after: SchemaInForce) -> None:
+        assert after.state_fit is not None
+        before = self.schema.state_fit
+        if before and before.restriction == after.state_fit.restriction == after.state_fit.reading(before):
+            after.filled = after.state_fit.filled(self._carried)  # it already carries what is now set aside
+            self.schema = after
+            return
         try:
             self._install(machine, self._converted(machine, after))
         except WrongState as error:

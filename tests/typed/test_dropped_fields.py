@@ -3,12 +3,13 @@
 import pytest
 
 from quorate import InvalidMachine, NeedsVersion, SchemaDiffers, UnknownCommand
+from quorate.raft.entries import COMMAND, Entry
 from quorate.typed.description import DESCRIBE_STATE
 from quorate.typed.json_snapshots import snapshot_as_json
 from quorate.typed.packing import pack, unpack
 from quorate.typed.safety.compatibility import Compatibility
+from tests.typed.lockstep import Rollout, started
 from tests.typed.releases import release
-from tests.typed.rollouts import Rollout, started
 
 pytestmark = pytest.mark.contract("T4")
 
@@ -72,6 +73,25 @@ def test_fields_that_not_all_replicas_have_had_do_not_block_a_rollback():
 
     assert len(old.orders) == 1
     assert b"secret" not in b"".join(old.snapshot())
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [(lean(FULL), FULL), (FULL, FULL.replace("dict[int, str]", "dict[int, str] | None"))],
+    ids=["added", "widened"],
+)
+def test_replay_of_an_edit_to_a_field_that_the_class_lacks_is_provisional(first, second):
+    rollout = with_order(first)
+    replaying, _ = started(dropping(lean(FULL)))
+    replaying.restore(rollout.holder.snapshot())
+    replaying.__quorate__.checksums.entry = Entry(1, 1, COMMAND, b"", 0)
+    rollout.log.clear()
+    rollout.deploy(second)
+
+    for entry in rollout.log:
+        entry(replaying)
+
+    assert not replaying.__quorate__.release.is_certain
 
 
 def test_unnamed_removal_is_refused_with_the_name_to_use():

@@ -6,7 +6,7 @@ from quorate import NeedsVersion, SchemaDiffers
 from quorate.typed.description import DESCRIBE
 from quorate.typed.json_calls import DescribedMachine
 from quorate.typed.packing import pack, unpack
-from tests.typed.rollouts import Rollout, started
+from tests.typed.lockstep import Rollout, started
 
 pytestmark = pytest.mark.contract("T4")
 
