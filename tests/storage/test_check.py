@@ -14,8 +14,7 @@ HARMFUL = {
     "the command deposit is missing": BANK.replace("def deposit", "def pay_in"),
     "the argument amount of deposit is missing": BANK.replace("amount", "cents"),
     "Payment.size was int and is now str": BANK.replace("size: int", "size: str"),
-    "the default of the argument memo": BANK.replace("\\xff", "\\xfe"),
-    "the default of Payment.kind was 'cash'": BANK.replace('= "cash"', '= "{}"'),
+    "the default of the argument memo": BANK.replace(' = b"\\xff"', ""),
     "still supports version 1": SECOND.replace("version = 2", "version = oldest = 2"),
 }
 
@@ -54,8 +53,11 @@ def test_file_has_one_readable_line_for_each_part(check):
         BANK.replace("Payment", "Transfer"),
         BANK.replace("amount", "cents").replace("cents: int", "cents: Annotated[int, Was('amount')]"),
         SECOND,
+        BANK.replace("\\xff", "\\xfe"),
+        BANK.replace('= "cash"', '= "{}"'),
+        BANK.replace("size: int", "size: int | None"),
     ],
-    ids=["renamed class", "declared argument", "raised version"],
+    ids=["renamed class", "declared argument", "raised version", "argument default", "field default", "wider type"],
 )
 def test_harmless_edit_is_safe(check, data, edited):
     check(BANK, "--write")
@@ -63,9 +65,17 @@ def test_harmless_edit_is_safe(check, data, edited):
 
 
 def test_declared_removal_is_listed(check):
+    check(BANK, "--write")
+    edited = BANK.replace("(Machine)", "(Machine, drops=['payments'])").replace("    payments: list[Payment]", "")
+    assert check(edited) == (0, "removed: the field payments\nBank is safe to deploy; record it with --write\n")
+
+
+def test_removal_by_oldest_alone_gets_a_warning(check):
     check(SECOND, "--write")
     edited = SECOND.replace("version = 2", "version = oldest = 2").replace("    payments: list[Payment]", "")
-    assert check(edited) == (0, "removed: the field payments\nBank is safe to deploy; record it with --write\n")
+    code, output = check(edited)
+    assert code == 0
+    assert "warning: the field payments is missing, so its data is kept" in output
 
 
 @pytest.mark.parametrize("problem", HARMFUL)

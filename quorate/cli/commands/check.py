@@ -30,7 +30,7 @@ from .saved_state import reloaded
 
 UNSAFE = 1
 
-Finding = tuple[str, str]  # "new", "removed" or "problem", and a text
+Finding = tuple[str, str]  # "new", "removed", "warning" or "problem", and a text
 
 
 @click.command("check", short_help="Check whether a typed machine's class is safe to deploy.")
@@ -98,6 +98,7 @@ def _compare(machine: type[Machine], name: str, schema: Schema) -> Iterator[Find
     fit = Compatibility(schema, machine._typed.extraction, (), schema.version)
     yield from (("new", label(key)) for key in sorted(fit.pending))
     yield from (("removed", label(key)) for key in sorted(fit.missing))
+    yield from (("warning", warning) for warning in fit.warnings)
     yield from (("problem", problem) for problem in fit.problems)
 
 

@@ -36,7 +36,7 @@ def decode(content: bytes, own: Schema) -> tuple[str, Schema]:
         parts = {owner: {name: _part(**each) for name, each in own.items()} for owner, own in found["parts"].items()}
         schema = Schema(int(found["version"]), int(found["oldest"]), parts)
         schema.unlabelled()  # follows every reference
-        for (owner, name), key in difference(schema, own, schema.version).defaults:
+        for (owner, name), key in difference(schema, own, schema.version, relates=True).defaults:
             default = own.parts[key[0]][key[1]].default
             if _means(found["parts"][owner][name], default):
                 parts[owner][name] = parts[owner][name]._replace(default=default)
