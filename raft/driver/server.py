@@ -253,6 +253,8 @@ def server_actor(
     if hasattr(machine, "version"):
         limits = () if sessions is None else (sessions.max_version, _may_raise(machine, clock))
         duties.append(MachineVersions(node, machine.version, *limits))
+    if sessions is not None:
+        duties.append(machine.migration)
     if getattr(machine, "setup", None) is not None:
         duties.append(MachineSetup(node, machine.setup))
     if hasattr(machine, "state"):

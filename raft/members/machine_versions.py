@@ -62,7 +62,8 @@ class MachineVersions:
     Args:
         version: the state machine's `version` attribute (see `ports.StateMachine`).
         max_version: returns the highest version that may take effect at a feature level; None for no limit.
-        may_raise: given the commands that raise the version, and the time, returns whether the state can take them.
+        may_raise: given the commands that raise the version, and the time, returns whether the state can take them;
+            None if that is not known yet.
     """
 
     def __init__(self, node: "Node", version, max_version=None, may_raise=None) -> None:

@@ -135,7 +135,10 @@ class SchemaChanges:
         commands = [set_schema(payload)]
         if adopts and machine.version.newest > machine.version.in_force:
             commands.append(machine.version.command(machine.version.newest))  # all members have this version
-            if not self._may_raise(commands, now):
+            is_allowed = self._may_raise(commands, now)
+            if is_allowed is None:
+                return False
+            if not is_allowed:
                 # Act as if a member still lacked the class, so that it can be rolled back.
                 decision = self._typed.schema.decide(wishes, False, False)
                 if decision is None:

@@ -1,12 +1,13 @@
 """A `migrate` that fails changes nothing, whenever the data that breaks it arrives."""
 
+from itertools import count
 from types import SimpleNamespace
 
 import pytest
 
 from quorate import QuorateError
 from quorate.raft.machines.session_commands import plain
-from quorate.typed.safety.migration import RETRY_PAUSE, Migration
+from quorate.typed.safety.migration import RETRY_PAUSE, STEP_MS, Migration
 from tests.deploys.bank import BANK as PLAIN_BANK
 from tests.deploys.bank import compiled
 from tests.deploys.scripted_bank import new_bank
@@ -32,6 +33,11 @@ def roll(bank, source, *ids):
     for id in ids:
         bank.stop(only=id)
         bank.start(source, id)
+
+
+def deposit_nothing(bank, leader, now):
+    request = compiled(BANK)._typed.calls["deposit"].encode((0,), {})
+    leader.propose(plain(bank._ledger.new_command(request)), now)
 
 
 def expect(bank, version, total):
@@ -93,8 +99,7 @@ def failed(almost_deployed, monkeypatch, errors):
     bank, allows = almost_deployed, Migration.allows
 
     def after_a_deposit(migration, clock, commands, now):
-        request = compiled(BANK)._typed.calls["deposit"].encode((0,), {})
-        migration._node.propose(plain(bank._ledger.new_command(request)), now)
+        deposit_nothing(bank, migration._node, now)
         monkeypatch.setattr(Migration, "allows", allows)
         return allows(migration, clock, commands, now)
 
@@ -126,14 +131,32 @@ def test_trial_that_outlasts_the_leadership_is_not_repeated_for_ever(almost_depl
     allows = Migration.allows
 
     def slowly(migration, clock, commands, now):
-        readings = [now + 60_000, now]
-        is_allowed = allows(migration, SimpleNamespace(now_ms=readings.pop), commands, now)
-        return is_allowed and bool(readings)  # the entries that follow a trial are lost
+        readings = count(now, 60_000)
+        is_allowed = allows(migration, SimpleNamespace(now_ms=readings.__next__), commands, now)
+        return is_allowed and next(readings) == now  # the entries that follow a trial are lost
 
     monkeypatch.setattr(Migration, "allows", slowly)
     almost_deployed.start(FRAGILE, "n3")
 
     expect(almost_deployed, 2, 1005)
+
+
+def test_copy_that_takes_many_steps_gets_the_commands_since_it_began(almost_deployed, monkeypatch, errors):
+    bank, allows = almost_deployed, Migration.allows
+    answers = []
+
+    def in_steps(migration, clock, commands, now):
+        answers.append(allows(migration, SimpleNamespace(now_ms=count(now, STEP_MS + 1).__next__), commands, now))
+        if len(answers) == 1:
+            deposit_nothing(bank, migration._node, now)
+        return answers[-1]
+
+    monkeypatch.setattr(Migration, "allows", in_steps)
+    bank.start(FRAGILE, "n3")
+    bank.service.expect("T4", lambda: not errors)
+
+    assert answers[0] is None
+    expect(bank, 1, 5)
 
 
 @pytest.mark.parametrize(

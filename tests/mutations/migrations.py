@@ -11,5 +11,5 @@ def _in_trial(name: str, before: str, after: str) -> Mutation:
 
 MIGRATIONS = (
     _in_trial("member starts although its migrate fails", "raise SchemaDiffers(typed.name, [problem])", "pass"),
-    _in_trial("leader tries migrate without its unapplied entries", "log.applied_index + 1,", "log.last_index + 1,"),
+    _in_trial("leader tries migrate without its unapplied entries", "copy.collect(node.log.last_index)", "pass"),
 )

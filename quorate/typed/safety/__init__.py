@@ -21,7 +21,7 @@ A refused class has changed nothing, so the previous release still starts. Read 
     fingerprints.py    whether the code has changed; `referents.py` says what each object consists of
     replay_check.py    the notes, and the check of a replay
     second_replay.py   tells a command that merely returns the time from one that has changed
-    migration.py       runs `migrate` on a copy, before a version takes effect
+    migration.py       runs `migrate` on a copy, before a version takes effect; `replica_copy.py` makes the copy
     checksums.py       what the members compare, and how one judges itself
     schema_file.py     the schema as JSON, so that `quorate check` finds a bad edit before the deploy
 

@@ -8,7 +8,8 @@ no fence, and a failure leaves nothing in the log that the previous release, or 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from quorate.actors.errors import SchemaDiffers
@@ -17,16 +18,18 @@ from quorate.actors.logging.stack import raised_at, users_calls
 from quorate.actors.text import text_of
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
+from quorate.raft.members.machine_versions import MAX_PAUSE
 
 from ..errors import WrongState
-from .second_replay import isolate
+from .replica_copy import ReplicaCopy
 
 if TYPE_CHECKING:
     from quorate.raft.driver.ports import Clock
     from quorate.raft.node import Node
 
 RETRY_PAUSE = 10  # election timeouts after a failed trial; a command may have corrected the data by then
-RETRY_RATIO = 100  # a trial blocks the leader, so it waits this many times as long on top of that
+RETRY_RATIO = 20  # a trial slows the leader down, so it waits this many times as long on top of that
+STEP_MS = 20  # of copying, between other work
 
 
 def migration_problem(copy: SessionMachine) -> str:
@@ -36,6 +39,7 @@ def migration_problem(copy: SessionMachine) -> str:
 
     def migrate() -> None:
         if typed.schema.schema is not None:
+            typed.switch(typed.offer())
             typed.change_schema(typed.schema.adoption([]))
         version.in_force = version.newest
         version.tell()
@@ -49,13 +53,14 @@ def _is_ahead(sessions: SessionMachine) -> bool:
     return sessions.version.in_force < sessions.version.newest and sessions.typed.migrates
 
 
-def _problem_of(migrate: Callable[[], None], copy: SessionMachine) -> str:
+def _problem_of(migrate: Callable[[], None], copy: SessionMachine, is_late: Callable[[], bool] = lambda: False) -> str:
     assert copy.typed is not None
     call = f"migrate from version {copy.version.in_force}"
     try:
         migrate()
         for _ in copy.typed.trial():
-            pass
+            if is_late():
+                break  # each member has saved all of it at its start
     except WrongState as error:
         return f"{call} leaves a state that cannot be saved: {str(error).rsplit(';', 1)[0]}; correct migrate"
     except Exception as error:
@@ -65,8 +70,19 @@ def _problem_of(migrate: Callable[[], None], copy: SessionMachine) -> str:
     return ""
 
 
+@dataclass
+class _Trial:
+    """A leader's copy, and when a poll first and last called for it."""
+
+    copy: ReplicaCopy
+    clock: Clock
+    term: int
+    began_ms: int
+    asked_ms: int
+
+
 class Migration:
-    """The trials of one member.
+    """The trials of one member. It is a duty; see `raft.driver.log_timer`.
 
     Args:
         make_spare: returns a replica that has applied nothing, and that reads the log as `sessions` does.
@@ -77,6 +93,8 @@ class Migration:
         self._sessions = sessions
         self._make_spare = make_spare
         self._is_checked = not node.log.last_index  # a new member has no state to try
+        self._timeout_ms: int = node.config.election_timeout_ms
+        self._trial: _Trial | None = None
         self._problem = ""  # of the last trial as leader
         self._retry_ms: int | None = None
         self._is_too_slow = False
@@ -92,58 +110,86 @@ class Migration:
         assert typed is not None
         if self.is_unchecked and not typed.schema.accepts_any:
             copy = self._copy()
-            if copy is not None and (problem := migration_problem(copy)):
+            copy.advance()
+            if _is_usable(copy) and (problem := migration_problem(copy.replica)):
                 raise SchemaDiffers(typed.name, [problem])
         self._is_checked = True
 
-    def allows(self, clock: Clock, commands: Sequence[bytes], now: int) -> bool:
-        """Whether the leader may raise the version with these commands. It must propose them at once."""
+    def allows(self, clock: Clock, commands: Sequence[bytes], now: int) -> bool | None:
+        """Whether the leader may raise the version, by proposing these commands at once; None if it cannot say yet."""
         if self._is_too_slow or not _is_ahead(self._sessions):
             return True
         if self._retry_ms is not None and now < self._retry_ms:
             return False
+        self._follow(now)
+        trial = self._trial = self._trial or _Trial(self._copy(), clock, self._node.term, now, now)
+        trial.asked_ms = now
         began_ms = clock.now_ms()
-        problem = self._rehearse(commands, now)
-        lasted_ms = clock.now_ms() - began_ms
-        timeout_ms = self._node.config.election_timeout_ms
+        self.settle(now)
+        if trial.copy.has_work:
+            return None
+        self._trial = None
+        problem = self._rehearse(trial, commands, now) if _is_usable(trial.copy) else ""
         if not problem:
-            # Such a trial may cost the leadership, and the entry with it. If every leader tried again, none would last.
-            self._is_too_slow = 2 * lasted_ms > timeout_ms
+            # A slow `migrate` may cost the leadership, and so the entry. If leaders kept trying, none would last.
+            self._is_too_slow = 2 * (clock.now_ms() - began_ms) > self._timeout_ms
             return True
-        self._retry_ms = now + RETRY_PAUSE * timeout_ms + RETRY_RATIO * lasted_ms
+        self._retry_ms = now + RETRY_PAUSE * self._timeout_ms + RETRY_RATIO * (clock.now_ms() - trial.began_ms)
         if problem != self._problem:
             self._problem = problem
             version = self._sessions.version
             logger.error("{} stays at version {}, and nothing was lost: {}", version.name, version.in_force, problem)
         return False
 
-    def _rehearse(self, commands: Sequence[bytes], now: int) -> str:
-        node, log = self._node, self._node.log
+    def _rehearse(self, trial: _Trial, commands: Sequence[bytes], now: int) -> str:
+        node, copy = self._node, trial.copy
         assert node.leading is not None
-        copy = self._copy()
-        if copy is None:
-            return ""
-        entries = [log.entry(index) for index in range(log.applied_index + 1, log.last_index + 1)]
         stamp_ms = node.leading.log_time_ms(now)
-        for index, command in enumerate(commands, log.last_index + 1):
-            entries.append(Entry(index, node.term, COMMAND, command, stamp_ms))
-        return _problem_of(lambda: _apply(copy, entries), copy)
 
-    def _copy(self) -> SessionMachine | None:
-        """Return a copy of the replica; None if its state cannot be saved, which `migrate` may be meant to repair."""
-        sessions = self._sessions
-        assert isinstance(sessions, SnapshotSessionMachine)
-        copy = self._make_spare()
-        isolate(copy)
-        try:
-            copy.restore(sessions.snapshot())
-        except Exception as error:
-            logger.warning("migrate will run without a trial, because the state cannot be copied: {}", error)
-            return None
-        return copy
+        def migrate() -> None:
+            copy.collect(node.log.last_index)
+            copy.advance()
+            for index, command in enumerate(commands, node.log.last_index + 1):
+                copy.replica.apply(Entry(index, node.term, COMMAND, command, stamp_ms))
+
+        return _problem_of(migrate, copy.replica, self._budget(trial.clock, self._timeout_ms // 4))
+
+    def _copy(self) -> ReplicaCopy:
+        assert isinstance(self._sessions, SnapshotSessionMachine)
+        return ReplicaCopy(self._sessions, self._make_spare(), self._node.log)
+
+    def _budget(self, clock: Clock, duration_ms: int) -> Callable[[], bool]:
+        """Return a function that says whether the time is up. A lone member has no leadership to lose."""
+        until_ms = clock.now_ms() + duration_ms
+        return lambda: len(self._node.configuration.members) > 1 and clock.now_ms() > until_ms
+
+    # As a duty
+
+    def deadline(self, now: int) -> int | None:
+        """Return when to continue the leader's copy."""
+        if self._trial is not None:
+            self._follow(now)
+        return now if self._trial is not None and self._trial.copy.has_work else None
+
+    def settle(self, now: int) -> None:
+        """Take a step of the leader's copy."""
+        if self._trial is not None:
+            self._trial.copy.advance(self._budget(self._trial.clock, STEP_MS))
+
+    def _follow(self, now: int) -> None:
+        """Pass the applied entries on to the copy, or drop it if no poll is going to need it."""
+        trial = self._trial
+        if trial is None:
+            return
+        if self._node.leads(trial.term) and now - trial.asked_ms <= 2 * MAX_PAUSE * self._timeout_ms:
+            trial.copy.collect(self._node.log.applied_index)
+        else:
+            trial.copy.close()
+            self._trial = None
 
 
-def _apply(copy: SessionMachine, entries: Iterable[Entry]) -> None:
-    for entry in entries:
-        if entry.kind == COMMAND:
-            copy.apply(entry)
+def _is_usable(copy: ReplicaCopy) -> bool:
+    """A state that cannot be saved is no reason to refuse `migrate`, which may be meant to repair it."""
+    if copy.error is not None:
+        logger.warning("migrate will run without a trial, because the state cannot be copied: {}", copy.error)
+    return copy.error is None
