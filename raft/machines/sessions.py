@@ -340,9 +340,7 @@ class SessionMachine:
         except ValueError as error:
             return Reply(INVALID, str(error))
         if has_version:
-            self.version.tell()  # this runs the user's migration, whose errors must stop the member
-            if self.typed is not None and self.typed.release.is_foreign:
-                self.typed.release.ran(entry.index)
+            self._migrate(entry.index)
         if command.kind == REGISTER:
             return table.register(entry.index, entry.stamp_ms)
         if command.kind == OPEN:
@@ -353,6 +351,17 @@ class SessionMachine:
             return Reply(APPLIED)
         assert command.kind == PLAIN, command.kind
         return Reply(APPLIED, self._machine.apply(command.payload))
+
+    def _migrate(self, index: int) -> None:
+        """Run the user's migration. Its errors stop the member, unless the code in force has the result."""
+        if self.typed is None or self.typed.release.is_authoritative:
+            self.version.tell()
+            return
+        self.typed.release.ran(index)
+        try:
+            self.version.tell()
+        except Exception:  # the leader has tried only its own code and state
+            self.typed.release.contradict(index, "the outcome of migrate")
 
     def _apply_to_machine(self, command: "Command", entry: "Entry") -> bool:
         """Apply a versioning or state comparison command; return whether it set the machine version.

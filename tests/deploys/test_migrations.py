@@ -159,11 +159,22 @@ def test_copy_that_takes_many_steps_gets_the_commands_since_it_began(almost_depl
     expect(bank, 1, 5)
 
 
-@pytest.mark.parametrize(
-    ("source", "version", "total", "is_killed"),
-    [(BANK, 1, 6, False), (BANK, 1, 6, True), (CORRECTED, 2, 1006, True)],
-    ids=["back-rolling", "back-killed", "forward-killed"],
-)
+def test_code_in_force_restarts_after_a_late_failure(failed):
+    failed.stop(crashes=True)
+    failed.start(FRAGILE, *ALL)
+
+    assert failed.call("deposit", 1) == 6
+
+
+def test_last_member_with_the_faulty_migrate_takes_the_state_of_the_corrected_one(failed):
+    roll(failed, CORRECTED, "n1", "n2")
+
+    failed.service.expect("T5", lambda: failed.service.cluster.host("n3").machine.inner.shares != [20, 100])
+    expect(failed, 2, 1005)
+
+
+@pytest.mark.parametrize("is_killed", [False, True], ids=["rolling", "killed"])
+@pytest.mark.parametrize(("source", "version", "total"), [(BANK, 1, 6), (CORRECTED, 2, 1006)], ids=["back", "forward"])
 def test_another_release_deploys_after_a_late_failure(failed, source, version, total, is_killed):
     failed.call("deposit", 1)
 

@@ -108,7 +108,10 @@ class Migration:
         """Try `migrate` on the state that the member has replayed; raise `SchemaDiffers` if it fails."""
         typed = self._sessions.typed
         assert typed is not None
-        if self.is_unchecked and not typed.schema.accepts_any:
+        release = typed.release
+        # The code in force must start, or it could not hand its state over. A state that is wrong proves nothing.
+        is_exempt = (release.code and not release.is_foreign) or release.is_lost or typed.schema.accepts_any
+        if self.is_unchecked and not is_exempt:
             copy = self._copy()
             copy.advance()
             if _is_usable(copy) and (problem := migration_problem(copy.replica)):
@@ -121,6 +124,8 @@ class Migration:
             return True
         if self._retry_ms is not None and now < self._retry_ms:
             return False
+        if self._node.may_propose is not None and not self._node.may_propose():
+            return None  # a switch comes first
         self._follow(now)
         trial = self._trial = self._trial or _Trial(self._copy(), clock, self._node.term, now, now)
         trial.asked_ms = now
@@ -181,7 +186,9 @@ class Migration:
         trial = self._trial
         if trial is None:
             return
-        if self._node.leads(trial.term) and now - trial.asked_ms <= 2 * MAX_PAUSE * self._timeout_ms:
+        assert self._sessions.typed is not None
+        may_decide = self._node.leads(trial.term) and self._sessions.typed.release.is_authoritative
+        if may_decide and now - trial.asked_ms <= 2 * MAX_PAUSE * self._timeout_ms:
             trial.copy.collect(self._node.log.applied_index)
         else:
             trial.copy.close()
