@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
+from quorate.actors.errors import ReplayDiffers
+from quorate.actors.log import logger
 from quorate.actors.machine import make_machine
 from quorate.actors.machine_stack import MachineStack, build_stack
 from quorate.actors.ports import Notes
 from quorate.raft.entries import COMMAND
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.log import Log
-from quorate.raft.machines.protocols import StateMachine
+from quorate.raft.machines.protocols import StateMachine, TypedMachine
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SnapshotSessionMachine
 from quorate.raft.membership import Configuration
@@ -79,6 +81,8 @@ def member_state(
     core.state.is_outdated = lambda index, stamp_ms: True  # there are no other replicas to compare with
     if core.typed is not None:  # a member that has diverged can be read too
         core.typed.checksums.judge = lambda *verdict: False  # type: ignore[method-assign]
+        release = core.typed.release
+        release.wants_digest = lambda index: not release.is_certain  # the log's seals then check the replay
 
     def content() -> Iterator[bytes]:
         done = stored.size if stored is not None else 0
@@ -91,6 +95,8 @@ def member_state(
                     checked.apply(entry)
                 done += entry.size_bytes
                 told(done, of)
+            if core.typed is not None:
+                _check_provisional(core.typed, snapshot.index)
             yield from core.snapshot()
         except DamagedStorage:
             raise
@@ -98,6 +104,21 @@ def member_state(
             raise MachineFailed(error) from error
 
     return snapshot, content()
+
+
+def _check_provisional(typed: TypedMachine, last_index: int) -> None:
+    """Refuse a replay by other code than that in force if the log contradicts it, and else warn (contract T5)."""
+    release = typed.release
+    if release.contradiction is not None:
+        raise ReplayDiffers(typed.name, *release.contradiction)
+    if not release.is_certain:
+        logger.bind(provisional=True).warning(
+            "this class is not the code of {} that was in force for entries {} to {}, so an effect that no recorded "
+            "result or digest shows may have changed; to rule that out, use the release that wrote them",
+            typed.name,
+            release.base_index + 1,
+            last_index,
+        )
 
 
 def check_is_full_member(found: Recovered) -> None:

@@ -242,6 +242,10 @@ class ReplicatedRelease(Protocol):
     base_index: int
     ran_index: int
     restores: int
+    wants_digest: Callable[[int], bool]
+
+    @property
+    def contradiction(self) -> tuple[int, str] | None: ...
 
     def ran(self, index: int) -> None: ...
 

@@ -74,6 +74,19 @@ def test_recovery_with_an_edited_class_does_not_rewrite_history(data, tmp_path, 
     assert not (tmp_path / "recovered").exists()
 
 
+def test_replay_by_other_code_gets_a_warning(data, tmp_path, monkeypatch, caplog):
+    warning = "is not the code of Bank that was in force"
+    assert quorate("state", data, *MACHINE).exit_code == 0
+    assert warning not in caplog.text
+    edited = release(monkeypatch, BANK.replace("+= amount", "+= abs(amount)"))
+
+    assert quorate("recover", data, tmp_path / "recovered", "--yes", *MACHINE).exit_code == 0
+
+    assert warning in caplog.text
+    assert warning in quorate("check", "app:Bank", data).stdout
+    assert balance(edited, tmp_path / "recovered") == 300
+
+
 def test_directory_of_a_member_that_has_diverged_can_be_read(tmp_path, monkeypatch):
     source = BANK.replace("return self.total", "return self.total + ODD.count(self)", 1) + "\nODD = []"
     machine = release(monkeypatch, source)

@@ -121,8 +121,13 @@ def _replay(machine: type[Machine], data: Path) -> list[Finding]:
                     backup_directory(data, copy, make)
                 copy.seek(0)
             with opened_backup(copy if data.is_dir() else data) as backup:
-                reloaded(backup.pieces, make)
-                if make().__quorate__.migrates and (problem := migration_problem(load(make(), backup.pieces))):
+                typed = reloaded(backup.pieces, make)[0].__quorate__
+                findings += [("warning", each) for each in typed.schema.warnings()]
+                if (
+                    (problem := typed.objection())
+                    or typed.migrates
+                    and (problem := migration_problem(load(make(), backup.pieces)))
+                ):
                     findings.append(("problem", problem))
         except DirectoryInUse:
             end(UNUSABLE, f"{data} belongs to a running member; stop it, or check a file from quorate backup")
@@ -133,11 +138,13 @@ def _replay(machine: type[Machine], data: Path) -> list[Finding]:
 
 @contextmanager
 def _logged_into(findings: list[Finding]) -> Iterator[None]:
-    """Collect the errors and the nondeterminism that a member would log, although it starts."""
+    """Collect what a member would log although it starts: errors, nondeterminism and an unverified replay."""
 
     def collect(line: Any) -> None:
         if line.record["level"].name != "WARNING" or "nondeterministic" in line.record["extra"]:
             findings.append(("problem", line.record["message"]))
+        elif "provisional" in line.record["extra"]:
+            findings.append(("warning", line.record["message"]))
 
     logger = loguru_logger()
     sink = logger.add(collect, level="WARNING")
