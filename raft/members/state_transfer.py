@@ -233,6 +233,8 @@ class StateFetch:
         if node.role.name != "follower":
             node.become_follower(node.term, None, now, "its state is replaced")  # contract N7
         self.completed += 1
+        if snapshot.index > node.log.applied_index:
+            node.tracer.applied(snapshot.index)
         node.log.start_at_snapshot(snapshot)
         node.log.applied_bytes = 0
         self._restore(snapshot)

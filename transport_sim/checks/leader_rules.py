@@ -128,7 +128,7 @@ class LeaderRules:
         if node.leading is None and not isinstance(message, wire.REFUSALS):
             is_cut_off = node.now - self.heard_ms > self._config.election_timeout_ms
             has_reason = is_cut_off or step.is_disk_stalled() or node.id not in node.configuration.voters
-            self._require(has_reason, "E5", "steps down although a quorum responds")
+            self._require(has_reason or step.has_replaced_state(), "E5", "steps down although a quorum responds")
 
     def _check_commit(self) -> None:
         log = self._node.log

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from typing import cast
+
+from quorate.raft.members.state_transfer import StateChunk, StateFetch
 from quorate.raft.messages import Message
 from quorate.raft.node import Node
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -18,6 +21,7 @@ class Step:
         self.node = node
         self.owed: dict[tuple[str, type[Message]], str] = {}
         self.message: object = None
+        self._fetch = cast("StateFetch | None", node.extensions.get(StateChunk))
         self.remember()
 
     def remember(self) -> None:
@@ -29,6 +33,11 @@ class Step:
         self.log_end = (log.last_term, log.last_index)
         self.commit_index = log.commit_index
         self.durable_index = log.durable_index
+        self._fetched = self._fetch and self._fetch.completed
+
+    def has_replaced_state(self) -> bool:
+        """Whether the node has begun to restore a state that it has fetched, which no leader may do (N7)."""
+        return self._fetch is not None and self._fetch.completed != self._fetched
 
     def kept_log(self) -> bool:
         log = self.node.log
