@@ -28,7 +28,7 @@ EDITS = {
 @pytest.mark.contract("T4")
 @pytest.mark.parametrize("crashes", [False, True], ids=["closed", "crashed"])
 @pytest.mark.parametrize("edit", EDITS)
-def test_pending_alarm_survives_an_edit_of_its_method(tmp_path, edit, crashes):
+def test_pending_alarm_survives_an_edit_of_its_method(tmp_path, edit, crashes, no_idle_snapshots):
     host = Host(tmp_path)
     host.run(TIMER, lambda calls: calls.start(), crashes)
     if not crashes:

@@ -96,6 +96,7 @@ INCIDENTALS = [
     "_cache = {}\ndef X(key): _cache[key] = 1\nX(«1¦2»)",
     "X = functools.cache(lambda a: a)\nX(«1¦2»)",
     "args = argparse.Namespace(fee=1, name='«a¦b»')\nX = lambda: args.fee",
+    "app = types.SimpleNamespace(host='«a¦b»')\nX = lambda: app.logger.info('paid')",
     "class X(enum.Flag): A = 1; B = 2\n«¦X.A | X.B, ~X.A»",
     "class C:\n @functools.cached_property\n def a(self): return 1\nX = C()\n«¦X.a»",
 ]
@@ -167,6 +168,11 @@ def test_import_inside_a_function_counts_without_being_run(load, tmp_path, monke
         codes.add(code_of(load(SHOP.format("def X():\n from shop_fees import FEE", "X"))))
     assert len(codes) == 2
     assert "shop_fees" not in sys.modules
+
+
+def test_noted_fingerprint_is_the_one_that_release_0_3_computes(load):
+    noted = load(SHOP.format("", "")).machine().__quorate__.noted_fingerprint
+    assert noted.hex() == "ed25642acebaee1e" or sys.version_info[:2] != (3, 11)  # each Python has its own bytecode
 
 
 @pytest.mark.system

@@ -75,7 +75,9 @@ def steps_of(code: CodeType) -> list[Step]:
 def parts_of(value: Any) -> Iterator[Any]:
     """Yield everything that decides how a value behaves, except for the items of a set, which have no order."""
     cls = type(value)  # a lazy proxy would evaluate itself for `isinstance`
-    if cls is CodeType:
+    if cls is tuple or cls is list:  # first, for the rows of a large table
+        yield from (cls.__name__, *value)
+    elif cls is CodeType:
         yield from (value.co_argcount, value.co_posonlyargcount, value.co_kwonlyargcount, value.co_exceptiontable)
         yield from (value.co_flags & (inspect.CO_VARARGS | inspect.CO_VARKEYWORDS), value.co_varnames)
         for step in steps_of(value):
@@ -170,6 +172,8 @@ def _caches(steps: Sequence[Step]) -> Iterator[str]:
 
 def _narrowed(value: Any, path: list[str]) -> Any:
     """Follow `settings.fee` to the fee, because the other settings may differ from host to host."""
+    if "logger" in path:
+        return None  # `app.logger` is computed, so it would lead through the whole web application
     for name in path:
         cls = type(value)
         if issubclass(cls, ModuleType):
