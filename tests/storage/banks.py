@@ -67,6 +67,7 @@ def running(machine, directory, nodes=1, **settings):
 def crashed(machine, directory, nodes=1):
     """Leave a balance of 300 and an alarm in the logs, as after `kill -9`; return the leader's directory."""
     with running(machine, directory, nodes) as (cluster, bank):
+        until(lambda: cluster.machine(cluster.wait_for_leader()).__quorate__.release.code, "the first switch")
         bank.remind()
         for _ in range(3):
             bank.deposit(100)

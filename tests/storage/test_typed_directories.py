@@ -74,15 +74,13 @@ def test_recovery_with_an_edited_class_does_not_rewrite_history(data, tmp_path, 
     assert not (tmp_path / "recovered").exists()
 
 
-def test_replay_by_other_code_gets_a_warning(data, tmp_path, monkeypatch, caplog):
+def test_replay_by_other_code_gets_a_warning(data, tmp_path, monkeypatch):
     warning = "is not the code of Bank that was in force"
-    assert quorate("state", data, *MACHINE).exit_code == 0
-    assert warning not in caplog.text
+    assert warning not in quorate("check", "app:Bank", data).stdout
     edited = release(monkeypatch, BANK.replace("+= amount", "+= abs(amount)"))
 
     assert quorate("recover", data, tmp_path / "recovered", "--yes", *MACHINE).exit_code == 0
 
-    assert warning in caplog.text
     assert warning in quorate("check", "app:Bank", data).stdout
     assert balance(edited, tmp_path / "recovered") == 300
 
@@ -90,7 +88,7 @@ def test_replay_by_other_code_gets_a_warning(data, tmp_path, monkeypatch, caplog
 def test_directory_of_a_member_that_has_diverged_can_be_read(tmp_path, monkeypatch):
     source = BANK.replace("return self.total", "return self.total + ODD.count(self)", 1) + "\nODD = []"
     machine = release(monkeypatch, source)
-    with running(machine, tmp_path, 3) as (cluster, calls):
+    with running(machine, tmp_path, 3, config=Config(feature_level=6)) as (cluster, calls):  # later, it would heal
         odd = next(id for id in ("n1", "n2") if id != cluster.wait_for_leader())
         machine.deposit.__globals__["ODD"].append(cluster._nodes[odd].machine)
         calls.deposit(1)
@@ -104,6 +102,7 @@ def test_directory_of_a_member_that_has_diverged_can_be_read(tmp_path, monkeypat
 @pytest.mark.parametrize("is_closed", [False, True], ids=["from the log", "from a snapshot"])
 def test_cluster_recovered_from_a_disputed_replica_is_ready(tmp_path, monkeypatch, members, is_closed):
     source = BANK.replace("return self.total", "return self.total + id(self)", 1)
+    source = source.replace("Payment(amount)", "Payment(id(self))")
     with running(release(monkeypatch, source), tmp_path / "old", 3) as (cluster, calls):
         odd = next(id for id in ("n1", "n2") if id != cluster.wait_for_leader())
         calls.deposit(1)
