@@ -12,6 +12,8 @@ from quorate.raft.storage.recovery import recover
 from tests.storage.banks import BANK, DOUBLED, contents, crashed, quorate, release, running
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.usefixtures("no_idle_snapshots")  # a killed member must leave a log to replay
+
 MACHINE = ("--machine", "app:Bank")
 RENAMED = BANK.replace("total", "held")
 
