@@ -136,6 +136,10 @@ def test_healed_replica_and_stalled_rollout_fire_their_alerts(tmp_path):
 
         cluster.diverge("n2")
         until(lambda: (HEALED, "n2") in prometheus.firing(), "does the heal fire")
+        until(lambda: not any(member.status["diverged"] for member in cluster.members.values()), "do all agree again")
+        copy = cluster.members["n2"].data / "diverged.backup"
+        with quorate("state", copy, "--machine", "till:Till", folder=tmp_path / "n2", stdout=subprocess.PIPE) as state:
+            assert json.load(state.stdout)["machine"]["fields"] == {"total": 1}
 
         cluster.deploy("n3", 2, "v2")
         until(lambda: (STALLED, None) in prometheus.firing(), "does the canary fire")

@@ -18,9 +18,9 @@ class Till(Machine):
         return self.total
 
     @command
-    def count(self) -> int:
+    def count(self) -> None:
         self.total += Path("miscounts").exists()
-        return self.total
+        raise RuntimeError("so that the members compare at once")
 """
 
 
@@ -40,9 +40,9 @@ class Rollout(Daemons):
         ready(self._launch(id, price, label))
 
     def diverge(self, id):
-        """Run a command that leaves this member with another state than the others."""
+        """Run a command that leaves this member with another state than the others, but has the same result."""
         (self.folder / id / "miscounts").touch()
-        self.shell("call", "count")
+        assert "failed with an exception" in self.shell.run("call", "count").stderr
 
     def release(self, id):
         return self.members[id].status["release"]
