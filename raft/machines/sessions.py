@@ -161,7 +161,8 @@ class SessionMachine:
                 if entry.data[0] == CLOCK:  # first: alarms that are due read the clock
                     typed.set_clock((entry.data[1:], entry.stamp_ms))
                 elif entry.data[0] == RELEASE and self._level_at(entry.index) >= RELEASE_LEVEL:
-                    self.state.wants_snapshot |= typed.change_release((entry.data[1:], entry.index))
+                    if typed.change_release((entry.data[1:], entry.index)):
+                        self.version.raised_index = entry.index  # a new member may have other code
                     return Reply(APPLIED)
         if self._pass_time is not None:
             try:
