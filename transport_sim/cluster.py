@@ -32,7 +32,8 @@ from quorate.transport_sim.checks.situations import Situations
 from quorate.transport_sim.checks.tenures import TenureChecker
 from quorate.transport_sim.traces.recording import Line, Recorder
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.host import Host, Setting, World
+from quorate.transport_sim.world.cluster_setting import Setting
+from quorate.transport_sim.world.host import Host, World
 from quorate.transport_sim.world.loop import SimLoop
 from quorate.transport_sim.world.network import Network
 from quorate.transport_sim.world.places import HostAddresses

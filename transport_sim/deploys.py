@@ -24,7 +24,8 @@ from quorate.transport_sim.workloads.bank import (
 )
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.host import Host, Setting
+from quorate.transport_sim.world.cluster_setting import Setting
+from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.machine import addressed
 from quorate.transport_sim.world.rng import RandomSource
 
@@ -66,8 +67,9 @@ class Deploys:
         self._release = 1
         self._next_index = 0
         self._stopped = False
+        self._contradicting: list[object] = []  # the edited machines whose members have noted the result that changes
         cluster.world.may_refuse = self._may_refuse
-        cluster.turn_checks.append(_check_replay)
+        cluster.turn_checks.append(self._check_replay)
         cluster.scheduler.after(PAUSE_US, self._act)
 
     def warm_up(self) -> None:
@@ -98,6 +100,7 @@ class Deploys:
         recovery.converge()
         self._release = len(RELEASES)
         self._restart_together(recovery.settled)
+        recovery.finish_rollout()
         recovery.raise_level(has_versions=True)
         recovery.run_while_alive(
             lambda: not any(host.actor is None or _why_not_ready(host) for host in recovery.settled),
@@ -191,15 +194,16 @@ class Deploys:
         before, release, covered = host.machine.inner, host.release, host.snapshot_index
         if host.actor is None or host.replay is None or not host.replay.is_verified():
             return
-        if _schema(host).schema is None or type(before) not in RELEASES:
+        if _schema(host).schema is None or type(before) not in RELEASES or host.previous is not None:
             return
+        is_noted = before._inside.release.is_authoritative and not before._inside.release.ran_index
         host.replay.flush()
         host.crash(loses_power=False)
-        host.release = Undeclared if self._rng.happens(0.4) else edited(before.__class__)
-        host.start(agrees=False)
+        host.release = Undeclared if self._rng.happens(0.4) else edited(before.__class__, before.payments)
+        host.start()
         host.release = release
-        if host.snapshot_index >= covered:  # the notes do not go back to an earlier snapshot
-            type(host.machine.inner).edited = before.payments
+        if is_noted and host.snapshot_index >= covered:  # the notes do not go back to an earlier snapshot
+            self._contradicting.append(host.machine)
         if type(host.machine.inner) is Undeclared:
             raise InvariantError("T4", f"{host.id} starts with a class that does not fit the schema")
         self._cluster.scheduler.after(self._rng.between(1, MAX_MISTAKE_US), self._roll_back, host, host.starts)
@@ -209,19 +213,27 @@ class Deploys:
             host.crash(loses_power=False)
             host.start()
 
+    def _check_replay(self, host: Host) -> None:
+        if host.machine in self._contradicting and _has_rewritten_history(host):
+            self._contradicting.remove(host.machine)
+            if not host.machine.inner._inside.release.is_lost:
+                raise InvariantError("T5", f"{host.id} keeps its state although its edited class has changed a result")
+
     def _may_refuse(self, host: Host, error: Exception) -> bool:
         """Whether a member is right to refuse its class, to judge by the committed log."""
-        machine, reference = host.machine.inner, self._cluster.setting.application.reference
+        machine = host.machine.inner
+        reference = self._cluster.setting.application.reference
+        assert reference is not None
         if host.replay is not None:
             self._cluster.world.checker.stopped(host)  # the reference replica applies what this batch has committed
         if isinstance(error, ReplayDiffers):
-            return _has_rewritten_history(host)
-        if machine.version < reference.version_in_force or isinstance(machine, Undeclared):
+            return host.machine.is_provisional
+        if machine.version < reference.in_force or isinstance(machine, Undeclared):
             return True
         if isinstance(error, MachineDiffers):  # a member whose snapshot is corrupt starts from the one before it
             return error.version < machine.oldest and self._cluster.faults["bit-rot"] > 0
         if isinstance(machine, First):
-            return has_used_addition(reference.__quorate__.schema)
+            return has_used_addition(reference.typed.schema)
         return machine.oldest > 1 and isinstance(error, SchemaDiffers) and "in the log has used it" in str(error)
 
 
@@ -237,8 +249,3 @@ def _has_rewritten_history(host: Host) -> bool:
     """Whether the state has a result of an edited class, which no restore has replaced since."""
     inside = host.machine.inner._inside
     return bool(getattr(inside, "rewritten_after", None) == inside.release.restores)
-
-
-def _check_replay(host: Host) -> None:
-    if _has_rewritten_history(host) and not host.machine.inner._inside.release.is_lost:
-        raise InvariantError("T5", f"{host.id} keeps its state although its edited class has changed a result")

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from quorate.transport_sim.hash_seeds.comparison import Comparison, Difference
-from quorate.transport_sim.hash_seeds.replay import APPLY, Journal
+from quorate.transport_sim.hash_seeds.replay import APPLY, RESTART, Journal
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.command_text import AROUND, differing, first_difference
@@ -24,13 +24,13 @@ class HashSeedCheck:
 
     Args:
         application: the machine under test; its commands are recorded from now on.
-        make: the state machine's factory. Given a list of versions, the check uses the newest, which also implements
-            the earlier versions.
+        make: the state machine's factory. Given a list of releases, the check uses the code in force; of a low-level
+            machine, it uses the newest, which also implements the earlier versions.
     """
 
     def __init__(self, application: Application, make: Callable[[], Any] | Sequence[Callable[[], Any]]) -> None:
         self._application = application
-        self._comparison = Comparison(make[-1] if isinstance(make, Sequence) else make)
+        self._comparison = Comparison(make if isinstance(make, Sequence) else [make])
         self._journal = application.journal = Journal()
 
     @property
@@ -52,7 +52,8 @@ class HashSeedCheck:
         steps = self._journal.steps[: difference.step + 1]
         method, argument = steps[-1]
         number = sum(method == APPLY for method, _ in steps)
-        step = f"{method}({argument})"
+        is_switch = method == RESTART or method.endswith("change_release")
+        step = "a switch of code" if is_switch else f"{method}({argument})"
         if method == APPLY:
             step = f"command {number}, {self._application.text_of(argument)},"
         if difference.is_state:

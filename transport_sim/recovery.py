@@ -87,6 +87,20 @@ class Recovery:
                 standstill_timeouts=(1 + self._tries(2 * len(self._members()))) * MAX_PAUSE,
             )
 
+    def finish_rollout(self) -> None:
+        """Run until every member has its installed release, with the state of the code in force (contract T5)."""
+
+        def awaited() -> list[Host]:
+            return [host for host in self._members() if not (host.is_witness or _is_holder(host))]
+
+        if self._cluster.setting.application.waits_for_schema:
+            self.run_while_alive(
+                lambda: not awaited(),
+                lambda: f"the rollout does not end for {', '.join(map(_described, awaited()))}",
+                "T5",
+                standstill_timeouts=ANSWER_TIMEOUTS,
+            )
+
     def raise_level(self, has_versions: bool = False) -> None:
         """Run until the feature level and machine version are the highest that all members support (contract M10, M15).
 
@@ -257,6 +271,11 @@ class Recovery:
         return [
             self._cluster.host(id) for id in self._cluster.checker.memberships.newest.members if id not in self._gone
         ]
+
+
+def _is_holder(host: Host) -> bool:
+    is_settled = host.actor is not None and host.has_machine and host.previous is None
+    return is_settled and host.replay is not None and host.replay.typed.release.is_authoritative
 
 
 def _described(host: Host) -> str:

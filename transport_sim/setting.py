@@ -16,7 +16,8 @@ from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.membership import Configuration
 from quorate.transport_sim.faults.fault_profile import FaultProfile
 from quorate.transport_sim.world.application import Application
-from quorate.transport_sim.world.host import MODEL, REAL, Host, Setting
+from quorate.transport_sim.world.cluster_setting import MODEL, REAL, Setting
+from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.places import initial_address
 from quorate.transport_sim.world.rng import RandomSource
 

@@ -29,6 +29,7 @@ from quorate.transport_sim.faults.lasting import Lasting
 from quorate.transport_sim.faults.lease_attack import LeaseAttack
 from quorate.transport_sim.faults.malformed import deliver_malformed
 from quorate.transport_sim.faults.operator import Operator
+from quorate.transport_sim.faults.remedy import Remedy
 from quorate.transport_sim.faults.replacement import Replacement
 from quorate.transport_sim.faults.rolling import RollingRestart
 from quorate.transport_sim.faults.targeted_faults import TargetedFaults
@@ -304,6 +305,8 @@ class Simulation:
         if profile.lasting and not hosts[0].disk.forgets:
             self._lasting = Lasting(cluster, root.fork("lasting"), self._hold, profile.focus)
         self.deploys = Deploys(cluster, self._injector) if is_typed else None
+        if application.waits_for_schema:
+            Remedy(cluster)
         self.neighbour = None if user_test or is_typed else draw_neighbour(cluster, root, seconds)
         if not user_test and self._kinds == KINDS and self.neighbour is None and root.fork("malformed").happens(0.5):
             cluster.overheard = partial(deliver_malformed, cluster.host, set())
@@ -682,6 +685,7 @@ class Simulation:
         recovery.raise_level(has_versions=self._versions > 1)
         if self.deploys is not None:
             self.deploys.finish(recovery)
+        recovery.finish_rollout()
         if self.embedded is not None:
             recovery.converge()
             recovery.run_while_alive(self.embedded.are_ready, "a member is not ready, or no job runs", "H6", None, 100)

@@ -28,9 +28,10 @@ from quorate.transport_sim.checks.committed import InheritedState
 from quorate.transport_sim.checks.session_tables import SessionTables
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.cluster_setting import MODEL, Setting
 from quorate.transport_sim.world.delays import DiskSpeed
 from quorate.transport_sim.world.faulty_disk import FaultyDisk
-from quorate.transport_sim.world.host import MODEL, Host, Setting
+from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.machine import SnapshotMachine
 from quorate.transport_sim.world.membership import Membership, MembershipHistory
 from quorate.transport_sim.world.network import NetworkConditions

@@ -15,7 +15,7 @@ from quorate.transport_sim.faults.fault_profile import CLIMATES
 from quorate.transport_sim.faults.kinds import KINDS, parse_kinds
 from quorate.transport_sim.workloads.processes import ClientProcess
 from quorate.transport_sim.world.application import Application
-from quorate.transport_sim.world.host import STORAGES
+from quorate.transport_sim.world.cluster_setting import STORAGES
 
 MAX_NODES = 9
 MAX_SECONDS = 600

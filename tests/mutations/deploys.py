@@ -46,6 +46,27 @@ DEPLOYS = (
         "self._unwritten += outcomes\n",
         _REPLAYS,
     ),
+    _in_replay(
+        "provisional state is saved",
+        "        if not self._release.is_certain:\n            return False\n",
+        "",
+    ),
+    in_core(
+        "provisional state answers a linearizable read",
+        "driver/certain_reads",
+        "return release.is_certain and not (",
+        "return not (",
+    ),
+    Mutation(
+        "seal vouches for any state with the right results",
+        (
+            (
+                "quorate/typed/releases/in_force.py",
+                "(own, digest.results) == (seal.state, seal.results)",
+                "digest.results == seal.results",
+            ),
+        ),
+    ),
     in_core(
         "clean stop does not ask for a snapshot",
         "driver/last_snapshot",

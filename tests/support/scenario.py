@@ -36,8 +36,9 @@ from quorate.transport_sim.workloads.hostile_client import Readings
 from quorate.transport_sim.world.agreement import Answer
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.cluster_setting import MODEL, Setting
 from quorate.transport_sim.world.delays import DiskSpeed
-from quorate.transport_sim.world.host import MODEL, Host, Setting
+from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.machine import addressed
 from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.places import initial_address

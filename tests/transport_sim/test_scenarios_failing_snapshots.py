@@ -3,7 +3,7 @@
 import pytest
 
 from quorate import Simulation
-from quorate.transport_sim.world.host import MODEL, REAL
+from quorate.transport_sim.world.cluster_setting import MODEL, REAL
 from tests.support.scenario import Scenario
 
 pytestmark = pytest.mark.contract("N8")

@@ -1,9 +1,12 @@
-"""Versioned user machines in the simulator: versioning mistakes are reported as such, and every upgrade completes."""
+"""Releases of a user's machine in the simulator: edits deploy, mistakes are reported, and every upgrade completes."""
+
+from itertools import pairwise
 
 import pytest
 
 from quorate import Machine, Simulation, command
 from quorate.raft.errors import InvalidConfig
+from quorate.transport_sim.world.agreement import Agreement
 from tests.support.seeds import first_violation
 
 
@@ -31,29 +34,33 @@ class Third(Second):
     version = 3
 
 
-class Forgets(First):
-    version = 2
-
+class Doubles(First):
     def step(self):
         return 2
 
 
 class Saves(First):
-    version = 2
-
-    @command
-    def add(self, name: str) -> int:
-        self.counts["total"] = 1
-        return super().add(name)
-
-
-class Raises(First):
-    version = 2
+    """No result shows this edit."""
 
     def step(self):
-        if self.version_in_force == 1:
-            raise ValueError("no")
+        self.counts["steps"] = self.counts.get("steps", 0) + 1
         return 1
+
+
+class Guesses(First):
+    def step(self):
+        return id(self)
+
+
+class Drifts(First):
+    def step(self):
+        self.counts["instance"] = id(self)
+        return 1
+
+
+class Iterates(First):
+    def step(self):
+        return hash("step") % 1000
 
 
 class Unversioned:
@@ -74,7 +81,9 @@ def count(client):
 
 
 def call(client):
-    yield client.call(b"x")
+    while True:
+        yield client.call(b"x")
+        yield client.sleep(0.05)
 
 
 def found(*versions, clients=(count, count)):
@@ -82,24 +91,105 @@ def found(*versions, clients=(count, count)):
     return first_violation(lambda seed: Simulation(seed, 3, **settings), range(20)).message
 
 
-def test_behaviour_change_between_versions_is_reported_with_both_results():
-    message = found(First, Forgets)
-    assert "two versions of Forgets behave differently: command 1, add(name='a')" in message
-    assert "after the same commands: 1 and 2; " in message or "after the same commands: 2 and 1; " in message
-    assert f"runs version 2 (Forgets in {__name__}) and n" in message
-    assert f" version 1 (First in {__name__}), while version 1 is in force: a new version must keep the old" in message
-    assert "see version_in_force and since=" in message
+def deploying(*releases, seed=1, nodes=3, faults="none", clients=(count,), second_process=False, **more):
+    return Simulation(seed, nodes, faults, 3, machine=releases, clients=clients, second_process=second_process, **more)
 
 
-@pytest.mark.long
-def test_snapshots_that_differ_between_versions_are_reported():
-    message = found(First, Saves)
-    assert f"version 2 (Saves in {__name__})" in message
-    assert "see version_in_force and Since" in message
+def kill_and_upgrade(simulation):
+    """Leave no holder of the code in force, just after a command that no snapshot covers."""
+    leader = simulation.leader()
+    members = [host for host in simulation.hosts if host.actor is not None]
+    applied = 0 if leader is None else leader.node.log.applied_index
+    if not all(host.may_upgrade and host.snapshot_index + 2 < applied for host in members):
+        simulation.scheduler.after(10_000, kill_and_upgrade, simulation)
+        return
+    for host in members:
+        host.crash(loses_power=False)
+        host.upgrade()
+        host.start()
+
+
+@pytest.mark.contract("T5")
+@pytest.mark.parametrize("seed", range(12))
+def test_edits_without_a_version_deploy_under_faults(seed):
+    def is_deployed(counter):
+        return type(counter) is Doubles and counter.__quorate__.release.is_authoritative
+
+    nodes = (3, 1, 5, 2)[seed % 4]
+    deploying(First, Saves, Doubles, seed=seed, nodes=nodes, faults="all", at_end=is_deployed).run().check()
+
+
+@pytest.mark.contract("T5")
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_operator_follows_the_remedy_for_a_refused_replay(nodes):
+    totals = [0]
+
+    def record(client):
+        while True:
+            totals.append((yield First.on(client).add("a")))
+            yield client.sleep(0.05)
+
+    simulation = deploying(First, Doubles, nodes=nodes, clients=[record])
+    simulation.scheduler.after(700_000, kill_and_upgrade, simulation)
+
+    simulation.run().check()
+
+    steps = [after - before for before, after in pairwise(totals)]
+    assert simulation.faults["old-machine"]
+    assert steps == sorted(steps)
+    assert set(steps) == {1, 2}
+
+
+@pytest.mark.contract("T5")
+@pytest.mark.system
+def test_reference_and_second_process_repeat_an_adopted_replay():
+    simulation = deploying(First, Saves, second_process=True)
+    simulation.scheduler.after(700_000, kill_and_upgrade, simulation)
+
+    result = simulation.run()
+
+    result.check()
+    assert not result.unchecked
+    steps = simulation.cluster.setting.application.journal.steps
+    assert any(method == "restart" and argument.calls for method, argument in steps)
+
+
+def test_adopted_replay_that_cannot_be_repeated_is_reported():
+    simulation = deploying(First, Drifts, nodes=1)
+    simulation.scheduler.after(700_000, kill_and_upgrade, simulation)
+
+    assert "the same class computes another state" in simulation.run().violation.message
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+@pytest.mark.parametrize("release", [Guesses, Drifts])
+def test_later_release_that_is_not_deterministic_is_reported(release, nodes):
+    assert "is not deterministic" in deploying(First, release, nodes=nodes).run().violation.message
+
+
+@pytest.mark.system
+def test_second_process_checks_each_release():
+    assert "PYTHONHASHSEED" in deploying(First, Iterates, Doubles, second_process=True).run().violation.message
+
+
+@pytest.mark.contract("M16")
+def test_replica_that_heals_is_reported(monkeypatch):
+    monkeypatch.setattr(Agreement, "reached", lambda *_: None)  # a snapshot might show the difference first
+    simulation = deploying(First, clients=[count] * 3)
+    simulation.scheduler.after(700_000, lambda: simulation.hosts[0].machine.inner.counts.update(b=1))
+
+    assert "n1 differs from the majority in the field counts" in simulation.run().violation.message
+
+
+def test_low_level_version_must_keep_the_old_behaviour():
+    message = found(Numbered, Forgets, clients=[call])
+    assert "two versions of Forgets behave differently: command 1" in message
+    assert f" version 1 (Numbered in {__name__}), while version 1 is in force: a new version must keep the" in message
 
 
 def test_exception_names_the_running_and_the_active_version():
-    assert ", which runs version 2 while version 1 is in force, raises ValueError: no" in found(First, Raises)
+    message = found(Numbered, Raises, clients=[call])
+    assert ", which runs version 2 while version 1 is in force, raises ValueError: no" in message
 
 
 def test_machines_without_versions_must_behave_alike():
@@ -107,10 +197,25 @@ def test_machines_without_versions_must_behave_alike():
 
 
 class Numbered(Unversioned):
+    name = "Numbered"
     version = 1
 
     def use_version(self, version):
         pass
+
+
+class Forgets(Numbered, Other):
+    version = 2
+    oldest = 1
+
+
+class Raises(Forgets):
+    def use_version(self, version):
+        self.in_force = version
+
+    def apply(self, command):
+        if self.in_force == 1:
+            raise ValueError("no")
 
 
 @pytest.mark.parametrize("versions", [(Second, First), (First, Third, Second), (Numbered, Numbered)])

@@ -22,6 +22,8 @@ def check_machine(application: Application, host: Host) -> None:
 
 def check_final_states(application: Application, hosts: Iterable[Host]) -> None:
     """Raise `InvariantError` if hosts that applied the same commands have diverged, or `at_end` is violated."""
+    if application.reference is not None:
+        application.reference.compare()
     for host in hosts:
         if host.is_witness or not application.examples:
             continue

@@ -36,6 +36,7 @@ from quorate.raft.machines.session_commands import (
 )
 from quorate.raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionLimits
 from quorate.transport_sim.world.machine import Machine
+from quorate.transport_sim.world.reference import ReferenceMachine
 
 _TOKEN_NAME = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
 
@@ -102,16 +103,17 @@ class SessionModel:
         latest_ms = entry.stamp_ms - self._limits.timeout_ms
         self._clients = {id: client for id, client in self._clients.items() if client.used_ms >= latest_ms}
         typed, kind = self._machine.typed, int.from_bytes(entry.data[:1])
-        if typed is not None:
-            typed.use_level(feature_level)
+        if isinstance(self._machine, ReferenceMachine):
+            is_release = kind == RELEASE and feature_level >= RELEASE_LEVEL
+            self._machine.begin_entry(entry.index, feature_level, is_release)
+            if is_release:
+                self._machine.change_release((entry.data[1:], entry.index))
+                return
             if kind == CLOCK:
-                typed.change("set_clock", (entry.data[1:], entry.stamp_ms))
+                self._machine.typed.change("set_clock", (entry.data[1:], entry.stamp_ms))
         elif feature_level != self._level and hasattr(self._machine, "__quorate_level__"):
             self._machine.__quorate_level__(feature_level)
         self._level = feature_level
-        if typed is not None and kind == RELEASE and feature_level >= RELEASE_LEVEL:
-            typed.change("change_release", (entry.data[1:], entry.index))
-            return
         pass_time = getattr(self._machine, "pass_time", None)
         if pass_time is not None:
             pass_time(entry.stamp_ms)

@@ -103,6 +103,7 @@ class StorageRules:
         is_free = not self._is_saving and node.now >= self._retry_ms[0] and node.snapshots.installing is None
         self._require(is_free, "N8", "begins a snapshot during another one, or during its backoff")
         self._require(self._is_allowed(), "T5", "takes a snapshot with a class that may yet be refused")
+        self._require(not self._host.machine.gave_provisional, "T5", "saves a provisional state")
         is_requested = self._covered < node.snapshots.goal
         self._require(multiple or is_requested, "N1", "takes a snapshot before the threshold")
         if is_requested or multiple >= 8 or self._scheduler.is_last:

@@ -8,6 +8,7 @@ from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.world.host import Host
 
 POLL_US = 5_000
+HAND_OVER_TIMEOUTS = 4  # for the last holder of the code in force
 
 
 class RollingRestart:
@@ -52,8 +53,13 @@ class RollingRestart:
         if self._stopped or not self._left:
             self.is_in_flight = False
             return
-        host = self._left.pop(0)
-        if self._is_graceful and host.node.leading is not None:
+        self._hand_over(self._left.pop(0))
+
+    def _hand_over(self, host: Host, waited_us: int = 0) -> None:
+        may_wait = self._is_graceful and not self._stopped and waited_us < HAND_OVER_TIMEOUTS * self._timeout_us
+        if may_wait and host.hand_over_code():
+            self._scheduler.after(POLL_US, self._hand_over, host, waited_us + POLL_US)
+        elif self._is_graceful and host.node.leading is not None:
             host.transfer(None, lambda error, result: None)
             self._scheduler.after(self._timeout_us, self._take_down, host)
         else:
@@ -61,7 +67,9 @@ class RollingRestart:
 
     def _take_down(self, host: Host, waited_us: int = 0) -> None:
         if self._stopped:
-            host.cancel_stop()
+            if self._is_graceful and host.actor is not None and host.replay is not None:
+                host.stop()  # it has told the leader so, and cannot take that back
+                host.start()
             return
         if self._is_graceful and waited_us < self._timeout_us and host.take_last_snapshot():
             self._scheduler.after(POLL_US, self._take_down, host, waited_us + POLL_US)

@@ -48,17 +48,17 @@ class Difference:
 class Comparison:
     """Compares a state machine's outputs under different hash seeds.
 
-    `make` creates the machine. `problem` says why it cannot be compared, or is empty.
+    `makes` create the releases of the machine. `problem` says why it cannot be compared, or is empty.
     """
 
-    def __init__(self, make: Callable[[], Any]) -> None:
+    def __init__(self, makes: Sequence[Callable[[], Any]]) -> None:
         from .by_value import dumps  # only runs with a user's machine need cloudpickle
 
         self.problem = ""
-        self._name = f"{getattr(make, '__module__', '')}.{getattr(make, '__qualname__', '')}"
+        self._name = f"{getattr(makes[-1], '__module__', '')}.{getattr(makes[-1], '__qualname__', '')}"
         self._machine = b""
         try:
-            self._machine = dumps(make)
+            self._machine = dumps(tuple(makes))
         except Exception as error:  # pickling a user's objects can raise anything
             self.problem = (
                 f"the machine cannot be sent to a second process ({type(error).__name__}: {error}); define it in "

@@ -9,22 +9,44 @@ import time
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from operator import attrgetter
-from typing import Any
+from typing import Any, NamedTuple
 
+from quorate.raft.features import FEATURE_LEVEL
 from quorate.raft.machines import result_codec
 from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.chunks import chunks_of
 
 APPLY = "apply"
+RESTART = "restart"  # in place of a method; its argument is a `Restart`
 Step = tuple[str, Any]  # a method of the machine, and its argument
 Request = tuple[str, tuple[Any, ...]]  # a method of `Replayer`, and its arguments
+
+
+class Restart(NamedTuple):
+    """A release of a typed machine takes over: it starts from a snapshot, if any, and replays some calls."""
+
+    release: int
+    snapshot: bytes | None
+    calls: Sequence[Step]
+
+
+def restarted(makes: Sequence[Callable[[], Any]], restart: Restart) -> Any:
+    """Return the machine after a restart, given the factory of each release."""
+    machine = makes[restart.release]()
+    machine.__quorate__.silence()
+    if restart.snapshot is not None:
+        machine.__quorate__.use_level(FEATURE_LEVEL)
+        machine.restore([restart.snapshot])
+    for method, argument in restart.calls:
+        attrgetter(method)(machine)(argument)
+    return machine
 
 
 class Replayer:
     """Serves the requests of a `SecondProcess`."""
 
     def __init__(self) -> None:
-        self._make: Any = None
+        self._makes: Any = None
         self._problem = ""
         self._start_s = 0.0
 
@@ -36,19 +58,19 @@ class Replayer:
     def _load(self, path: list[str], machine: bytes) -> None:
         sys.path[:] = path
         try:
-            self._make, self._problem = pickle.loads(machine), ""
+            self._makes, self._problem = pickle.loads(machine), ""
         except BaseException as error:  # a module may even exit when it is imported
-            self._make, self._problem = (
+            self._makes, self._problem = (
                 None,
                 f"a second process cannot load the machine: {type(error).__name__}: {error}",
             )
         self._start_s = self._start_s or time.process_time()
 
     def _digests(self, steps: list[Step], probes: Collection[int]) -> list[bytes]:
-        return [digest(output) for output in outputs(self._make, steps, probes)]
+        return [digest(output) for output in outputs(self._makes, steps, probes)]
 
     def _output(self, steps: list[Step], probes: Collection[int], index: int) -> bytes:
-        return list(outputs(self._make, steps, probes))[: index + 1][-1]
+        return list(outputs(self._makes, steps, probes))[: index + 1][-1]
 
 
 def digest(contents: bytes) -> bytes:
@@ -56,15 +78,18 @@ def digest(contents: bytes) -> bytes:
     return hashlib.blake2b(contents, digest_size=16).digest()
 
 
-def outputs(make: Callable[[], Any], steps: Sequence[Step], probes: Collection[int]) -> Iterator[bytes]:
+def outputs(makes: Sequence[Callable[[], Any]], steps: Sequence[Step], probes: Collection[int]) -> Iterator[bytes]:
     """Yield each command's encoded result, and a snapshot after each step in `probes`. An exception ends the series."""
     try:
-        machine = make()
+        machine = makes[-1]()
         encode = Capabilities(machine).encode_result
         for number, (method, argument) in enumerate(steps):
-            result = attrgetter(method)(machine)(argument)
-            if method == APPLY:
-                yield _encoded(encode, result)
+            if method == RESTART:
+                machine = restarted(makes, argument)
+            elif method == APPLY:
+                yield _encoded(encode, machine.apply(argument))
+            else:
+                attrgetter(method)(machine)(argument)
             if number in probes:
                 typed = Capabilities(machine).typed
                 yield b"".join(chunks_of(machine.snapshot() if typed is None else typed.comparable()[1]))
@@ -97,6 +122,18 @@ class Journal:
             self._results[len(self.steps)] = result
         self.steps.append((method, argument))
         self._positions.append(position)
+
+    def up_to(self, position: int) -> Restart:
+        """Return what brings a typed machine to the state that it had at a position."""
+        end = bisect_right(self._positions, position)
+        last = max(number for number in range(end) if self.steps[number][0] == RESTART)
+        restart: Restart = self.steps[last][1]
+        return restart._replace(calls=[*restart.calls, *self.steps[last + 1 : end]])
+
+    def calls_after(self, position: int) -> list[Step]:
+        """Return the calls that lead from a position to the present; all of them for 0."""
+        begin = bisect_right(self._positions, position) if position else 0
+        return [step for step in self.steps[begin:] if step[0] != RESTART]
 
     def probes(self, states: Mapping[int, bytes]) -> dict[int, bytes]:
         """Return the snapshot digests keyed by journal index instead of by state machine position."""

@@ -18,7 +18,7 @@ from quorate.transport_sim.faults.kinds import KINDS
 from quorate.transport_sim.simulation import Result, Simulation
 from quorate.transport_sim.traces.reading import Header, MalformedTrace, Trace, TraceError, opened
 from quorate.transport_sim.traces.recording import SIMULATOR_VERSION, Line
-from quorate.transport_sim.world.host import MODEL, STORAGES
+from quorate.transport_sim.world.cluster_setting import MODEL, STORAGES
 
 MAX_NAME_LENGTH = 60
 """Maximum length of a machine's name in messages."""

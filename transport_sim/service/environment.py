@@ -13,8 +13,8 @@ from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.faults.kinds import KINDS
 from quorate.transport_sim.faults.operator import Operator
 from quorate.transport_sim.workloads.member_ports import SimMachines
+from quorate.transport_sim.world.cluster_setting import MODEL, Setting
 from quorate.transport_sim.world.delays import DiskSpeed
-from quorate.transport_sim.world.host import MODEL, Setting
 from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.rng import RandomSource
 

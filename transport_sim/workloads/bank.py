@@ -18,7 +18,7 @@ ADDITIONS = {"gift", "tip", "deposits", "at", "cents"}  # the parts that `First`
 CLEARING_MS = 300
 MAX_CLOCK_ERROR_S = MAX_SKEW_MS / 1000 + 1
 
-Receipt = tuple[int, datetime, UUID]  # begins with the balance
+Receipt = tuple[int, datetime, UUID, int]  # begins with the balance, and ends with the fee
 
 
 @dataclass
@@ -38,13 +38,21 @@ class DatedPayment(Payment):
 class _Bank(Machine):
     name = "Bank"
     payments: int
+    points: int
     uncleared: set[UUID]
 
     def receipt(self, balance: int) -> Receipt:
         self.payments += 1
+        self.points += self.reward()
         self.uncleared.add(id := self.uuid())
         self.alarm(int(CLEARING_MS * self.random()), self.clear, id)
-        return balance, self.now(), id
+        return balance, self.now(), id, self.fee()
+
+    def reward(self) -> int:
+        return 1
+
+    def fee(self) -> int:
+        return 0
 
     def clear(self, id: UUID) -> None:
         self.uncleared.remove(id)
@@ -76,6 +84,9 @@ class _Renamed(_Bank):
     def credit(self, amount: int) -> int:
         raise NotImplementedError
 
+    def reward(self) -> int:
+        return 1 + self.payments % 2  # an edit without a version, which no result shows
+
 
 class Extended(_Renamed):
     """Renames a command, an argument and a field, and adds one of each."""
@@ -101,9 +112,12 @@ class Trimmed(_Renamed):
         self.cents += 100 * amount
         return self.cents // 100
 
+    def fee(self) -> int:
+        return self.payments % 2  # one that only results show
+
 
 class Migrated(Extended, Trimmed):
-    """Moves the balance to another field. It can run every entry, so the reference replica has this class."""
+    """Moves the balance to another field."""
 
     oldest = 1
 
@@ -120,15 +134,15 @@ class Undeclared(_Bank):
     last: str
 
 
-def edited(release: type[Any]) -> type[Any]:
-    """Return a release with an edited body: the payment with the number `Edited.edited` gets another result."""
+def edited(release: type[Any], payment: int) -> type[Any]:
+    """Return a release with an edited body: the payment with this number gets another result."""
 
     class Edited(release):  # type: ignore[misc]
-        def receipt(self, balance: int) -> Receipt:
-            if self.payments + 1 == getattr(Edited, "edited", None):
-                self._inside.rewritten_after = self._inside.release.restores
-                balance = -1
-            return _Bank.receipt(self, balance)
+        def fee(self) -> int:
+            if self.payments != payment:
+                return int(release.fee(self))
+            self._inside.rewritten_after = self._inside.release.restores
+            return -1
 
     return Edited
 
@@ -148,7 +162,8 @@ def teller(client: SimClient) -> Generator[Any, Any, None]:
         yield client.sleep(0.001 + pause_s * rng.unit())
         amount, began_s = rng.between(1, 9), client.now
         try:
-            balance, at, id = yield rng.pick((old.add, new.deposit, new.gift, lambda n: new.deposit(0, tip=n)))(amount)
+            pay = rng.pick((old.add, new.deposit, new.gift, lambda n: new.deposit(0, tip=n)))
+            balance, at, id, _ = yield pay(amount)
         except (NeedsVersion, UnknownCommand, NoEffect):
             continue
         except (OutcomeUnknown, ResultNotKept):

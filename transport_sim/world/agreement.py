@@ -54,11 +54,12 @@ class Agreement:
     """Compares each replica's results and state with the first replica to reach the same position (contract S5).
 
     `examples` holds an unused state machine of each version, oldest first. Divergence is an error only while
-    `is_active` is true.
+    `is_active` is true. `restored_at` holds the positions at which replicas were restored.
     """
 
     def __init__(self, examples: Sequence[object]) -> None:
         self.is_active = True
+        self.restored_at: set[int] = set()
         self._examples = examples
         self._machine = type(examples[-1]).__name__ if examples else ""
         self._replicas: dict[str, _Replica] = {}
@@ -74,7 +75,16 @@ class Agreement:
 
     def started(self, owner: str, program: int) -> None:
         """Record that a replica starts empty; `program` is the index of its machine version."""
-        self._replicas[owner] = _Replica(owner, program)
+        self._replicas[owner] = _Replica(owner, min(program, len(self._examples) - 1))
+
+    def heals(self, owner: str, index: int, where: str) -> None:
+        """Raise `InvariantError`, because the members' own comparison has found a replica to differ."""
+        if self.is_active:
+            raise InvariantError(
+                "machine",
+                f"{self._machine} is not deterministic: as of entry {index}, {owner} differs from the majority in "
+                f"{where}; {_ADVICE}",
+            )
 
     def applied(self, owner: str, position: int, command: bytes, answer: Answer, failure: str = "") -> None:
         """Raise `InvariantError` if another replica got a different result for this command.
@@ -95,7 +105,7 @@ class Agreement:
             "machine",
             f"{self._problem(other, replica)}: command {answer.position}, {text_of(machines[1], command)}, has "
             f"different results on {other.name} and {owner} after the same commands: {results}; "
-            f"{self._failures.get(position, '')}{self._cause(other, replica, position, 'since=')}",
+            f"{self._failures.get(position, '')}{self._cause(other, replica, position)}",
         )
 
     def reached(
@@ -130,7 +140,7 @@ class Agreement:
         if differing_fields:
             problem += f", first in the field {differing_fields[0] or 'of alarms'}"
         if not (restored and are_alike):
-            problem += f"; {self._cause(other, replica, position, 'Since')}"
+            problem += f"; {self._cause(other, replica, position)}"
         if are_alike and not fields:
             problem += "; equal states must have equal snapshots, byte for byte: sort unordered data"
         raise InvariantError("machine", problem)
@@ -140,21 +150,21 @@ class Agreement:
             return f"{self._machine} is not deterministic"
         return f"two versions of {self._machine} behave differently"
 
-    def _cause(self, one: _Replica, other: _Replica, position: int, mark: str) -> str:
-        """Explain why two replicas may have diverged. `mark` names the typed machine marker to suggest."""
+    def _cause(self, one: _Replica, other: _Replica, position: int) -> str:
+        """Explain why two replicas may have diverged."""
         if one.program == other.program:
             restored = one.is_restored or other.is_restored
             return f"{_ADVICE}, or on something that a snapshot lacks" if restored else _ADVICE
         older, newer = sorted((one, other), key=lambda replica: replica.program)
         running = f"{newer.name} runs {self._program(newer)} and {older.name} {self._program(older)}"
+        if hasattr(self._examples[newer.program], "version_in_force"):
+            return f"{running}, and no switch of code explains it: {_ADVICE}"
         in_force = version_at(position)
         if not in_force:
             return f"{running}: both must behave alike, or have versions, see use_version"
-        is_typed = hasattr(self._examples[newer.program], "version_in_force")
-        help_ = f"version_in_force and {mark}" if is_typed else "use_version"
         return (
             f"{running}, while version {in_force} is in force: a new version must keep the old behaviour until it is "
-            f"in force itself, see {help_}; if it does, it is not deterministic"
+            "in force itself, see use_version; if it does, it is not deterministic"
         )
 
     def _program(self, replica: _Replica) -> str:

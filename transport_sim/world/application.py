@@ -16,6 +16,7 @@ from .agreement import Agreement, MachineVersions
 from .command_text import shortened, text_of
 from .machine import Machine, RecordingStore, SnapshotMachine, sender_and_payload
 from .programs import MACHINES
+from .reference import KnownReleases, ReferenceMachine
 from .stopwatch import Stopwatch
 
 _MODEL = "an undisturbed replica"
@@ -44,7 +45,7 @@ class Application:
         make_store: creates that store.
         journal: optionally records the calls to the reference replica.
         follows_levels: whether a typed machine follows the cluster's feature level, rather than using the newest.
-        reference: the reference replica's typed machine, or None.
+        reference: the reference replica, if the machine is typed.
     """
 
     def __init__(
@@ -60,7 +61,7 @@ class Application:
         self.stopwatch = Stopwatch()
         self.journal: Journal | None = None
         self.follows_levels = False
-        self.reference: Any = None
+        self.reference: ReferenceMachine | None = None
         self._makes = () if make is None else tuple(make) if isinstance(make, (list, tuple)) else (make,)
         self.invariant = invariant
         self.at_end = at_end
@@ -68,6 +69,7 @@ class Application:
         self.example = self.examples[-1] if self.examples else None
         self.has_side_store = self.example is not None and not is_store(self.example)
         self.make_store: Callable[[], Any] = new_store
+        self._releases = KnownReleases(self._makes, self.examples)
         self._versions = MachineVersions()
         self._agreement = Agreement(self.examples)
         # Without these methods, nodes take no snapshots, as in production.
@@ -88,7 +90,7 @@ class Application:
 
     @property
     def waits_for_schema(self) -> bool:
-        """Whether a member gets a later class only once it has a schema, as docs/upgrading.md requires."""
+        """Whether a member gets a later class only once the log names the first, as docs/upgrading.md requires."""
         return len(self._makes) > 1 and not self.follows_levels and all(hasattr(e, "_typed") for e in self.examples)
 
     @property
@@ -127,7 +129,7 @@ class Application:
 
     def last_failure(self) -> str:
         """Return the last exception that a typed machine caught, as a string."""
-        return "" if self.reference is None else str(self.reference.__quorate__.last_failure)
+        return "" if self.reference is None else str(self.reference.typed.last_failure)
 
     def text_of(self, command: bytes) -> str:
         return text_of(self.example, command)
@@ -159,21 +161,26 @@ class Application:
             machine: Machine = SnapshotMachine(owner=owner)
             machine.has_versions("commands", 1, version, versions)
             return machine
-        program = min(version, len(self._makes)) - 1
+        is_reference = agrees and owner == _MODEL
+        program = 0 if is_reference and self.waits_for_schema else min(version, len(self._makes)) - 1
         inner = (make or self._makes[program])()
+        can = Capabilities(inner)
         if agrees:
             self._agreement.started(owner, program)
-        machine = self._machine(inner, owner, self._agreement if agrees else None, self.stopwatch, journal)
+            self._releases.add(make or self._makes[program])
+        parts = inner, owner, self._agreement if agrees else None, self.stopwatch
+        if is_reference and can.typed is not None:
+            machine = self.reference = ReferenceMachine(self._releases, program, *parts, journal or Journal())
+        else:
+            machine = self._machine(*parts, journal)
+        machine.has_first_code = not (self.waits_for_schema and (program or make))
         if self.has_side_store:
             machine.side = RecordingStore(machine, self.make_store())
-        can = Capabilities(inner)
         if can.typed is not None and isinstance(machine, SnapshotMachine):
             machine.use_hooks(lambda: self.follows_levels)
-            if agrees and owner == _MODEL:
-                machine.checks_restores = True
-                if self.waits_for_schema and machine.typed is not None:
-                    machine.typed.change("assume", self.examples[0]._typed.extraction.schema.plain())  # type: ignore[attr-defined]
-                self.reference = inner
+            if is_reference and self.waits_for_schema and machine.typed is not None:
+                # For the journal: a later class that replays the whole log finds this schema in it.
+                machine.typed.change("assume", inner._typed.extraction.schema.plain())
         if can.use_version is not None:
             oldest, newest = can.versions
             machine.has_versions(can.declared_name, oldest, newest, versions)

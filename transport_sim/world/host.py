@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Protocol
@@ -13,10 +13,8 @@ from quorate.actors.accepted_changes import SKIPPED
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
 from quorate.actors.machine import with_sessions
 from quorate.actors.machine_stack import MachineStack, ReplayGuard, build_stack
-from quorate.actors.storage.policy import ALWAYS, SyncPolicy
 from quorate.actors.supervision.leadership import Leadership
 from quorate.raft.changes import Change
-from quorate.raft.config import Config
 from quorate.raft.driver.actor import RaftActor
 from quorate.raft.driver.deferred_responses import is_idle_echo
 from quorate.raft.driver.last_snapshot import LastSnapshot
@@ -25,7 +23,6 @@ from quorate.raft.driver.server import TypedActor, server_actor
 from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
 from quorate.raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, ReadFailed, StorageFailed
 from quorate.raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
-from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.members.leader_loss import MemberDown
 from quorate.raft.members.state_comparison import PROMPT_LEVEL
@@ -36,11 +33,11 @@ from quorate.raft.ready import Restored, Write
 
 from .application import Application
 from .checker_state import InvariantError
-from .delays import DiskSpeed
+from .cluster_setting import REAL, Setting
 from .disk import DamagedStorage, SimDisk
 from .machine import Machine, Query, SnapshotMachine
 from .membership import Membership
-from .network import Network, NetworkConditions
+from .network import Network
 from .places import initial_address
 from .programs import InstalledReleases
 from .restorer import SimRestorer
@@ -56,9 +53,6 @@ if TYPE_CHECKING:
 Reply = Callable[[Exception | None, object], None]
 """A callback that receives a request's error (or None) and its result."""
 
-MODEL, REAL = STORAGES = ("model", "real")
-"""The storage implementations: a model, or the real storage code on a byte-level disk."""
-
 TURN_DELAY_US = 5_000  # maximum delay of a busy actor before a batch
 WITNESS_DISKS = 0.3  # fraction of new disks formatted as witnesses, regardless of the member's previous role
 COMPARE_ENTRIES = 50  # entries between state comparisons
@@ -67,66 +61,6 @@ UPGRADE_US = 500_000  # time until an outdated release is replaced
 
 class SnapshotError(Exception):
     """An injected snapshot failure."""
-
-
-@dataclass
-class Setting:
-    """The settings of a simulated cluster.
-
-    Attributes:
-        ids: all hosts, both members and spares.
-        configuration: the initial configuration.
-        witnesses: the hosts that start as witnesses.
-        limits: the session limits, until a log entry changes them.
-        wanted_limits: the limits that some hosts propose when they lead; the other hosts keep `limits`.
-        policy: when the disks sync entries.
-        storage: one of `STORAGES`.
-        busy: probability that an actor is delayed, so that messages pile up into one batch; also the probability that
-            it defers work to the next batch.
-        slow_restores: probability that a restore is slow.
-        failing_snapshots: probability that `snapshot` raises.
-        long_snapshots: probability that `snapshot` is slow, which stalls the node.
-        compare_ms: the interval between state comparisons, see `StateDigest.every_ms`.
-        boards: whether members behave like microcontroller boards, without the optional features of `RaftActor`.
-        drift_ppm: clock drift in parts per million; each clock runs fast or slow by exactly this amount.
-        drifts_ppm: clock drift by host; positive runs fast. Used if `drift_ppm` is 0.
-        programs: the feature level of each host's initial release, see `InstalledReleases`.
-        application: the state machine under test.
-        reserve_bytes: log space that every disk preallocates; more than the largest entry.
-        may_move: whether hosts may restart at another address.
-        may_bootstrap: whether each member takes its initial configuration from its own settings.
-        may_split: whether those may make the hosts form several clusters.
-    """
-
-    ids: Sequence[str]
-    configuration: Configuration
-    witnesses: Collection[str]
-    config: Config
-    limits: SessionLimits
-    network_conditions: NetworkConditions
-    disk_speed: DiskSpeed
-    policy: SyncPolicy = ALWAYS
-    storage: str = MODEL
-    busy: float = 0.0
-    slow_restores: float = 0.0
-    failing_snapshots: float = 0.0
-    long_snapshots: float = 0.0
-    drift_ppm: int = 0
-    drifts_ppm: Mapping[str, int] = field(default_factory=dict)
-    programs: Mapping[str, int] = field(default_factory=dict)
-    wanted_limits: Mapping[str, SessionLimits] = field(default_factory=dict)
-    application: Application = field(default_factory=Application)
-    reserve_bytes: int = 1 << 26
-    may_move: bool = False
-    compare_ms: int = 0
-    boards: bool = False
-    may_bootstrap: bool = False
-    may_split: bool = False
-
-    @property
-    def storage_option(self) -> str:
-        """The `--storage` value that reproduces this run; "real" would also force the disks to always sync."""
-        return "mixed" if self.storage == REAL and self.policy is not ALWAYS else self.storage
 
 
 @dataclass(slots=True)
@@ -176,6 +110,7 @@ class Host:
         accepted: see `ReplayCheck`.
         may_upgrade: whether the host may start with a later class, see `Application.waits_for_schema`.
         release: a class to start in place of the installed one, until the member refuses it; or None.
+        previous: the release that was in force when a replay was refused; it overrides both, see `faults.remedy`.
         starts: how often the node has started.
         joins: whether the node starts without a configuration and waits to be added.
         had_another_disk: whether the host's disk was ever replaced.
@@ -206,6 +141,7 @@ class Host:
         self.accepted: tuple[str, ...] = (SKIPPED,)  # before there is a schema, the class that wrote the log replays it
         self.may_upgrade = not world.application.waits_for_schema
         self.release: type[Any] | None = None
+        self.previous: Callable[[], Any] | None = None
         self.starts = 0
         self.changes = 0
         self.restoring_us: int | None = None
@@ -327,7 +263,8 @@ class Host:
         """Return the next node's `machine`, by default of the installed class. For `agrees`, see `Application`."""
         world = self._world
         version = world.programs.machine(self.id) if self.may_upgrade else 1
-        self._make = partial(world.application.machine, self.id, version=version, make=release or self.release)
+        make = release or self.previous or self.release
+        self._make = partial(world.application.machine, self.id, version=version, make=make)
         self.machine = self._make(agrees=agrees)
         if isinstance(self.machine, SnapshotMachine):
             self.machine.trouble = self._snapshot
@@ -358,6 +295,8 @@ class Host:
         if stack.sessions is not None:
             stack.sessions.state.every_entries = COMPARE_ENTRIES
             stack.sessions.state.every_ms = world.setting.compare_ms
+        if isinstance(self.machine, SnapshotMachine):
+            self.machine.report_healing()
         world.checker.started(self)
         world.audit.started(self, behaviour.snapshots if hasattr(stack.top, "snapshot") else None)
         world.coverage.started(self)
@@ -389,6 +328,11 @@ class Host:
         """Install the next release; it takes effect when the node restarts."""
         self._world.programs.upgrade(self.id)
 
+    def roll_back(self) -> None:
+        """Start with the code in force from now on."""
+        assert self._world.application.reference is not None
+        self.previous = self._world.application.reference.release_in_force
+
     def crash(self, loses_power: bool = True, is_clean: bool = False) -> None:
         """Crash the node and the `program`. Unless `loses_power`, only processes die; see `SimDisk.crash`."""
         self.kill_node(loses_power, is_clean)
@@ -413,6 +357,11 @@ class Host:
             if loses_power and not is_clean:
                 self.notes.lose_power()
             actor.abandon("the node crashed")
+
+    def hand_over_code(self) -> bool:
+        """Announce a clean stop; return whether to wait for a switch of code, and call this again."""
+        behaviour = None if self.actor is None else self.actor.behaviour
+        return isinstance(behaviour, TypedActor) and behaviour.hand_over_code()
 
     def take_last_snapshot(self) -> bool:
         """Prepare a typed machine for a clean stop; return whether to wait, and call this again."""
@@ -472,7 +421,7 @@ class Host:
             self.disk.is_witness = witness
         self.disk.format()
         self.notes.replace(b"")
-        self.release = None
+        self.release = self.previous = None
         self.may_upgrade = not self._world.application.waits_for_schema
         self._world.programs.put_back(self.id)
         self._world.checker.disk_lost(self)
@@ -532,7 +481,7 @@ class Host:
 
         Consecutive commands in the mailbox are proposed together, like those that arrive in one frame.
         """
-        reply = self._watched("propose", data, reply)
+        reply = self._watched("propose", data, self._from_certain_state(reply))
         if self.actor is None:
             return False
         last = self.actor.last_message
@@ -546,6 +495,8 @@ class Host:
         """Query the state machine, by default for the number of applied commands; return False if the node is down."""
         if self.actor is not None:
             self._world.coverage.asked_to_read(self, consistency)
+        if consistency != STALE and not isinstance(query, bytes):  # the store is never provisional
+            reply = self._from_certain_state(reply)
         reply = self._watched("read", consistency, self._world.audit.read(self, consistency, reply))
         if consistency == STALE or self.actor is None:
             return self._ask(Read(query, consistency, reply))
@@ -569,6 +520,14 @@ class Host:
         if self.actor is not None:
             reply = self._world.audit.change(self, changes, reply)
         return self._ask(ChangeMembership(changes, self._watched("change", changes, reply)))
+
+    def _from_certain_state(self, reply: Reply) -> Reply:
+        def checked(error: Exception | None, result: object) -> None:
+            if error is None and self.machine.is_provisional:
+                raise InvariantError("T5", f"{self.id} answers from a provisional state")
+            reply(error, result)
+
+        return reply if self.replay is None else checked
 
     def _watched(self, what: str, subject: object, reply: Reply) -> Reply:
         world, asked_ms = self._world, self._latest_ms
@@ -661,7 +620,7 @@ class Host:
             self.disk.has_just_failed = False
         elif self.disk.has_failed:
             raise InvariantError("D2", f"{self.id} keeps running although its disk has failed")
-        if not self.may_upgrade and self.replay is not None and self.replay.typed.schema.schema is not None:
+        if not self.may_upgrade and self.replay is not None and self.replay.typed.release.code:
             self.may_upgrade = self.has_left_old_entries
         self._world.turn_ended(self)
 
@@ -723,13 +682,21 @@ class Host:
             return self._world.may_refuse(self, error)
         if isinstance(error, MachineDiffers):
             return self.machine.version < error.version
+        if isinstance(error, ReplayDiffers):
+            return self.machine.is_provisional
         return isinstance(error, SchemaDiffers) and self._world.application.is_outdated(self.machine)
 
     def _replace_class(self, error: Exception) -> None:
-        """After a refusal, go back to the installed class, or install a later one."""
+        """After a refusal, go back to the code in force or the installed class, or install a later one."""
         world = self._world
         world.faults["old-machine"] += 1
-        if self.release is None and not isinstance(error, ReplayDiffers):
+        if isinstance(error, ReplayDiffers):
+            self.roll_back()
+            return
+        if self.previous is not None:
+            self.previous = None
+            return
+        if self.release is None:
             world.programs.upgrade_machine(self.id, world.application.release_with(getattr(error, "version", None)))
         self.release, self.may_upgrade = None, True
 

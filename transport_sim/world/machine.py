@@ -79,7 +79,8 @@ class Machine:
         is_restoring: whether a restore is in progress; using the machine is then an error.
         in_force: the active version; 0 for an unversioned machine.
         typed: the hooks of a typed machine, else None.
-        checks_restores: whether a typed machine is regularly compared with a restored copy of itself.
+        has_first_code: whether it has the class that applies the entries before the first switch of code.
+        gave_provisional: whether its last snapshot was of a provisional state.
         side: the store beside `inner`; None if `inner` is the store, or there is no inner machine.
     """
 
@@ -97,7 +98,8 @@ class Machine:
         self.is_restoring = False
         self.in_force = 0
         self.typed: TypedHooks | None = None
-        self.checks_restores = False
+        self.has_first_code = True
+        self.gave_provisional = False
         self.side: RecordingStore | None = None
         self._versions: MachineVersions | None = None
         self._has_setup = False
@@ -107,7 +109,7 @@ class Machine:
         self._measure = (stopwatch or Stopwatch()).run
         can = Capabilities(inner)
         self._encode = can.encode_result
-        self._moments = 0  # number of time updates, which may be part of the inner machine's state
+        self._moments = 0  # time updates and `RELEASE` entries, which may change the inner machine's state
         self.comparable = can.is_comparable
         if can.timed is not None:
             self.due_ms: Callable[[], int | None] = partial(self._measure, TIME, inner.due_ms)
@@ -125,9 +127,12 @@ class Machine:
         return self.inner if self.side is None else self.side.inner
 
     @property
-    def _is_provisional(self) -> bool:
-        """Whether a node's state may rightly differ. The reference replica, which checks restores, never does."""
-        return self.typed is not None and not self.typed.release.is_certain and not self.checks_restores
+    def is_provisional(self) -> bool:
+        """Whether the state may rightly differ, because other code than that in force has run on it (contract T5)."""
+        if self.typed is None:
+            return False
+        release = self.typed.release
+        return not (release.is_certain if release.code else self.has_first_code)
 
     def has_versions(self, name: str, oldest: int, newest: int, versions: MachineVersions | None) -> None:
         """Enable versioning: set the machine's name and versions, and check the active version at each command."""
@@ -171,9 +176,10 @@ class Machine:
             self._measure(TIME, self.inner.pass_time, now_ms)
         except Exception as error:
             raise self._raised(
-                error, f"raises {_format_error(error)} when log time advances, on every member"
+                error, f"raises {format_error(error)} when log time advances, on every member"
             ) from error
-        if self.typed is not None and self.typed.failures > failures:  # no client would ever see this exception
+        # No client would ever see this exception.
+        if self.typed is not None and self.typed.failures > failures and not self.is_provisional:
             raise self._broken(f"raises {self.typed.inner.last_failure} when log time advances, on every member")
         if self._journal is not None:
             self._journal.add("pass_time", now_ms, self._position)
@@ -194,29 +200,22 @@ class Machine:
         except Exception as error:
             command_text = text_of(self.inner, payload)
             raise self._raised(
-                error, f"raises {_format_error(error)} when it applies {command_text}, on every member"
+                error, f"raises {format_error(error)} when it applies {command_text}, on every member"
             ) from error
         answer = self._answer(value)
         if self._journal is not None:
             encoded = answer.problem.encode() if answer.encoded is None else answer.encoded
             self._journal.add("apply", payload, self._position, encoded)
-        if self._agreement is not None and not self._is_provisional:
+        if self._agreement is not None and not self.is_provisional:
             failure = ""
             if self.typed is not None and self.typed.failures > failures:
                 failure = self._broken(f"raises {self.typed.inner.last_failure}").message
             self._agreement.applied(self._owner, self._position, payload, answer, failure)
-        if self.checks_restores:
-            self._check_restore(payload)
+        self._applied(payload)
         return answer
 
-    def _check_restore(self, command: bytes) -> None:
-        assert self.typed is not None
-        try:
-            lost = self._measure(SNAPSHOT, self.typed.lost_by_restore)
-        except Exception as error:
-            raise self._raised(error, f"cannot take a snapshot: it raises {_format_error(error)}") from error
-        if lost:
-            raise self._broken(f"differs from its restored copy after {text_of(self.inner, command)}: {lost}")
+    def _applied(self, payload: bytes) -> None:
+        """Check the inner machine after a command."""
 
     def _answer(self, value: object) -> Answer:
         position = len(self.commands)
@@ -225,7 +224,7 @@ class Machine:
         except result_codec.UnsupportedResult as error:
             return Answer(position, value, None, str(error))
         except Exception as error:
-            raise self._raised(error, f"raises {_format_error(error)} when it encodes a result") from error
+            raise self._raised(error, f"raises {format_error(error)} when it encodes a result") from error
         if type(encoded) is not bytes:
             return Answer(position, value, None, f"encode_result returned a {type(encoded).__name__}, not bytes")
         return Answer(position, value, encoded)
@@ -311,8 +310,32 @@ class SnapshotMachine(Machine):
     def use_hooks(self, follows_levels: Callable[[], bool]) -> None:
         """Expose the hooks of the inner typed machine; see `TypedHooks`."""
         self.typed = self.__quorate__ = TypedHooks(
-            self.inner.__quorate__, lambda: self.commands, follows_levels, self._record
+            self.inner.__quorate__, lambda: self.commands, follows_levels, self._record, self.change_release
         )
+
+    def change_release(self, entry: tuple[bytes, int]) -> bool:
+        """Apply a `RELEASE` entry, and compare the state if the entry has changed it or vouched for it."""
+        assert self.typed is not None
+        self._moments += 1
+        release = self.typed.release
+        before = release.code, release.is_certain
+        needs_snapshot: bool = self.typed.inner.change_release(entry)
+        if before != (release.code, release.is_certain):
+            self.is_changed = True
+            self.compare()
+        return needs_snapshot
+
+    def report_healing(self) -> None:
+        """Treat it as a violation if the node gives up its state for the majority's, which would hide the cause."""
+        if self.typed is None or (agreement := self._agreement) is None:
+            return
+        heal = self.typed.checksums.heal
+
+        def checked(index: int, where: str) -> object:
+            agreement.heals(self._owner, index, where)
+            return heal(index, where)
+
+        self.typed.checksums.heal = checked
 
     def _record(self, method: str, argument: object) -> None:
         if self._journal is not None:
@@ -341,6 +364,7 @@ class SnapshotMachine(Machine):
         if self.inner is None:
             return head
         contents = self._inner_snapshot()
+        self.gave_provisional = self.typed is not None and not self.typed.release.is_certain
         self._agree(contents)
         self._was = self._measure(COMPARISON, digest, contents)
         self._read_late = iter(self._snapshot_of_inner())
@@ -362,8 +386,10 @@ class SnapshotMachine(Machine):
         try:
             self._measure(SNAPSHOT, self.inner.restore, _in_pieces(contents))
         except Exception as error:
-            raise self._raised(error, f"raises {_format_error(error)} when it restores a snapshot") from error
+            raise self._raised(error, f"raises {format_error(error)} when it restores a snapshot") from error
         self.is_changed = True
+        if self._agreement is not None:
+            self._agreement.restored_at.add(self._position)
         self._agree(self._inner_snapshot(), restored=True)
 
     def _moments_as_bytes(self) -> list[bytes]:
@@ -372,14 +398,16 @@ class SnapshotMachine(Machine):
 
     def compare(self) -> None:
         """Compare the current state with the other replicas."""
-        if self.inner is not None:
+        if self.inner is not None and self._agreement is not None and not self.is_provisional:
             self._agree(self._inner_snapshot())
 
     def _agree(self, contents: bytes, restored: bool = False) -> None:
-        if self._agreement is None or self._is_provisional or (self.typed is not None and self.typed.schema.is_lacking):
+        if self._agreement is None:
             return
         fields = {}
         if self.typed is not None:
+            if self.typed.schema.is_lacking or not self.typed.release.is_certain:
+                return
             contents, fields = self._measure(SNAPSHOT, self.typed.by_field)
         state: bytes = self._measure(COMPARISON, digest, contents)
         self._agreement.reached(self._owner, self._position, len(self.commands), state, restored, fields)
@@ -391,7 +419,7 @@ class SnapshotMachine(Machine):
         try:
             snapshot: bytes | Iterable[bytes] = self._measure(SNAPSHOT, self.inner.snapshot)
         except Exception as error:
-            raise self._raised(error, f"cannot take a snapshot: it raises {_format_error(error)}") from error
+            raise self._raised(error, f"cannot take a snapshot: it raises {format_error(error)}") from error
         return (snapshot,) if isinstance(snapshot, bytes) else snapshot
 
     def _contents(self, snapshot: Iterable[bytes]) -> bytes:
@@ -400,7 +428,7 @@ class SnapshotMachine(Machine):
             if hasattr(snapshot, "__iter__"):
                 chunks = self._measure(SNAPSHOT, list, snapshot)
         except Exception as error:
-            raise self._raised(error, f"cannot take a snapshot: it raises {_format_error(error)}") from error
+            raise self._raised(error, f"cannot take a snapshot: it raises {format_error(error)}") from error
         try:
             return b"".join(chunks)
         except TypeError as error:
@@ -416,7 +444,8 @@ def _in_pieces(contents: bytes) -> Iterator[bytes]:
         size *= 2
 
 
-def _format_error(error: Exception) -> str:
+def format_error(error: Exception) -> str:
+    """Return an exception's type and message."""
     return f"{type(error).__name__}: {error}"
 
 

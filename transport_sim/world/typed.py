@@ -24,6 +24,7 @@ class TypedHooks:
         commands: returns the commands so far, which members compare along with the state.
         follows_levels: returns whether the typed machine follows the cluster's feature level, or stays at the newest.
         record: called with each hook that changes the machine, and its argument.
+        change_release: takes the place of that hook.
     """
 
     def __init__(
@@ -32,14 +33,20 @@ class TypedHooks:
         commands: Callable[[], list[bytes]],
         follows_levels: Callable[[], bool],
         record: Callable[[str, object], None],
+        change_release: Callable[[tuple[bytes, int]], bool],
     ) -> None:
-        self.inner = inner
-        self.release = inner.release
+        self.change_release = change_release
         self._commands = commands
         self._follows_levels = follows_levels
         self._record = record
         self._changes = 0
         self._next_restore = 1
+        self.wrap(inner)
+
+    def wrap(self, inner: Any) -> None:
+        """Use the hooks of this machine from now on."""
+        self.inner = inner
+        self.release = inner.release
         inner.silence()
 
     def __getattr__(self, name: str) -> Any:
@@ -64,7 +71,11 @@ class TypedHooks:
 
     def use_level(self, level: int) -> bool:
         """Set the feature level for the next entry."""
-        return bool(self.inner.use_level(level if self._follows_levels() else FEATURE_LEVEL))
+        return bool(self.inner.use_level(self.level_for(level)))
+
+    def level_for(self, level: int) -> int:
+        """Return the level that the machine gets at a level of the cluster."""
+        return level if self._follows_levels() else FEATURE_LEVEL
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
         """Return (layout, state) for comparing replicas. Without a schema, all versions must have the same layout."""
