@@ -186,7 +186,7 @@ class NodeActor(GeventActor, NodeView):
     def cancel_stop(self) -> None:
         """Take commands again after `take_last_snapshot`."""
         if isinstance(self._raft, TypedActor):
-            self._raft.last_snapshot.cancel()
+            self._raft.cancel_stop()
 
     @property
     def needs_last_snapshot(self) -> bool:

@@ -164,6 +164,11 @@ class TypedActor(SharingActor):
         self._handlers[Append] = self.last_snapshot.on_append
         return self.last_snapshot.advance(self._clock.now_ms())
 
+    def cancel_stop(self) -> None:
+        """Keep running after `hand_over_code` or `take_last_snapshot`."""
+        self._rollout.stay()
+        self.last_snapshot.cancel()
+
     def _wake(self) -> None:
         self._alarm = self.deadline = self._clock.now_ms()
         self._timer.set(self._alarm)

@@ -67,9 +67,7 @@ class RollingRestart:
 
     def _take_down(self, host: Host, waited_us: int = 0) -> None:
         if self._stopped:
-            if self._is_graceful and host.actor is not None and host.replay is not None:
-                host.stop()  # it has told the leader so, and cannot take that back
-                host.start()
+            host.cancel_stop()
             return
         if self._is_graceful and waited_us < self._timeout_us and host.take_last_snapshot():
             self._scheduler.after(POLL_US, self._take_down, host, waited_us + POLL_US)

@@ -388,9 +388,9 @@ class Host:
         return None
 
     def cancel_stop(self) -> None:
-        """Keep running after `take_last_snapshot`."""
-        if self.stopping is not None:
-            self.stopping.cancel()
+        """Keep running after `hand_over_code` or `take_last_snapshot`."""
+        if self.actor is not None and isinstance(self.actor.behaviour, TypedActor):
+            self.actor.behaviour.cancel_stop()
 
     def stop(self) -> None:
         """Shut the node down cleanly, so that all its writes are durable."""

@@ -127,6 +127,10 @@ class Rollout:
         plan = self._current_plan()
         return self._release.is_authoritative and plan != NO_PLAN and self._node.id not in plan.dismissed
 
+    def stay(self) -> None:
+        """Take back `leave`."""
+        self._is_leaving = False
+
     def share(self, results: bytes) -> None:
         """Send the checksums of this leader's latest results to the replicas that have other code."""
         if self._node.leading is not None:
