@@ -26,8 +26,11 @@ NEWER = TODAYS._replace(python=os.environ.get("QUORATE_NEWER_PYTHON", TODAYS.pyt
 
 
 def is_upgraded(members):
-    """Whether all members are at today's level."""
-    return all(member.status["feature_level"] == FEATURE_LEVEL for member in members)
+    """Whether all members are at today's level, and hold the code in force."""
+    statuses = [member.status for member in members]
+    if not all(each["feature_level"] == FEATURE_LEVEL and each["release"] for each in statuses):
+        return False
+    return all(each["release"]["code"] == each["release"]["own_code"] for each in statuses)
 
 
 @pytest.fixture(scope="module")
@@ -83,6 +86,7 @@ def test_no_command_is_lost_and_no_member_diverges(snapshot_entries, typed_relea
     until(lambda: is_upgraded(members), "the upgrade")
     write(typed_release)
     roll(NEWER, NEWER)
+    until(lambda: is_upgraded(members), "is the code of the newer Python in force")
 
     assert sizes == [15 * number for number in range(1, 13)]
     assert until(lambda: leader_of(members)).status["diverged"] == []
