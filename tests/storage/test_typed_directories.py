@@ -232,11 +232,11 @@ def test_schema_above_the_entry_limit_is_reported(bank, tmp_path, monkeypatch, c
     edited = release(monkeypatch, BANK + "    fees: int")
 
     with LocalCluster(1, machine=edited, directory=tmp_path, config=Config(max_entry_bytes=200)) as cluster:
-        edited.on(cluster).deposit(1)
-        if has_schema:
+        if has_schema:  # no entry can put this code in force, so it answers no command
             until(lambda: problem in why_not_ready(cluster, "n1"), "the reason")
         else:
+            edited.on(cluster).deposit(1)
             until(lambda: not why_not_ready(cluster, "n1"), "it is ready at its earlier feature level")
 
     assert problem in caplog.text
-    assert balance(edited, tmp_path) == 1 + 300 * has_schema
+    assert balance(edited, tmp_path) == (300 if has_schema else 1)
