@@ -8,7 +8,8 @@ no fence, and a failure leaves nothing in the log that the previous release, or 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -60,7 +61,7 @@ def _problem_of(migrate: Callable[[], None], copy: SessionMachine, is_late: Call
         migrate()
         for _ in copy.typed.trial():
             if is_late():
-                break  # each member has saved all of it at its start
+                break  # the trials at the start of the rollout have saved all of it
     except WrongState as error:
         return f"{call} leaves a state that cannot be saved: {str(error).rsplit(';', 1)[0]}; correct migrate"
     except Exception as error:
@@ -97,7 +98,8 @@ class Migration:
         self._trial: _Trial | None = None
         self._problem = ""  # of the last trial as leader
         self._retry_ms: int | None = None
-        self._is_too_slow = False
+        self._has_stalled = False
+        self._allowed = (0, 0)  # the term and the last index of the entries that the last trial has allowed
 
     @property
     def is_unchecked(self) -> bool:
@@ -120,24 +122,31 @@ class Migration:
 
     def allows(self, clock: Clock, commands: Sequence[bytes], now: int) -> bool | None:
         """Whether the leader may raise the version, by proposing these commands at once; None if it cannot say yet."""
-        if self._is_too_slow or not _is_ahead(self._sessions):
+        if not _is_ahead(self._sessions):
             return True
         if self._retry_ms is not None and now < self._retry_ms:
             return False
         if self._node.may_propose is not None and not self._node.may_propose():
             return None  # a switch comes first
+        term, index = self._allowed
+        if self._node.leads(term) and self._node.log.applied_index < index <= self._node.log.last_index:
+            return None  # the entries of the last trial are in flight
         self._follow(now)
+        if self._has_stalled and self._trial is None and not self._problem:
+            # The last trial has cost the leadership. If leaders kept trying, none would last.
+            logger.warning("migrate runs without a last trial, because that blocks the leader for too long")
+            return True
         trial = self._trial = self._trial or _Trial(self._copy(), clock, self._node.term, now, now)
         trial.asked_ms = now
-        began_ms = clock.now_ms()
         self.settle(now)
         if trial.copy.has_work:
             return None
         self._trial = None
-        problem = self._rehearse(trial, commands, now) if _is_usable(trial.copy) else ""
+        with self._timed(clock):
+            problem = self._rehearse(trial, commands, now) if _is_usable(trial.copy) else ""
         if not problem:
-            # A slow `migrate` may cost the leadership, and so the entry. If leaders kept trying, none would last.
-            self._is_too_slow = 2 * (clock.now_ms() - began_ms) > self._timeout_ms
+            self._problem = ""
+            self._allowed = self._node.term, self._node.log.last_index + len(commands)
             return True
         self._retry_ms = now + RETRY_PAUSE * self._timeout_ms + RETRY_RATIO * (clock.now_ms() - trial.began_ms)
         if problem != self._problem:
@@ -168,6 +177,13 @@ class Migration:
         until_ms = clock.now_ms() + duration_ms
         return lambda: len(self._node.configuration.members) > 1 and clock.now_ms() > until_ms
 
+    @contextmanager
+    def _timed(self, clock: Clock) -> Iterator[None]:
+        is_late = self._budget(clock, self._timeout_ms // 2)
+        yield
+        if is_late():
+            self._has_stalled = True
+
     # As a duty
 
     def deadline(self, now: int) -> int | None:
@@ -179,7 +195,8 @@ class Migration:
     def settle(self, now: int) -> None:
         """Take a step of the leader's copy."""
         if self._trial is not None:
-            self._trial.copy.advance(self._budget(self._trial.clock, STEP_MS))
+            with self._timed(self._trial.clock):
+                self._trial.copy.advance(self._budget(self._trial.clock, STEP_MS))
 
     def _follow(self, now: int) -> None:
         """Pass the applied entries on to the copy, or drop it if no poll is going to need it."""
