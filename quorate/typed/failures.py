@@ -62,8 +62,7 @@ class Failures:
             return
         self._logged.add(cause)
         logger.error(
-            "the {} of {} failed and may have had partial effect: {}; this traceback is logged once; a fix that "
-            "changes the outcome needs a new version of the machine, or replicas that replay the entry will diverge",
+            "the {} of {} failed and may have had partial effect: {}; this traceback is logged once",
             call,
             machine,
             self.last,

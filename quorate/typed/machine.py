@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overload
 
+from quorate.raft.driver.certain_reads import PROVISIONAL
+from quorate.raft.errors import ReadFailed
 from quorate.raft.features import SCHEMA_LEVEL
 
 from .alarms import MAX_ALARMS
@@ -17,7 +19,7 @@ from .errors import InvalidMachine
 from .hooks import Hooks
 from .packing import pack
 from .records import initial
-from .replica import HELPERS, Replica
+from .replica import HELPERS, Replica, name_in
 from .specification import Specification
 
 if TYPE_CHECKING:
@@ -256,6 +258,9 @@ class Machine:
         """Return a poll function for a blocking query: it returns the encoded result, or None if the query does."""
 
         def tell() -> bytes | None:
+            release = self._inside.release
+            if not (release.is_certain or release.is_own_query(name_in(query))):
+                raise ReadFailed(PROVISIONAL)  # the client asks another member
             answer = self._inside.read(self, query)
             return None if answer == _NOTHING else answer
 

@@ -100,7 +100,7 @@ def test_failed_commands_are_logged_counted_and_trigger_one_snapshot(logged):
         assert value(metrics.text(), "snapshot_taken_total", node="n1") <= 2
     (line,) = [str(line) for line in logged if "partial effect" in str(line)]
     assert "KeyError: 'private' (fail typed/faulty.py:" in line
-    assert "needs a new version" in line
+    assert "logged once" in line
 
 
 @pytest.mark.contract("T2")

@@ -65,6 +65,19 @@ def test_provisional_replica_passes_a_query_on_unless_only_it_has_it(shop):
     assert shop.query("n3", "doubled") == 540
 
 
+def test_blocking_query_leaves_a_replica_that_becomes_provisional(shop):
+    shop.deploy(DEARER, "n3")
+    machine = shop.machine("n3")
+    poll = machine.watcher(machine._typed.calls["revenue"].encode((), {}))
+    assert poll() is not None
+
+    shop.call("tip", 100)
+    shop.cluster.run_until(lambda: machine.total == 178)
+
+    with pytest.raises(ReadFailed, match="provisional"):
+        poll()
+
+
 def test_canary_that_is_elected_hands_the_leadership_back(shop):
     shop.deploy(DEARER, "n3")
 
