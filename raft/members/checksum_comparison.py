@@ -63,6 +63,7 @@ class ChecksumComparison:
         self._checksums = machine.typed.checksums
         self._release = machine.typed.release
         self._tallies = [_Tally() for _ in KINDS]
+        self._doubted_index = 0  # where results last differed, until the next verdict on the states
         self._term = 0  # the last term in which this leader proposed a check
         self._due_ms: "int | None" = None
 
@@ -125,10 +126,16 @@ class ChecksumComparison:
         if any(one not in tally.diverged for one in diverged):
             self._checksums.report(kind, diverged, usual, tally.tables[diverged[0]])
         tally.diverged = [one for one in full if one in diverged or (one in tally.diverged and one not in reported)]
-        if differing or (has_majority and kind in self._checksums.disputes):
+        if kind == RESULTS and differing and self._release.code:
+            self._doubted_index = tally.index
+        # Even states that agree get a verdict after results have differed: it clears the members that were outvoted.
+        is_awaited = kind in self._checksums.disputes or (kind == STATE and 0 < self._doubted_index <= tally.index)
+        if differing or (has_majority and is_awaited):
             command = verdict(kind, tally.index, has_majority, usual)
             if command != tally.verdict and self._propose(command, now):
                 tally.verdict = command
+                if kind == STATE and is_awaited:
+                    self._doubted_index = 0
 
     def _full_members(self) -> "list[str]":
         configuration = self._node.configuration

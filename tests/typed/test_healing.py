@@ -73,3 +73,14 @@ def test_results_that_differ_while_the_states_agree_only_warn(shop):
     assert [shop.why_not_ready(id) for id in ALL] == [""] * 3
     assert sum(line.startswith("WARNING replicas of Shop differ in the results of clock") for line in lines) == 2
     assert not [line for line in lines if line.startswith("ERROR")]
+
+
+def test_leader_whose_result_was_outvoted_heals_once_the_states_have_agreed(shop):
+    shop.machine("n1").total += 1
+    shop.call("pay", 100)
+    shop.machine("n1").total -= 1
+    shop.cluster.run(5000)
+
+    corrupt(shop, "tip", n1=1)
+
+    assert shop.status("n1")["heals"] == 1

@@ -60,6 +60,7 @@ class Checksums:
         self.is_outvoted = False
         self.heal: Callable[[int, str], bool] = lambda index, where: False
         self._release = release
+        self._outvoted_index = 0
         self._previous_index = 0  # of the comparison of results before the last
         self._differing: set[str] = set()  # the results that have been warned of
         self._has_doubt = False
@@ -126,6 +127,8 @@ class Checksums:
             may_heal = self._release.code and not self.is_outvoted
             if not (may_heal and self.heal(index, where)):
                 raise StateDiffers(index, where)
+        if has_majority and (own_index, own) == (index, table) and index >= self._outvoted_index:
+            self.is_outvoted = False  # the states agree, so the results held only the time or chance
         if has_majority and not where:
             self.disputes.pop(kind, None)
         elif not has_majority:
@@ -140,6 +143,7 @@ class Checksums:
         self.disputes.pop(RESULTS, None)
         if where and has_majority and self.answered_index > self._previous_index:
             self.is_outvoted = True
+            self._outvoted_index = self.tables[RESULTS][0]
         if where and where not in self._differing and len(self._differing) < MAX_WARNINGS:
             self._differing.add(where)
             logger.warning(_RESULTS_DIFFER, self._machine, where)
