@@ -15,7 +15,8 @@ if TYPE_CHECKING:
     from ..node import Node
 
 NOT_YET = 0  # in place of a chunk's index, while the source takes its snapshot
-MAX_SILENCE = 2  # of the source, in election timeouts
+MAX_SILENCE = 2  # of the source, in election timeouts; it grows with each failure, since a large snapshot blocks it
+MAX_SILENCE_STEPS = 8
 
 
 class StateRequest(Message):
@@ -123,6 +124,7 @@ class _Download:
         self.fingerprint = 0
         self.chunks: "list[bytes]" = []
         self.size_bytes = 0
+        self.was_answered = False
         self.is_complete = False
         self.is_saving = False
         self.heard_ms = now
@@ -144,6 +146,7 @@ class StateFetch:
         self.stored = 0
         self.completed = 0
         self.failed = 0
+        self._steps = 1
         self._node = node
         self._scheduler = scheduler
         self._restore = restore
@@ -174,7 +177,8 @@ class StateFetch:
             self._store(download)
         elif download.is_saving:
             download.due_ms = now + self._node.config.election_timeout_ms
-        elif now - download.heard_ms > MAX_SILENCE * self._node.config.election_timeout_ms:
+        elif now - download.heard_ms > self._max_silence_ms():
+            self._steps = min(2 * self._steps, MAX_SILENCE_STEPS) if download.was_answered else self._steps
             self.failed += 1
             self._end()
         elif now >= download.due_ms:
@@ -190,12 +194,16 @@ class StateFetch:
             download.fingerprint = chunk.fingerprint
         if chunk.index == NOT_YET:
             download.heard_ms = now
+            download.was_answered = True
         elif (chunk.index, chunk.fingerprint) == (download.index, download.fingerprint):
             download.heard_ms = now
             download.chunks.append(chunk.data)
             download.size_bytes += len(chunk.data)
             download.is_complete = chunk.last
             self._ask(download, now)
+
+    def _max_silence_ms(self) -> int:
+        return MAX_SILENCE * (self._steps * self._node.config.election_timeout_ms + self._scheduler.stall_ms)
 
     def _ask(self, download: _Download, now: int) -> None:
         node = self._node

@@ -115,7 +115,8 @@ def test_switch_that_cannot_move_the_state_lets_writes_continue(shop):
     shop.call("tip", 100)
     shop.cluster.run(20)
 
-    shop.deploy(DEARER, "n2")
+    shop.start(DEARER, "n2")
+    shop.cluster.run_until(lambda: "another attempt" in shop.why_not_ready("n2"))
     assert shop.call("pay", 100) == 270
 
     shop.cluster.release(chunks)
@@ -161,9 +162,59 @@ def test_result_that_only_the_dead_holder_has_computed_is_not_contradicted(pair)
 
     pair.cluster.kill("n1")
     pair.cluster.run_until(lambda: "start the previous release" in pair.why_not_ready("n2"))
+    assert pair.cluster.node("n2").log.last_index < 30  # it has waited behind one fence
 
     pair.deploy(SHOP, "n1")
     assert pair.call("pay", 100) == 270
+
+
+def test_digest_in_the_log_still_refuses_a_replay_after_a_restart(pair):
+    pair.cluster.drop(StateChunk)
+    pair.deploy(DEARER, "n2")
+    pair.call("tip", 100)
+    pair.cluster.run(1500)
+    pair.cluster.kill("n1")
+
+    for _ in range(2):
+        pair.cluster.run_until(lambda: "changes the field total" in pair.why_not_ready("n2"), timeout_ms=30_000)
+        pair.start(DEARER, "n2")
+
+
+def test_code_that_has_disagreed_waits_longer_for_a_holder_that_is_paused(pair):
+    pair.deploy(DEARER, "n2")
+    pair.call("pay", 100)
+    pair.cluster.run_until(lambda: pair.status("n2")["transfers"] == 1)
+    pair.call("tip", 100)
+
+    pair.cluster.pause("n1", 6000)
+    pair.cluster.run(8000)
+
+    assert pair.call("pay", 100) == 360
+
+
+@pytest.mark.parametrize("release", [REFACTORED, DEARER], ids=["harmless", "edited"])
+def test_switch_completes_under_writes_although_each_snapshot_costs_a_leader_its_term(shop, release):
+    cluster = shop.cluster
+    shop.deploy(release, "n3")
+    shop.call("tip", 100)
+    for id in ALL:
+        cluster.slow_snapshots(id, 3 * cluster.election_timeout_ms // 2)
+
+    shop.start(release, "n2")
+    for _ in range(150):
+        if cluster.leader() is not None:
+            cluster.propose(payload=shop.machine("n1")._typed.calls["tip"].encode((1,), {}))
+        cluster.run(100)
+
+    assert shop.holds("n2")
+
+
+def test_log_learns_the_queries_of_a_release_that_edits_no_command(shop):
+    shop.deploy(SHOP.removesuffix("\n") + " * 2\n", *ALL)
+    shop.deploy(REFACTORED.removesuffix("\n") + " * 2\n", "n3")
+    shop.call("tip", 100)
+
+    assert not shop.machine("n3").__quorate__.release.is_own_query("revenue")
 
 
 def test_previous_release_on_one_member_recovers_a_refused_deploy(shop):

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 import msgpack
 
+from quorate.raft.entries import COMMAND
+from quorate.raft.log import Log
 from quorate.raft.machines.session_commands import release_command
 
 
@@ -65,3 +68,12 @@ def decode(payload: bytes) -> Mark | Seal | Switch | None:
         return _KINDS[kind](*fields) if tuple(map(type, fields)) == _TYPES[kind] else None
     except (ValueError, TypeError, LookupError):
         return None
+
+
+def backwards(log: Log) -> Iterator[tuple[int, Mark | Seal | Switch | None]]:
+    """Yield the index and content of each command, from the last one on; None stands for any other kind."""
+    prefix = release_command(b"")
+    for index in range(log.last_index, log.base_index, -1):
+        entry = log.entry(index)
+        if entry.kind == COMMAND:
+            yield index, decode(entry.data[1:]) if entry.data.startswith(prefix) else None

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from functools import cached_property
 from typing import Any, NamedTuple, Protocol
 
+from quorate.actors.log import logger
 from quorate.raft.members.checksum_comparison import STATE
 
 from ..safety.checksums import Checksums, by_field, difference, fields_table
@@ -15,6 +16,11 @@ from ..specification import Specification
 from .entries import Mark, Seal, Switch, decode
 
 PYTHON = sys.implementation.cache_tag
+
+_OVERRULED = (
+    "while this member was away, other code of {} has replayed entries {} to {}, which has changed {}; this member now "
+    "takes that state"
+)
 
 
 class State(Protocol):
@@ -89,6 +95,7 @@ class ReleaseInForce:
         ran_index: the last entry at which other code has run, since the last restore.
         is_lost: whether a provisional state needs a transfer, because a check has failed or was not possible.
         contradiction: the latest check that has failed.
+        has_disagreed: whether one has failed while this class was not in force, even if a transfer has followed.
         digest: the one for the last `Mark`, if this replica has computed it.
         wants_digest: returns whether it should, given the index of a `Mark`.
         restores: counts the restores, after which a copy of this replica is out of date.
@@ -98,6 +105,7 @@ class ReleaseInForce:
         self._own = own
         self.wants_digest: Callable[[int], bool] = lambda index: False
         self.restores = 0
+        self.has_disagreed = False
         self.restore(None)
 
     @cached_property
@@ -108,6 +116,10 @@ class ReleaseInForce:
     def own_switch(self, state: State, label: str) -> Switch:
         """Return the entry that puts this class in force."""
         return Switch(self.own_code, label, PYTHON, query_codes(self._own), state.offer())
+
+    def is_described(self, label: str) -> bool:
+        """Whether the last `Switch` has this release's queries and label. They can change while the code does not."""
+        return bool(self.code) and (self.label, self._queries) == (label, query_codes(self._own))
 
     def is_own_query(self, name: str) -> bool:
         """Whether the code in force lacks one of this class's queries, or is known to have another form of it."""
@@ -149,6 +161,7 @@ class ReleaseInForce:
     def contradict(self, index: int, what: str) -> None:
         """Record that the state is wrong as of an entry."""
         self._lose(index)
+        self.has_disagreed = True
         if self.contradiction is None or index > self.contradiction.at_index:
             self.contradiction = Contradiction(index, what)
 
@@ -191,7 +204,7 @@ class ReleaseInForce:
         return self.digest if self.digest is not None and self.digest.mark_index == mark_index else None
 
     def _seal(self, state: State, seal: Seal, index: int) -> None:
-        if not seal.replayed_by and (self.is_certain or self.is_lost):
+        if not seal.replayed_by and (self.is_certain or self.contradiction is not None):
             return  # holders that differ are judged by a majority, not by one of them
         digest = self.digest_at(seal.mark_index)
         if digest is None and seal.is_fence:
@@ -208,8 +221,10 @@ class ReleaseInForce:
             if self.ran_index > seal.mark_index:
                 self._doubt(seal.mark_index + 1)
             return
-        self._lose(index)
         what = difference(STATE, own, seal.state, other="")
+        if what and self.is_certain:
+            logger.error(_OVERRULED, self._own.machine.name, seal.base_index + 1, seal.mark_index, what)
+        self._lose(index)
         if seal.replayed_by:
             self._unconfirmed = what
         elif what and self._own.machine.comparable:
@@ -224,6 +239,7 @@ class ReleaseInForce:
         switches = self.switches if is_first or switch.code == self.code else self.switches + 1
         self._adopt(switch.code, switch.label, switch.python, switch.queries, switches)
         self.is_authoritative = self.is_certain and not self.is_foreign
+        self.has_disagreed &= self.is_foreign
         if is_first and self.is_foreign:
             self.ran(index)  # this class has made the initial state, or applied the earlier entries
         if self._unconfirmed:

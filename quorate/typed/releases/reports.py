@@ -20,7 +20,7 @@ class AtFence(NamedTuple):
 
     Attributes:
         state, results: see `Digest`.
-        base_index, contradiction: see `ReleaseInForce`.
+        base_index, contradiction, has_disagreed: see `ReleaseInForce`.
         recorded, replayed: see `Evidence`.
         accepts_loss: whether its user has allowed a replay to contradict the records.
     """
@@ -29,6 +29,7 @@ class AtFence(NamedTuple):
     results: bytes
     base_index: int
     contradiction: tuple[int, str] | None
+    has_disagreed: bool
     recorded: tuple[Outcome, ...]
     replayed: tuple[Outcome, ...]
     accepts_loss: bool

@@ -14,6 +14,7 @@ from quorate.raft.members.machine_versions import other_replicas
 from quorate.raft.members.releases import PLAN, REPORT, RESULTS, ReleaseNote
 
 from . import reports
+from .entries import Seal, backwards
 from .evidence import Evidence, latest
 from .in_force import Digest, ReleaseInForce
 from .reports import LIFETIME, NO_PLAN, SENDS_PER_TIMEOUT, AtFence, Plan, Report
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
     from quorate.raft.members.state_transfer import StateFetch
     from quorate.raft.node import Node
 
+    from ..safety.migration import Migration
+
 MIXED_WARNING_MS = 15 * 60_000
 FETCH_PAUSE = 10  # between two transfers that nobody waits for, in multiples of the time that the last one took
 MAX_LOG_GROWTH = 4  # in snapshot thresholds; a provisional replica cannot take a snapshot, so it then fetches one
@@ -36,6 +39,7 @@ class Guard(Protocol):
 
     label: str | None
     evidence: Evidence
+    migration: Migration
 
     @property
     def typed(self) -> Any: ...
@@ -83,14 +87,15 @@ class Rollout:
         self._diverged = diverged
         self._switching: Switching | None = None
         self._plan = NO_PLAN
+        self._last_plan = NO_PLAN  # even if it has expired
         self._plan_term = 0
         self._plan_ms = 0
         self._sent: tuple[int, str | None, Report] | None = None  # with the term and the leader
         self._due_ms: int | None = 0  # of the next periodic step; None outside a rollout
-        self._first_switch_term = 0
+        self._described_term = 0
         self._is_leaving = False
         self._has_fitted = False  # whether the class has been checked against a certain state
-        self._fetch_ms = 0  # when the last transfer began, and then when it ended
+        self._fetch_ms: int = node.now - MARK_MS  # when the last transfer began, and then when it ended
         self._fetch_took_ms = 0
         self._mixed_ms: int | None = None
         self._warnings = 0
@@ -103,8 +108,8 @@ class Rollout:
         node = self._node
         if node.leading is None or node.configuration.feature_level < RELEASE_LEVEL:
             return True
-        switching = self._current_switching()
-        is_fenced = switching is not None and switching.fence is not None
+        switching = self._begin_switching() if self._last_plan.target else self._current_switching()
+        is_fenced = switching is not None and switching.is_fenced()
         if is_fenced or node.log.readable_index < node.leading.first_index or not self._release.is_authoritative:
             return False
         self.open_term = node.term
@@ -164,8 +169,7 @@ class Rollout:
         plan = self._current_plan()
         return {
             "code": release.code.hex(),
-            # A release that changes no command is in force at once, under its own label.
-            "label": (release.label if release.is_foreign else self._guard.label or release.label) or None,
+            "label": release.label or None,
             "own_code": release.own_code.hex(),
             "own_label": self._guard.label,
             "provisional": not release.is_certain,
@@ -209,7 +213,7 @@ class Rollout:
 
     def _follow(self, plan: Plan, now: int) -> None:
         self.is_mixed = bool(plan.others)
-        self._plan = plan
+        self._plan = self._last_plan = plan
         self._plan_term = self._node.term
         self._plan_ms = now
 
@@ -220,7 +224,14 @@ class Rollout:
     def _begin_switching(self) -> Switching | None:
         leader = self._node.leading
         if leader is not None and self._current_switching() is None:
-            self._switching = Switching(leader, self._release, self._typed.name, self._diverged)
+            self._switching = Switching(
+                leader,
+                self._release,
+                self._typed.name,
+                self._diverged,
+                stall_ms=self._scheduler.stall_ms,
+                inherited=NO_PLAN if self._last_plan.target in (b"", self._release.code) else self._last_plan,
+            )
         return self._current_switching()
 
     # As a duty
@@ -229,11 +240,12 @@ class Rollout:
         """Return when `settle` must be called next. Outside a rollout, that is never."""
         release = self._release
         if self._due_ms is None:
-            if release.is_authoritative:
+            node = self._node
+            if release.is_authoritative and (node.leading is None or self._described_term == node.term):
                 return None
             self._due_ms = now
         if not release.code and self._plan is NO_PLAN:
-            return max(now, self._due_ms) if self._owes_first_switch() else None
+            return max(now, self._due_ms) if self._owes_description() else None
         switching = self._current_switching()
         has_news = self._sent != self._addressed_report() or (switching is not None and switching.has_work())
         if has_news or self._is_digesting():
@@ -255,23 +267,27 @@ class Rollout:
         is_due = self._due_ms is not None and self._due_ms <= now
         if is_due:
             self._due_ms = now + max(1, node.config.election_timeout_ms // SENDS_PER_TIMEOUT)
-        if self._owes_first_switch():
+        if self._owes_description():
             with suppress(ProposalRefused):
-                node.propose(self._own_switch(), now)
-                self._first_switch_term = node.term
+                if not release.is_described(self._guard.label or ""):
+                    node.propose(self._own_switch(), now)
+                self._described_term = node.term
         self._replace_state(now)
         self._advance_digest()
         if is_due or self._sent != self._addressed_report() or node.leading is not None:
             self._exchange(now)
         self._log_progress(now)
+        is_owing = node.leading is not None and self._described_term != node.term
         if self._current_plan() == NO_PLAN:
-            self._follow(NO_PLAN, now)
-            if release.code and release.is_authoritative and not self.is_replacing:
+            self._plan = NO_PLAN
+            self.is_mixed = False
+            if release.code and release.is_authoritative and not (self.is_replacing or is_owing):
                 self._due_ms = None
 
-    def _owes_first_switch(self) -> bool:
+    def _owes_description(self) -> bool:
+        """Whether this leader is yet to make sure that the log names its release, which needs no fence."""
         node = self._node
-        if self._release.code or not self._has_applied_term() or self._first_switch_term == node.term:
+        if not (self._release.is_authoritative and self._has_applied_term()) or self._described_term == node.term:
             return False
         schema = self._typed.schema
         has_schema = schema.schema is not None and not schema.is_lacking
@@ -331,6 +347,7 @@ class Rollout:
             results=release.digest.results,
             base_index=release.base_index,
             contradiction=release.contradiction,
+            has_disagreed=release.has_disagreed,
             recorded=latest(evidence.recorded),
             replayed=latest(evidence.replayed),
             accepts_loss=self._guard.accepts_results,
@@ -344,6 +361,8 @@ class Rollout:
         is_unchecked = not self._has_fitted or (report.takes_over and not had_taken_over)
         if is_unchecked and report.is_offered and report.is_certain:
             self._check_fit()
+            if report.takes_over:
+                self._guard.migration.check_again()
         if report.fence_index and report.is_certain:
             self._scheduler.hurry(report.fence_index)
         if leader is None or not (self._release.code or self._plan != NO_PLAN):
@@ -372,17 +391,25 @@ class Rollout:
 
     # Digests and transfers
 
+    def _is_unchecked(self) -> bool:
+        return not self._release.is_certain and self._release.contradiction is None
+
     def _wants_digest(self, index: int) -> bool:
         node = self._node
-        if node.log.last_stamp_ms - node.log.stamp_at(index) > MARK_MS + node.config.election_timeout_ms:
-            return False  # a replay would repeat each one
-        return node.leading is not None or not (self._release.is_certain or self._release.is_lost)
+        is_unchecked = self._is_unchecked()
+        is_old = node.log.last_stamp_ms - node.log.stamp_at(index) > MARK_MS + node.config.election_timeout_ms
+        if is_old or not self._scheduler.is_short():
+            # A replay need not repeat each one, but the last is evidence that a restart must not lose.
+            seals = (each for _, each in backwards(node.log) if isinstance(each, Seal) and not each.replayed_by)
+            return is_unchecked and next((each.mark_index for each in seals), 0) == index
+        return is_unchecked or node.leading is not None
 
     def _lacks_digest(self) -> bool:
-        """Whether the leader may need this replica's digest at the fence. If it has a certain state, it needs none."""
+        """Whether this replica needs a digest at the fence: to check itself, or because the leader may seal it."""
         plan = self._current_plan()
         node = self._node
-        is_asked = not plan.seal_index and (node.leading is not None or node.role.leader not in plan.sources)
+        is_needed = self._is_unchecked() or node.leading is not None or node.role.leader not in plan.sources
+        is_asked = is_needed and not plan.seal_index
         is_at_fence = 0 < plan.fence_index <= node.log.applied_index and node.snapshots.restoring is None
         return is_asked and is_at_fence and self._release.digest_at(plan.fence_index) is None
 
@@ -414,6 +441,8 @@ class Rollout:
             return None  # an earlier state would be of no use
         if release.is_lost and (plan.fence_index or not release.is_foreign):
             return self._fetch_ms + node.config.heartbeat_interval_ms
+        if not (release.is_certain or release.is_foreign or plan.fence_index):
+            return self._fetch_ms + 2 * MARK_MS  # a leader with a large state logs no seals
         if self._reads.parked:
             return self._fetch_ms + self._fetch_took_ms
         if release.is_lost or (not self._scheduler.can_save() and self._scheduler.has_grown(MAX_LOG_GROWTH)):

@@ -1,6 +1,6 @@
 """The leader's part in a rollout: when to switch, to which code, and from whose state.
 
-Nothing here is replicated. Each step follows from the replicas' latest reports, so a new leader simply starts over.
+Nothing here is replicated. Each step follows from the replicas' latest reports, so any leader can take the next.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from quorate.raft.errors import ChangeInProgress, InvalidChange, ProposalRefused
 from quorate.raft.members.machine_versions import other_replicas
 from quorate.raft.quorum import reached
 
-from .entries import Mark, Seal, encode
+from .entries import Mark, Seal, backwards, encode
 from .evidence import contradictions
 from .in_force import Contradiction, ReleaseInForce
 from .reports import LIFETIME, NO_PLAN, AtFence, Plan, Report
@@ -28,12 +28,13 @@ if TYPE_CHECKING:
 
 # In election timeouts:
 ABSENT_GRACE = 1  # how long a leader without a holder waits for a replica that it does not hear
-REPLAYING_GRACE = 10  # likewise, for one that it hears
+REPLAYING_GRACE = 10  # likewise, for one that it hears, and for all if the other code is known to disagree
 FENCE_TIMEOUT = 3  # doubles after each fence that has timed out, so that a large state passes in the end
-MAX_FENCE_TIMEOUT = 100
+MAX_FENCE_STEP = 20  # the most that it grows by at once
 FORCED_PAUSE = 60  # before the majority's code is tried again, after none of its holders could lead
 
 MAX_TRANSFERS = 3  # of the leadership, before a leader that is no holder takes the state over itself
+FENCE_STALLS = 20  # saving, sending and restoring a state take several times as long as capturing it
 MARK_MS = 1000
 MARK_PAUSE = 20  # between two marks, in multiples of the time that the last one took
 FENCE_PAUSE = 4  # likewise, after a fence that has timed out
@@ -56,6 +57,8 @@ class Switching:
 
     Args:
         diverged: returns the members that have failed their last comparison.
+        stall_ms: for how long a snapshot blocks this member.
+        inherited: the last leader's plan, if it was in the middle of a switch.
 
     Attributes:
         fence: while there is one, the leader appends no commands.
@@ -63,7 +66,14 @@ class Switching:
     """
 
     def __init__(
-        self, leader: Leader, release: ReleaseInForce, machine: str, diverged: Callable[[], Collection[str]]
+        self,
+        leader: Leader,
+        release: ReleaseInForce,
+        machine: str,
+        diverged: Callable[[], Collection[str]],
+        *,
+        stall_ms: int,
+        inherited: Plan,
     ) -> None:
         self.leader = leader
         self.fence: Fence | None = None
@@ -77,17 +87,27 @@ class Switching:
         self._departing: dict[str, int] = {}  # until when each replica counts as leaving, since it is to be removed
         self._served_ms: int = leader.node.now  # when this leader was last fit to answer commands, or was elected
         self._transfers = 0
-        self._fence_timeout_ms = FENCE_TIMEOUT * self._timeout_ms
+        self._has_fenced = False
+        self._fence_timeout_ms = FENCE_TIMEOUT * self._timeout_ms + FENCE_STALLS * stall_ms
+        self._lifetime_ms = LIFETIME * (self._timeout_ms + stall_ms)  # of a report
+        self._is_resuming = bool(inherited.target)  # until the first step
+        self._is_unreadable = False  # whether the last seal was of a state that cannot be saved
         self._retry_ms = 0  # no switch begins before this, unless it must
         self._mark_index = 0  # of the mark that is yet to be sealed
         self._mark_ms = 0  # when that was logged, or else when the next is due
         self._refusal = ""
+        for id, code, label in inherited.others:  # a replica that is saving a large state reports late
+            self.receive(id, Report(code, label, is_leaving=False), leader.node.now)
 
     def receive(self, member: str, report: Report, now: int) -> None:
         """Record a replica's report."""
         is_departing = now < self._departing.get(member, 0)
         self.reports[member] = report._replace(is_leaving=True) if is_departing else report
         self._reported_ms[member] = now
+
+    def is_fenced(self) -> bool:
+        """Whether the leader must append no commands."""
+        return self.fence is not None or self._is_resuming
 
     def has_work(self) -> bool:
         """Whether applying entries has made the next step possible."""
@@ -135,6 +155,7 @@ class Switching:
             # A leader cannot replace its state while it leads.
             self._transfer(self.successor() or self._best_of(self._sources()), now)
         target = self._target(now)
+        self._is_resuming = False
         if target:
             return self._plan(self._switch(target, now), target)
         self.fence = None
@@ -155,7 +176,7 @@ class Switching:
 
     def _forget_absent(self, now: int) -> None:
         replicas = [self._node.id, *other_replicas(self._node)]
-        since_ms = now - LIFETIME * self._timeout_ms
+        since_ms = now - self._lifetime_ms
         current = [id for id in replicas if id in self.reports and self._reported_ms[id] >= since_ms]
         self.reports = {id: self.reports[id] for id in current}
 
@@ -186,13 +207,14 @@ class Switching:
 
     def _awaited(self, has_answered: Callable[[Report], bool], now: int) -> list[str]:
         """Return the replicas that are still worth waiting for."""
+        is_risky = any(each.at_fence and each.at_fence.has_disagreed for each in self.reports.values())
         awaited = []
         for id in [self._node.id, *other_replicas(self._node)]:
             if id in self.reports and has_answered(self.reports[id]):
                 continue
             is_heard = self.leader.hears(id, now)
             is_restoring = is_heard and id != self._node.id and self.leader.progress[id].restoring is not None
-            grace = REPLAYING_GRACE if is_heard else ABSENT_GRACE
+            grace = REPLAYING_GRACE if is_heard or is_risky else ABSENT_GRACE
             if is_restoring or now - self._served_ms < grace * self._timeout_ms:
                 awaited.append(id)
         return awaited
@@ -215,10 +237,11 @@ class Switching:
         if is_serving or self._holders():
             # A fence would stop the writes for as long as a replica still replays its log.
             is_offered = all(each.is_offered for each in self.reports.values() if each.code == majority)
-            return majority if (is_offered or self.fence is not None) and now >= self._retry_ms else b""
+            return majority if (is_offered or self.is_fenced()) and now >= self._retry_ms else b""
         if majority:
             return majority
-        if not self._release.is_authoritative and self._awaited(lambda each: each.is_offered, now):
+        may_find_holder = self.fence is None and not self._release.is_authoritative
+        if may_find_holder and self._awaited(lambda each: each.is_offered, now):
             return b""
         codes = [each.code for each in self._candidates().values()]  # the leader's own comes first, and wins a tie
         return self._release.code if self._release.code in codes else max(codes, key=codes.count, default=b"")
@@ -230,8 +253,9 @@ class Switching:
         fence = self.fence
         if fence is None:
             self._mark_index = 0
-            if index := self._propose(encode(Mark()), now):
+            if index := self._standing_mark() or self._propose(encode(Mark()), now):
                 self.fence = Fence(index, now)
+                self._has_fenced = True
             return "the replicas to reach its fence"
         fenced = {id: each for id, each in self.reports.items() if each.fence_index == fence.mark_index}
         is_late = now - fence.since_ms > self._fence_timeout_ms
@@ -245,8 +269,20 @@ class Switching:
             )
             self.fence = None
             self._retry_ms = now + FENCE_PAUSE * self._fence_timeout_ms
-            self._fence_timeout_ms = min(2 * self._fence_timeout_ms, MAX_FENCE_TIMEOUT * self._timeout_ms)
+            self._fence_timeout_ms += min(self._fence_timeout_ms, MAX_FENCE_STEP * self._timeout_ms)
         return waits_for
+
+    def _standing_mark(self) -> int:
+        """Return a mark that no command has followed, or 0.
+
+        Reusing it keeps the digests and snapshots that were made for it, which may have cost the last leader its term.
+        """
+        for index, entry in backwards(self._node.log):
+            if not isinstance(entry, Seal):
+                # Within a term, a report for the abandoned fence could be taken for one of the new.
+                is_inherited = index < self.leader.first_index and not self._has_fenced
+                return index if isinstance(entry, Mark) and is_inherited else 0
+        return 0
 
     def _seal(self, fence: Fence, fenced: Reports, now: int) -> str:
         states = {id: each.at_fence for id, each in fenced.items() if each.at_fence is not None}
@@ -259,6 +295,8 @@ class Switching:
             awaited = self._awaited(lambda each: each.fence_index == fence.mark_index and bool(each.at_fence), now)
             awaited += [id for id, each in fenced.items() if each.at_fence is None and id not in awaited]
             if awaited or self._node.id not in states:
+                if not self._sources():
+                    fence.since_ms = now  # no command could be applied anyway
                 return f"the state of {', '.join(awaited) or self._node.id}"
             best = self._best_replay(states)
             if best is None:
@@ -267,6 +305,7 @@ class Switching:
             state = states[best]
             seal = Seal(fence.mark_index, state.state, state.results, True, fenced[best].code, state.base_index)
         self._refusal = ""
+        self._is_unreadable = not seal.state
         fence.seal_index = self._propose(encode(seal), now)
         if fence.seal_index and seal.replayed_by:
             logger.warning(
@@ -330,6 +369,7 @@ class Switching:
         digest = self._release.digest_at(self._mark_index)
         if digest is None and self._node.log.applied_index >= self._mark_index:
             self._mark_index = 0
+            self._mark_ms = now + MARK_MS
         elif digest is not None and digest.state is not None:
             self._propose(encode(Seal(digest.mark_index, digest.state, digest.results)), now)
             self._mark_index = 0
@@ -352,8 +392,9 @@ class Switching:
     def _plan(self, waits_for: str, target: bytes = b"") -> Plan:
         reports = sorted(self.reports.items())
         fence = self.fence
-        is_switching = bool(target) or fence is not None or not self._release.is_authoritative
-        is_imminent = bool(self._majority()) and self._node.now >= self._retry_ms
+        is_switching = bool(target) or self.is_fenced() or not self._release.is_authoritative
+        # A deploy that went on would stop the last holder. Only the fix for a state that cannot be saved needs that.
+        is_imminent = bool(self._majority()) and not self._is_unreadable
         return Plan(
             others=tuple((id, each.code, each.label) for id, each in reports if each.code != self._release.code),
             sources=tuple(self._sources()),

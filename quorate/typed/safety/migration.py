@@ -120,6 +120,11 @@ class Migration:
                 raise SchemaDiffers(typed.name, [problem])
         self._is_checked = True
 
+    def check_again(self) -> None:
+        """Like `check`, on the state that this class is about to take over."""
+        self._is_checked = False
+        self.check()
+
     def allows(self, clock: Clock, commands: Sequence[bytes], now: int) -> bool | None:
         """Whether the leader may raise the version, by proposing these commands at once; None if it cannot say yet."""
         if not _is_ahead(self._sessions):
