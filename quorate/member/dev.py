@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from quorate.actors.storage.member_backup import stored_machine
 from quorate.actors.storage.ownership import identity_of
 from quorate.raft.storage.errors import StorageError
 from quorate.runtime.errors import InvalidSetting, variable
@@ -84,6 +83,8 @@ def _directory(machine: object) -> Path:
 
 def _may_hold(directory: Path, name: str, if_unknown: bool) -> bool:
     """Whether a directory has the state of the machine with this name."""
+    from quorate.actors.storage.member_backup import stored_machine  # only a rename needs the offline tools
+
     if not directory.is_dir():
         return False
     try:
