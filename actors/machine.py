@@ -18,7 +18,6 @@ from quorate.actors.errors import NotReadable
 from quorate.layout import SHORT_NAMES
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.capabilities import Capabilities
-from quorate.raft.machines.first_machine import FirstMachine
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.protocols import SnapshotMachine, StateMachine
 from quorate.raft.machines.session_table import SessionLimits
@@ -112,7 +111,10 @@ def with_sessions(
     """
     side = None if make_store is None or is_store(machine) else SideStore(make_store())
     if takes_snapshots(machine):
-        if side is not None and isinstance(side.store, KeyValue) and can_be_added(machine):
+        store: object = None if side is None else side.store  # the simulator wraps it
+        if side is not None and isinstance(store, KeyValue) and can_be_added(machine):
+            from quorate.raft.machines.first_machine import FirstMachine  # only typed machines need it
+
             return FirstMachine(machine, limits, wanted, side)
         return SnapshotSessionMachine(machine, limits, wanted, side)
     return SessionMachine(machine, limits, wanted, side)

@@ -65,11 +65,9 @@ class Node:
         dropped: the number of dropped messages, by reason.
         tracer: creates events for observers; creates none until `tracer.listen` is called.
         yield_reason: why a server refuses commands and reads, if its cluster arose by accident (contract M19).
-        may_propose: if set, returns whether `propose` is allowed; a switch of code suspends it (contract T5).
     """
 
     yield_reason = ""
-    may_propose = None
 
     def __init__(
         self,
@@ -152,6 +150,10 @@ class Node:
         if self.role.deadline is not None and now >= self.role.deadline:
             self.role.on_deadline(now)
 
+    def may_propose(self) -> bool:
+        """Whether `propose` is allowed. A typed machine's actor replaces this, to fence a switch (contract T5)."""
+        return True
+
     def propose(self, data: bytes, now: int) -> int:
         """Append a command to the log, if this node leads.
 
@@ -166,7 +168,7 @@ class Node:
             ProposalRefused: `NotLeader`, `Overloaded`, `NoSpace`, `EntryTooLarge` or `InvalidCommand`; the log is
                 unchanged.
         """
-        if self.may_propose is not None and not self.may_propose():
+        if not self.may_propose():
             raise NotLeader(None)
         return self._as_leader(now).propose(data, self.now)
 

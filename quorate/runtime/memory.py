@@ -41,6 +41,9 @@ class MemoryNotes:
     def replace(self, data: bytes) -> None:
         self._content[:] = data
 
+    def keep_state(self, snapshot: object, chunks: object) -> str:
+        raise OSError("this member has no directory")
+
     def close(self) -> None:
         pass
 

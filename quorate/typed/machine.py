@@ -84,7 +84,8 @@ class Machine:
 
     def __init_subclass__(cls, stop_on_error: bool | None = None, drops: Collection[str] = (), **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
-        if isinstance(drops, str) or not isinstance(drops, Collection) or not {str}.issuperset(map(type, drops)):
+        given: object = drops  # callers may ignore the annotation
+        if isinstance(given, str) or not isinstance(given, Collection) or not {str}.issuperset(map(type, drops)):
             raise InvalidMachine(f'{cls.__name__}: drops must be a list of names, such as ["legacy", "Order.note"]')
         cls.__quorate_drops__ = cls.__quorate_drops__.union(drops)
         if stop_on_error is not None:

@@ -220,7 +220,8 @@ class Replica:
         """Call the method of an alarm that is due."""
         if self.release.is_foreign:
             self._note_foreign_code()
-        if self._unfit_alarms and self._unfit_alarms.pop(alarm, None):
+        if self._unfit_alarms and alarm in self._unfit_alarms:
+            del self._unfit_alarms[alarm]
             return
         name, args = call_of(self.schema, alarm)
         if (stored := alarm.method.removesuffix(TYPED)) in self.schema.watched:

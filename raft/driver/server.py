@@ -6,19 +6,14 @@ from ..features import BASE_LEVEL
 from ..members.checksum_comparison import ChecksumComparison
 from ..members.first_level import holds_commands
 from ..members.leader_loss import FastFailover
-from ..members.machine_addition import MachineAddition
 from ..members.machine_setup import MachineSetup
 from ..members.machine_versions import MachineVersions
 from ..members.schema_changes import SchemaChanges
 from ..members.state_comparison import StateComparison
 from ..members.state_transfer import StateChunkRequest, StateFetch, StateSource
-from ..members.wall_clock import WallClock
 from ..messages import Append
 from ..node import Node
 from .actor import RaftActor
-from .certain_reads import CertainReads
-from .idle_snapshots import IdleSnapshots
-from .last_snapshot import LastSnapshot
 from .requests import Backup
 from .restoring import Restoration
 from .snapshot_schedule import SnapshotScheduler
@@ -130,6 +125,13 @@ class TypedActor(SharingActor):
     """The actor of a typed machine, which must be wrapped in a `quorate.typed.safety.replay_check.ReplayCheck`."""
 
     def __init__(self, lock, node: Node, *ports, snapshots: SnapshotScheduler, duties, **features) -> None:
+        # A member without a typed machine loads none of these.
+        from ..members.machine_addition import MachineAddition
+        from ..members.wall_clock import WallClock
+        from .certain_reads import CertainReads
+        from .idle_snapshots import IdleSnapshots
+        from .last_snapshot import LastSnapshot
+
         machine = ports[-2]
         sessions = machine.sessions
         snapshots.is_allowed = machine.allows_snapshot
@@ -144,7 +146,7 @@ class TypedActor(SharingActor):
         self._in_force = sessions.typed.release
         self._checksums = sessions.typed.checksums
         self._rollout = machine.begin_rollouts(snapshots, fetch, reads, lambda: comparison.diverged)
-        node.may_propose = self._rollout.may_append
+        node.may_propose = self._rollout.may_append  # type: ignore[method-assign]
         duties = [self._wall_clock, machine, self._rollout, schemas] + duties + [comparison]
         self.last_snapshot = LastSnapshot(node, snapshots, self._wake)
         self.idle_snapshots = IdleSnapshots(node, snapshots, sessions.typed)

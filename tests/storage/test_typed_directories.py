@@ -232,8 +232,8 @@ def test_schema_above_the_entry_limit_is_reported(bank, tmp_path, monkeypatch, c
     edited = release(monkeypatch, BANK + "    fees: int")
 
     with LocalCluster(1, machine=edited, directory=tmp_path, config=Config(max_entry_bytes=200)) as cluster:
-        if has_schema:  # no entry can put this code in force, so it answers no command
-            until(lambda: problem in why_not_ready(cluster, "n1"), "the reason")
+        if has_schema:  # no entry can put this code in force, so it is refused
+            until(lambda: problem in str(cluster.status()["n1"].failure), "the refusal")
         else:
             edited.on(cluster).deposit(1)
             until(lambda: not why_not_ready(cluster, "n1"), "it is ready at its earlier feature level")

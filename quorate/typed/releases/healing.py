@@ -51,7 +51,7 @@ class Healing:
         self._forget_notes()
         logger.error(
             "{} has diverged from the majority as of entry {}, in {}, and takes the majority's state; {}. Make the "
-            "machine deterministic, or check this host: see Diverged replicas in docs/runbook.md",
+            "machine deterministic, or check this host: see Healed replica in docs/runbook.md",
             self._typed.name,
             index,
             where,

@@ -101,6 +101,11 @@ class ReleaseInForce:
         restores: counts the restores, after which a copy of this replica is out of date.
     """
 
+    is_certain: bool
+    is_authoritative: bool
+    base_index: int
+    contradiction: Contradiction | None
+
     def __init__(self, own: Specification) -> None:
         self._own = own
         self.wants_digest: Callable[[int], bool] = lambda index: False
@@ -180,11 +185,11 @@ class ReleaseInForce:
         self.is_lost = True
 
     def _trust(self) -> None:
-        self.is_certain: bool = True
-        self.is_authoritative: bool = not self.is_foreign
-        self.base_index: int = 0
+        self.is_certain = True
+        self.is_authoritative = not self.is_foreign
+        self.base_index = 0
         self.is_lost = False
-        self.contradiction: Contradiction | None = None
+        self.contradiction = None
         self._unconfirmed = ""  # how the state differs from an adopted replay, which a later seal may still overrule
 
     # Entries

@@ -38,6 +38,7 @@ class Guard(Protocol):
     """What a `Rollout` needs of the `ReplayCheck`."""
 
     label: str | None
+    oversize: str
     evidence: Evidence
     migration: Migration
 
@@ -358,6 +359,8 @@ class Rollout:
         """Report to the leader, or lead."""
         had_taken_over = self._sent is not None and self._sent[2].takes_over
         self._sent = _, leader, report = self._addressed_report()
+        if report.is_offered and self._release.is_foreign and self._guard.oversize:
+            raise SchemaDiffers(self._typed.name, [self._guard.oversize])  # no entry could put it in force
         is_unchecked = not self._has_fitted or (report.takes_over and not had_taken_over)
         if is_unchecked and report.is_offered and report.is_certain:
             self._check_fit()

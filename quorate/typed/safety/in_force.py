@@ -239,7 +239,7 @@ class SchemaInForce:
 
     def with_shape(self, shape: StateShape, version: int) -> SchemaInForce:
         """Return the next generation, in which the state has another shape."""
-        _, schema, unused, announced, seen, *_ = self.saved() or ()
+        _, schema, unused, announced, seen, *_ = self.saved() or []
         saved = [self.generation + 1, schema, unused, announced, seen, shape.plain(), self.widened, self.contested]
         return self.restored(saved, version)
 

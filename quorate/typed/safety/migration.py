@@ -131,7 +131,7 @@ class Migration:
             return True
         if self._retry_ms is not None and now < self._retry_ms:
             return False
-        if self._node.may_propose is not None and not self._node.may_propose():
+        if not self._node.may_propose():
             return None  # a switch comes first
         term, index = self._allowed
         if self._node.leads(term) and self._node.log.applied_index < index <= self._node.log.last_index:

@@ -137,7 +137,7 @@ class ReplayCheck(MachineWrapper):
             make_spare = make_spare or partial(with_sessions, typed.initial_copy(), sessions.limits)
             self._second = SecondReplay(partial(self._spare, make_spare, schemas))
         self._is_replaying = True
-        self._oversize = self._check_size()
+        self.oversize = self._check_size()
         self.sessions.on_digest = self._note_digest
         self._hold_level()
 
@@ -352,9 +352,9 @@ class ReplayCheck(MachineWrapper):
             if self.migration.is_unchecked:
                 return "it is trying migrate on a copy of its state"
             if level >= SCHEMA_LEVEL and not schema.is_known and not self.sessions.is_postponed:
-                return self._oversize or "it waits for the members to compare their classes"
+                return self.oversize or "it waits for the members to compare their classes"
             if self.rollout is not None and schema.schema is not None and (why := self.rollout.why_not_started()):
-                return self._oversize or why
+                return self.oversize or why
             self._has_started = True
         return ""
 
@@ -507,7 +507,7 @@ class ReplayCheck(MachineWrapper):
     def _hold_level(self) -> None:
         node = self._node
         can_rise = node.configuration.feature_level < node.config.feature_level
-        node.features.is_held = can_rise and (self._has_skipped or bool(self._oversize) or not self._is_saveable)
+        node.features.is_held = can_rise and (self._has_skipped or bool(self.oversize) or not self._is_saveable)
 
 
 def _framed(note: bytes) -> bytes:

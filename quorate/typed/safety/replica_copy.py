@@ -67,5 +67,6 @@ class ReplicaCopy:
     def _paced(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
         for chunk in chunks:
             if self._is_late():
+                assert self._restoring.parent is not None
                 self._restoring.parent.switch()
             yield chunk
