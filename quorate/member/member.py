@@ -13,7 +13,6 @@ from quorate.actors.runtime import background
 from quorate.actors.runtime.loop import run
 from quorate.client.admin import ClusterAdmin
 from quorate.client.core import EndpointStatus
-from quorate.client.pipeline import Pipeline
 from quorate.client.store.calls import KeyValueCalls
 
 from .base import BaseMember, M, M_co, checked_timeout
@@ -23,6 +22,8 @@ from .leadership import Jobs, Lead
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
+
+    from quorate.client.pipeline import Pipeline
 
 _Job = TypeVar("_Job", bound=Callable[[Lead], object])
 
@@ -118,6 +119,8 @@ class Member(BaseMember[M_co], KeyValueCalls):
 
     def pipeline(self) -> Pipeline:
         """Return a pipeline, which sends requests without waiting for each response. See `Client.pipeline`."""
+        from quorate.client.pipeline import Pipeline  # few programs use one
+
         return Pipeline(self, self._dispatcher)
 
     def status(self, timeout: float = 5.0, *, cluster: bool = False) -> list[EndpointStatus]:
