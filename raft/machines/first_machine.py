@@ -10,7 +10,8 @@ from ..errors import MachineDiffers, ReadFailed
 from ..features import RELEASE_LEVEL
 from . import kv_commands, sections
 from .kv import KeyValue
-from .machine_version import is_addition, take_header
+from .kv_quota import DEFAULT_BYTES
+from .machine_version import MachineVersion, is_addition, take_header
 from .revocations import REVOCATIONS_SECTION
 from .session_commands import (
     HEADER_BYTES,
@@ -40,6 +41,18 @@ if TYPE_CHECKING:
 ORIGIN_SECTION = "began-as-store"
 
 _SIDE_KINDS = {PLAIN: bytes([STORE]), SESSION: bytes([STORE_SESSION])}
+
+
+class _StoreIsSubclass(MachineDiffers):
+    """The cluster's machine has the name of the store, but commands of its own."""
+
+    def __init__(self, index: int, own: MachineVersion) -> None:
+        super().__init__(KeyValue.name, 1, own.name, own.oldest, own.newest)
+        self.args = (
+            f"entry {index} is no command of the built-in store, so the cluster seems to run a subclass of KeyValue, "
+            f"whose commands {own.name} would ignore; start the previous release. If no client needs such commands, "
+            "deploy again once every member has taken a snapshot",
+        )
 
 
 class Origin:
@@ -140,6 +153,7 @@ class FirstMachine(SnapshotSessionMachine):
                 return None
         if not self._has_store_data:
             self._check_is_store(entry)
+        self._check_is_no_subclass(entry)
         self._store_only_index = entry.index
         reply = self.store_only.apply(entry)
         if kind == PLAIN and reply.outcome == APPLIED:  # the machine's encoder does not know the store's results
@@ -161,6 +175,18 @@ class FirstMachine(SnapshotSessionMachine):
         is_typed_call = command[:1].isdigit() and self._level_at(entry.index) < RELEASE_LEVEL
         if is_typed_call or entry.data[:1] == bytes([SCHEMA]):
             raise MachineDiffers(KeyValue.name, 1, self.version.name, self.version.oldest, self.version.newest)
+
+    def _check_is_no_subclass(self, entry: Entry) -> None:
+        """Refuse a command that only a subclass of the store can have applied, since its effect would be lost.
+
+        A subclass with commands of its own gets no setup. Where there was one, any such command is a client's mistake.
+        """
+        store = self.side.store
+        if store._is_new_cluster or store.quota_bytes == DEFAULT_BYTES or self.skipped.get(entry.index) == entry.term:
+            return
+        command = _command_in(entry.data)
+        if command and not (kv_commands.PUT <= command[0] <= kv_commands.USAGE or command[:1].isdigit()):
+            raise _StoreIsSubclass(entry.index, self.version)
 
     def _replay_as_machine(self, table: "list[bytes]", entries: "list[Entry]") -> None:
         """Start over: the first leader had no machine by mistake, and the other members have outvoted it."""

@@ -66,3 +66,27 @@ def test_log_of_a_typed_machine_with_the_name_of_the_store_is_refused(data):
 def test_query_for_the_store_fails_until_the_replica_knows_its_cluster():
     with pytest.raises(ReadFailed):
         replica().read(kv_commands.get(b"key"))
+
+
+class Greeting(KeyValue):
+    def apply(self, command):
+        return super().apply(PUT if command == b"greet" else command)
+
+
+def test_command_of_a_subclass_of_the_store_is_refused_until_a_snapshot_covers_it():
+    log = [IS_STORE, plain(kv_commands.delete(b"key")), plain(b"greet")]
+    with pytest.raises(MachineDiffers, match="entry 3 .* subclass of KeyValue"):
+        apply(replica(), log)
+
+    previous = replica(Greeting)
+    apply(previous, log)
+    sessions = replica()
+    sessions.restore(previous.snapshot())
+    assert sessions.side.store.items() == [(b"key", b"value")]
+
+
+def test_malformed_command_for_the_plain_store_stops_nobody():
+    sessions = replica()
+    apply(sessions, [plain(KeyValue().__quorate_setup__(1, is_first=True)), IS_STORE, plain(b"greet"), ADDITION])
+
+    assert sessions.is_store_only is False
