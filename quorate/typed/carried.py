@@ -67,15 +67,19 @@ class Carried:
         self.fields: dict[str, Any] = {}
         self.values: dict[tuple[str, str], list[Any]] = {}
         self.source: list[list[Any]] = []
-        self._records: dict[
-            int, tuple[object, dict[str, Any]]
-        ] = {}  # holds each instance, so that its id stays its own
+        # Holds each instance, so that its id stays its own.
+        self._records: dict[int, tuple[object, dict[str, Any]]] = {}
         self._rows: dict[int, _Row] = {}
 
     @property
     def has_links(self) -> bool:
         """Whether a snapshot needs rows for this data."""
         return bool(self._rows)
+
+    @property
+    def has_records(self) -> bool:
+        """Whether a field of any record has been kept."""
+        return bool(self._records)
 
     def keep_field(self, name: str, parts: list[Any], is_linked: bool) -> None:
         """Keep a batch of a machine's field."""

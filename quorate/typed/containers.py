@@ -113,7 +113,12 @@ class Items(Composite):
         collected.extend(self._item.read_all(parts, encoding))
 
     def end(self, collected: Any, encoding: Encoding) -> Any:
-        return collected if self._class is list else self._class(collected)
+        if self._class is list:
+            return collected
+        value = self._class(collected)
+        if len(value) < len(collected):
+            _check_merge(encoding)
+        return value
 
 
 class Row(Kind):
@@ -198,7 +203,10 @@ class Mapping(Composite):
         keys, values = self._key.read_all(parts[::2], encoding), self._item.read_all(parts[1::2], encoding)
         if encoding.is_bounded:
             _check_hashes(keys)
+        expected = len(collected) + len(keys)
         collected.update(zip(keys, values, strict=True))
+        if len(collected) < expected:
+            _check_merge(encoding)
 
     def end(self, collected: Any, encoding: Encoding) -> Any:
         if self._class is defaultdict:
@@ -211,6 +219,12 @@ def _alternating(keys: list[Any], values: list[Any]) -> list[Any]:
     both[::2] = keys
     both[1::2] = values
     return both
+
+
+def _check_merge(encoding: Encoding) -> None:
+    """Reject keys that are equal without their carried fields. Whole items would be lost, which no release names."""
+    if encoding.carried is not None and encoding.carried.has_records:
+        raise Unacceptable("has keys that differ only in a field which the class lacks")
 
 
 def _check_hashes(keys: list[Any]) -> None:

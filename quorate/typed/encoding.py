@@ -136,6 +136,9 @@ class SharedObjects(Protocol):
 class CarriedFields(Protocol):
     """The fields of records that pass through snapshots unread; see `carried.Carried`."""
 
+    @property
+    def has_records(self) -> bool: ...
+
     def keep(self, record: object, owner: str, names: Collection[str], plain: dict[str, Any]) -> None: ...
 
     def of(self, record: object, encoding: Encoding) -> dict[str, Any]: ...

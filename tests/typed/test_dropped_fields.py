@@ -139,6 +139,30 @@ def test_required_field_that_calls_carry_needs_a_default_first():
     rollout.deploy(dropping(lean(taking)))
 
 
+@pytest.mark.parametrize(("annotation", "make"), [("dict[Seat, None]", "dict.fromkeys"), ("set[Seat]", "set")])
+def test_field_cannot_be_dropped_while_it_tells_keys_apart(annotation, make):
+    full = f"""
+class Seat(NamedTuple):
+    row: int
+    note: str = ""
+
+class Shop(Machine):
+    taken: {annotation}
+
+    @command
+    def take(self, seats: list[Seat]) -> None: self.taken = {make}(seats)
+"""
+    without = dropping(lean(full), "Seat.note")
+    rollout = Rollout(full)
+
+    rollout.call("take", rollout.value("[Seat(1, 'a'), Seat(1, 'b')]"))
+    with pytest.raises(SchemaDiffers, match="taken has keys that differ only"):
+        rollout.start(without)
+    rollout.call("take", rollout.value("[Seat(1, 'a'), Seat(2, 'b')]"))
+
+    assert sorted(rollout.deploy(without).taken) == [(1,), (2,)]
+
+
 def test_named_data_goes_once_all_replicas_name_it():
     rollout = with_order()
 
