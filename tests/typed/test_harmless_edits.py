@@ -48,9 +48,16 @@ WIDER = [
     ("dict[str, Card]", "dict[str, Card | None]", "{'a': Card(1)}", "{'a': None}"),
     ("set[tuple[int, str]]", "set[tuple[int, str | None]]", "{(1, 'a'), (2, 'b')}", "{(1, None)}"),
     ("Literal['a']", "Literal['a', 'b']", "'a'", "'b'"),
+    ("Literal['a'] | None", "Literal['a', 'b'] | None", "'a'", "'b'"),
+    ("Literal['b']", "Optional[Literal['a', 'b']]", "'b'", "'a'"),
+    ("Literal['a']", "Literal['a', None]", "'a'", "None"),
+    ("list[Literal[1]]", "list[Literal[1, 2]]", "[1]", "[2]"),
+    ("int", "int | str", "1", "'a'"),
+    ("Literal['a'] | int", "Literal['a'] | Literal['b'] | int", "'a'", "'b'"),
     ("Card | int", "Card | int | date", "Card(1)", "date.min"),
 ]
 TAGGED = [
+    ("int", "int | Literal['all']", "1", "'all'"),
     ("Card", "Card | date", "Card(1)", "date.min"),
     ("str | None", "str | list[str] | None", "'a'", "['a']"),
     ("list[Card]", "list[Card] | int", "[Card(1)]", "1"),
@@ -98,6 +105,25 @@ def test_wider_argument_waits_for_all_replicas(narrow, wide, old_value, new_valu
 def test_argument_that_earlier_calls_would_not_fit_is_refused(before, after):
     with pytest.raises(SchemaDiffers, match="keep its type"):
         Rollout(TYPES + ECHOING.format(before)).start(TYPES + ECHOING.format(after))
+
+
+def test_literal_in_a_union_gets_its_new_values_as_another_alternative():
+    rollout = Rollout(ECHOING.format("Literal['a'] | int"))
+
+    with pytest.raises(SchemaDiffers, match="another Literal with only the new values"):
+        rollout.start(ECHOING.format("Literal['a', 'b'] | int"))
+    rollout.deploy(ECHOING.format("Literal['a'] | Literal['b'] | int"))
+
+
+def test_required_key_becomes_optional_before_it_is_dropped():
+    source = "from typing import NotRequired\nRow = TypedDict('Row', dict(a=int, {}))" + ECHOING.format("Row")
+    without = source.format("").replace("(Machine)", "(Machine, drops=['Row.b'])")
+    rollout = Rollout(source.format("b=int"))
+
+    with pytest.raises(SchemaDiffers, match="mark it NotRequired"):
+        rollout.start(without)
+    rollout.deploy(source.format("b=NotRequired[int]"))
+    rollout.deploy(without)
 
 
 def test_result_changes_its_type_at_the_switch():

@@ -95,6 +95,6 @@ def test_ambiguous_removal_is_refused_too(union, edit, value):
 def test_edited_literal_in_a_union_is_not_called_a_removal():
     old = shelf("Literal['a'] | str", "'a'")
 
-    with pytest.raises(SchemaDiffers, match="add the new one beside it"):
+    with pytest.raises(SchemaDiffers, match="keep the old one, and add"):
         shelf("Literal['a', 'b'] | str", "'a'", after=old)
     shelf("Literal['a'] | Literal['b'] | str", "'a'", after=old)

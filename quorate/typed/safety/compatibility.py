@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from ..packing import unpacker
-from ..records import Record
+from ..records import Record, TypedDicts
 from .parts import UNKNOWN, empty_of
 from .schema import (
     ALARM,
@@ -108,6 +108,10 @@ class Compatibility:
     def _new(self, key: Key) -> Part:
         return self._own.schema.parts[key[0]][key[1]]
 
+    def _owners(self, key: Key) -> list[object]:
+        """Return the class's kinds that have, or would have, a part of the schema."""
+        return [self._own.kinds.get(owner, [None])[0] for owner, _ in self._found.counterparts(key)]
+
     def _is_declared(self, key: Key) -> bool:
         """Whether this release has raised `oldest` beyond a part. A raise counts once, so a later typo is refused."""
         return self._own.schema.oldest > max(self._schema.oldest, self._old(key).since)
@@ -117,8 +121,7 @@ class Compatibility:
 
     def _may_remove_required(self, key: Key) -> bool:
         """Whether no call must spell a field out, and a rollback can give newer records its empty value."""
-        owners = [self._own.kinds.get(owner, [None])[0] for owner, _ in self._found.counterparts(key)]
-        is_attribute = all(isinstance(each, Record) for each in owners)
+        is_attribute = all(isinstance(each, Record) for each in self._owners(key))
         return is_attribute and not self._callers(key) and empty_of(self._old(key)) is not UNKNOWN
 
     def _how_to_remove(self, key: Key) -> str:
@@ -161,16 +164,20 @@ class Compatibility:
             elif key in self._unused:
                 continue
             elif not self._may_remove(key) and (edited := self._edited_alternative(key)):
+                # Stored values would move to an overlapping alternative, which rules out a rollback.
+                addition = "another Literal with only the new values" if name.startswith("Literal[") else "the new one"
                 yield (
                     f"{name} in the union {owner} is now {edited}, but an alternative is stored by name; "
-                    "keep the old one, and add the new one beside it"
+                    f"keep the old one, and add {addition} beside it"
                 )
             elif not self._may_remove(key):
                 was = f'@command(was="{name}")' if owner == COMMANDS else f'Annotated[..., Was("{name}")]'
                 rename = f", declare a new name with {was}" if self._schema.is_field(key) else ""
                 yield f"{label(key)} is missing; put it back{rename}, or to remove it, {self._how_to_remove(key)}"
             elif self._old(key).default is None and not self._may_remove_required(key):
-                yield f"{label(key)} is required, so it cannot be removed; give it a default in one release first"
+                is_key = any(isinstance(each, TypedDicts) for each in self._owners(key))
+                remedy = "mark it NotRequired" if is_key else "give it a default"
+                yield f"{label(key)} is required, so it cannot be removed; {remedy} in one release first"
 
     def _changes(self) -> Iterator[str]:
         for old, new in self._found.changed:
