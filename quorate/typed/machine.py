@@ -66,8 +66,8 @@ class Machine:
 
     Attributes:
         name: identifies the machine; a cluster's members and clients must agree on it. Defaults to the class name.
-        version: the newest version of the behaviour that this class implements.
-        oldest: the oldest version that this class still implements.
+        version: raise it to run `migrate`. An edit of a command needs no new version.
+        oldest: the oldest version whose state this class still accepts.
         comparable: whether members periodically compare their states to detect divergence.
     """
 
@@ -117,7 +117,7 @@ class Machine:
 
     @property
     def version_in_force(self) -> int:
-        """The version that the cluster runs: the newest one that all members implement. Gate new behaviour on it."""
+        """The version that the cluster runs: the newest one that all members have. `migrate` has run up to it."""
         return self._inside.version
 
     def alarm(self, after_ms: int, method: Callable[[*Args], object], *args: *Args) -> None:
@@ -129,7 +129,7 @@ class Machine:
 
         Args:
             after_ms: the delay in milliseconds, at least 1.
-            method: the method to call; later versions of the class must keep it.
+            method: the method to call; later releases must keep it while the alarm is pending.
             args: the method's arguments, of the types that commands take; only None, bool, int, float, str and
                 bytes need no annotation.
 

@@ -2,12 +2,13 @@
 
 A log of method calls means what the class that applies it makes of it, and users edit that class. A member may replay
 entries that another release wrote, and the members of a rolling deploy run different classes. Either can change the
-state without an error. So there are three guards, each for what the one before cannot see:
+state without an error. From feature level 7 on, the log therefore names the code in force (`typed/releases/`). That
+rests on three guards, each for what the one before cannot see:
 
 1. The *schema* holds what a class declares: commands, fields, types and defaults. It is replicated state, so all
    members read an entry alike, and an addition takes effect at one index. A class that does not fit it is refused.
 2. The schema says nothing of what a method does. So a member *notes* a checksum of each result, and after a restart
-   it refuses a replay that contradicts its notes.
+   it gives up a replay that contradicts its notes: it fetches the state of the code in force, or else is refused.
 3. Notes cover only a member's own past. So the members also compare *checksums* of their results and fields.
 
 A refused class has changed nothing, so the previous release still starts. Read in this order:
