@@ -93,11 +93,6 @@ class Hooks:
             self._replica.switch(self._machine, offer)
 
     @property
-    def lacks_state(self) -> bool:
-        """Whether this class cannot hold the whole state in force, and so must take no snapshot."""
-        return self.schema.is_lacking
-
-    @property
     def has_extra_state(self) -> bool:
         """Whether this class has stored parts that the state in force lacks."""
         schema = self.schema

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
+from itertools import tee
 from typing import Any, ClassVar, NamedTuple, Protocol
 
 from quorate.actors.errors import SchemaDiffers
@@ -363,9 +364,12 @@ class Replica:
 
     def _warn(self, machine: Replicated) -> None:
         for warning in self.schema.warnings():
-            if warning not in self._warned and not self.failures.is_silent:
-                self._warned.add(warning)
-                logger.warning("{}: {}", machine.name, warning)
+            self._warn_once(machine, warning)
+
+    def _warn_once(self, machine: Replicated, warning: str) -> None:
+        if warning not in self._warned and not self.failures.is_silent:
+            self._warned.add(warning)
+            logger.warning("{}: {}", machine.name, warning)
 
     # Snapshots
 
@@ -421,7 +425,7 @@ class Replica:
 
     def restore(self, machine: Replicated, chunks: Iterable[bytes]) -> None:
         """Restore the state from a snapshot. If this raises, the state is unchanged."""
-        state = self._load(machine, chunks)
+        state, unreadable = self._load_readable(machine, chunks)
         found, heading = state.contents, state.heading
         # A running replica objects to a switch instead: if it stopped, the code in force might lose its quorum.
         is_starting = not self.schema.generation
@@ -437,8 +441,41 @@ class Replica:
         self.checksums.restore(heading.get("checksums"))
         self._warn(machine)
         name = type(machine).__name__
-        if found.dropped:
+        if unreadable:
+            self._give_up_on(machine, ", ".join(unreadable))
+        elif found.dropped:
             logger.warning("{} drops the data of fields that it no longer has: {}", name, ", ".join(found.dropped))
+
+    def _load_readable(self, machine: Replicated, chunks: Iterable[bytes]) -> tuple[_State, list[str]]:
+        """Read a snapshot, and name the fields that keep their present values because the class cannot read them.
+
+        Only a member that has been ready tolerates that. A deploy counts on its vote until it is replaced.
+        """
+        unreadable: list[str] = []
+        if not self.release.was_ready:
+            return self._load(machine, chunks), unreadable
+        fields = machine._typed.fields
+        while True:
+            chunks, attempt = tee(chunks)
+            try:
+                state = self._load(machine, attempt, skipped=unreadable)
+            except _ValueIsUnknown as error:
+                if error.field in unreadable or error.field not in fields:
+                    raise
+                unreadable.append(error.field)
+            else:
+                state.contents.values.update({name: getattr(machine, fields[name].attribute) for name in unreadable})
+                return state, unreadable
+
+    def _give_up_on(self, machine: Replicated, fields: str) -> None:
+        """Keep a state with outdated fields from being served, saved or adopted."""
+        entry = self.checksums.entry
+        self.release.diverge(1 if entry is None else entry.index, fields)
+        self._warn_once(
+            machine,
+            f"this release cannot read what the code in force has stored in {fields}, so its local reads of that are "
+            "out of date; finish the deploy",
+        )
 
     def _install(self, machine: Replicated, state: _State) -> None:
         self.schema = state.schema
@@ -453,9 +490,10 @@ class Replica:
         chunks: Iterable[bytes],
         schema: SchemaInForce | None = None,
         view: Specification | None = None,
+        skipped: Iterable[str] = (),
     ) -> _State:
         """Read a snapshot with its alarms; see `_read`."""
-        found, schema, heading = self._read(machine, chunks, schema, view)
+        found, schema, heading = self._read(machine, chunks, schema, view, skipped)
         pending = []
         unfit = {}
         for due_ms, *call in found.values.get(snapshots.ALARMS, ()):
@@ -476,13 +514,14 @@ class Replica:
         chunks: Iterable[bytes],
         schema: SchemaInForce | None,
         view: Specification | None = None,
+        skipped: Iterable[str] = (),
     ) -> tuple[snapshots.Contents, SchemaInForce, dict[str, Any]]:
         """Read a snapshot under a schema, or else under its own; return the contents, that schema and the header.
 
-        Pass a `view` if the snapshot was written with other types than the schema has.
+        Pass a `view` if the snapshot was written with other types than the schema has. `skipped` fields are not read.
         """
         heading: dict[str, Any] = {}
-        unreadable: set[str] = set()
+        unreadable = set(skipped)
 
         def fields_for(version: int, more: dict[str, Any]) -> snapshots.Wanted:
             nonlocal schema
@@ -503,7 +542,7 @@ class Replica:
             except snapshots.UnreadableField as error:
                 if not self.schema.accepts_any or error.field in unreadable:
                     if schema is not None and schema.shape is not None and schema.is_lacking:
-                        raise _SnapshotDiffers(machine.name, [f"{error}; {_KEEP_TYPE}"]) from None
+                        raise _ValueIsUnknown(machine.name, error) from None
                     raise
                 logger.warning("{}; its data is dropped", error)
                 unreadable.add(error.field)
@@ -572,6 +611,14 @@ def _restored(
 
 class _SnapshotDiffers(SchemaDiffers, ValueError):
     """Also a `ValueError`, like every other failure of `restore`."""
+
+
+class _ValueIsUnknown(_SnapshotDiffers):
+    """The code in force has stored a value that the class's type of a field lacks."""
+
+    def __init__(self, machine: str, error: snapshots.UnreadableField) -> None:
+        super().__init__(machine, [f"{error}; {_KEEP_TYPE}"])
+        self.field = error.field
 
 
 @cache

@@ -239,6 +239,7 @@ class ReplicatedRelease(Protocol):
     is_certain: bool
     is_authoritative: bool
     is_lost: bool
+    was_ready: bool
     base_index: int
     ran_index: int
     restores: int
@@ -302,9 +303,6 @@ class TypedMachine(Protocol):
     def switch(self, offer: bytes) -> None: ...
 
     def objection(self) -> str: ...
-
-    @property
-    def lacks_state(self) -> bool: ...
 
     @property
     def has_extra_state(self) -> bool: ...

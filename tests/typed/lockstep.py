@@ -61,9 +61,9 @@ class Rollout:
         assert machine.__quorate__.objection() == ""
         self._apply(lambda each: each.__quorate__.switch(machine.__quorate__.offer()))
         self.holder = machine
-        assert not (machine.__quorate__.lacks_state or machine.__quorate__.has_extra_state)
+        assert not (machine.__quorate__.schema.is_lacking or machine.__quorate__.has_extra_state)
         for each in self.replicas:
-            if each.__quorate__.lacks_state:
+            if each.__quorate__.schema.is_lacking:
                 assert each.__quorate__.layout != machine.__quorate__.layout
             else:
                 assert each.__quorate__.layout == machine.__quorate__.layout

@@ -99,6 +99,7 @@ class ReleaseInForce:
         digest: the one for the last `Mark`, if this replica has computed it.
         wants_digest: returns whether it should, given the index of a `Mark`.
         restores: counts the restores, after which a copy of this replica is out of date.
+        was_ready: whether this member has been ready since it started.
     """
 
     is_certain: bool
@@ -110,6 +111,7 @@ class ReleaseInForce:
         self._own = own
         self.wants_digest: Callable[[int], bool] = lambda index: False
         self.restores = 0
+        self.was_ready = False
         self.has_disagreed = False
         self.restore(None)
 

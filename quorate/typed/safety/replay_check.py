@@ -104,7 +104,7 @@ class ReplayCheck(MachineWrapper):
         self._covered = 0  # the snapshot up to which the notes were trimmed
         self._generation = -1
         self._contradicted: set[str] = set()  # what the replay has changed, without being refused
-        self._saw_skipped = self._has_started = False
+        self._saw_skipped = False
         self._trial: Iterator[bytes] | None = None
         self._trial_ms: int | None = None
         self._flush_ms: int | None = None
@@ -329,7 +329,7 @@ class ReplayCheck(MachineWrapper):
     @property
     def is_replacing(self) -> bool:
         """Whether a member that was ready is fetching another's state."""
-        return self._has_started and self.rollout is not None and self.rollout.is_replacing
+        return self._release.was_ready and self.rollout is not None and self.rollout.is_replacing
 
     def release_status(self) -> dict[str, Any] | None:
         """Return what `NodeView.release` shows."""
@@ -344,7 +344,7 @@ class ReplayCheck(MachineWrapper):
             return f"it has diverged from the leader in {where}; see Diverged replicas in docs/runbook.md"
         if self.rollout is not None and self.rollout.refusal:
             return self.rollout.refusal
-        if not self._has_started:
+        if not self._release.was_ready:
             is_alone = node.configuration.members == (node.id,)
             level = node.features.offered if is_alone else node.configuration.feature_level
             if not self.is_verified() or (is_alone and self._is_replaying) or (is_alone and self._trial is not None):
@@ -355,7 +355,7 @@ class ReplayCheck(MachineWrapper):
                 return self.oversize or "it waits for the members to compare their classes"
             if self.rollout is not None and schema.schema is not None and (why := self.rollout.why_not_started()):
                 return self.oversize or why
-            self._has_started = True
+            self._release.was_ready = True
         return ""
 
     # The notes
