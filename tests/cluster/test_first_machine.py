@@ -80,6 +80,7 @@ class Deployed(LocalCluster):
         return any(each and each.began_as_store and not each.is_store_only for each in sessions)
 
     def check_replicas(self):
+        until(lambda: all(each.raft and each.raft.leader and not each.raft.restoring for each in self.status()))
         until(lambda: level(self), self.status)
         sessions = [self.node(member).session_machine for member in self.members]
         assert len({b"".join(each.snapshot()) for each in sessions if each}) == 1
