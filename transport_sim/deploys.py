@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorate.actors.errors import ReplayDiffers, SchemaDiffers
+from quorate.actors.errors import ReplayDiffers
 from quorate.actors.storage.policy import NEVER
 from quorate.raft.errors import MachineDiffers
 from quorate.raft.machines.session_commands import plain
@@ -95,8 +95,8 @@ class Deploys:
         )
         self._pay()  # for the next start to replay
         self._cluster.scheduler.run_until(self._cluster.scheduler.now_us + PAUSE_US)
-        self._start_mistake(self._rng.pick(recovery.settled))
-        self._cluster.scheduler.run_until(self._cluster.scheduler.now_us + MAX_MISTAKE_US)
+        self._start_mistake(self._rng.pick(recovery.settled), PAUSE_US)
+        self._cluster.scheduler.run_until(self._cluster.scheduler.now_us + PAUSE_US)
         recovery.converge()
         self._release = len(RELEASES)
         self._restart_together(recovery.settled)
@@ -161,7 +161,7 @@ class Deploys:
             return
         self._next_index = committed + PAUSE_ENTRIES
         if is_mistake:
-            self._start_mistake(hosts[0])
+            self._start_mistake(hosts[0], MAX_MISTAKE_US)
             return
         if is_done or rng.happens(0.3):
             steps = (1, 1, 2) if self._release == 1 else (1, 1, -1)
@@ -189,7 +189,7 @@ class Deploys:
         self._cluster.programs.upgrade_machine(host.id, self._release)
         host.release = Trimmed if host.may_upgrade and self._release_for(host) is Trimmed else None
 
-    def _start_mistake(self, host: Host) -> None:
+    def _start_mistake(self, host: Host, max_us: int) -> None:
         """Kill a member just after it has written its notes, and start it once with a class that contradicts them."""
         before, release, covered = host.machine.inner, host.release, host.snapshot_index
         if host.actor is None or host.replay is None or not host.replay.is_verified():
@@ -206,7 +206,7 @@ class Deploys:
             self._contradicting.append(host.machine)
         if type(host.machine.inner) is Undeclared:
             raise InvariantError("T4", f"{host.id} starts with a class that does not fit the schema")
-        self._cluster.scheduler.after(self._rng.between(1, MAX_MISTAKE_US), self._roll_back, host, host.starts)
+        self._cluster.scheduler.after(self._rng.between(1, max_us), self._roll_back, host, host.starts)
 
     def _roll_back(self, host: Host, starts: int) -> None:
         if host.actor is not None and host.starts == starts:
@@ -232,9 +232,7 @@ class Deploys:
             return True
         if isinstance(error, MachineDiffers):  # a member whose snapshot is corrupt starts from the one before it
             return error.version < machine.oldest and self._cluster.faults["bit-rot"] > 0
-        if isinstance(machine, First):
-            return has_used_addition(reference.typed.schema)
-        return machine.oldest > 1 and isinstance(error, SchemaDiffers) and "in the log has used it" in str(error)
+        return isinstance(machine, First) and has_used_addition(reference.inner)
 
 
 def _schema(host: Host) -> Any:

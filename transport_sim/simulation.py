@@ -469,7 +469,7 @@ class Simulation:
     def _run(self) -> Result:
         violation = None
         stopwatch = self.cluster.setting.application.stopwatch
-        muted = MUTED.set(self.deploys is not None)
+        muted = MUTED.set(self.cluster.setting.application.waits_for_schema)  # injected faults cause its warnings
         try:
             if self._meter is None:
                 stopwatch.run(SIMULATOR, self._play)

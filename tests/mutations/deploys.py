@@ -11,6 +11,10 @@ def _in_replay(name: str, before: str, after: str, test: str = "") -> Mutation:
     return Mutation(name, (("quorate/typed/safety/replay_check.py", before, after),), test)
 
 
+def _in_release(name: str, before: str, after: str) -> Mutation:
+    return Mutation(name, (("quorate/typed/releases/in_force.py", before, after),))
+
+
 DEPLOYS = (
     _in_replay(
         "class not checked against the noted schema",
@@ -21,6 +25,12 @@ DEPLOYS = (
         "edited class starts although it changes a replayed result",
         "        if not self.accepts_results:\n",
         "        if self.accepts_results:\n",
+        _REPLAYS,
+    ),
+    _in_release(
+        "replica keeps a state that contradicts a recorded result",
+        "        self._lose(index)\n        self.has_disagreed",
+        "        self.has_disagreed",
     ),
     _in_replay(
         "replay may contradict its notes if the fingerprint is unchanged",
@@ -57,15 +67,10 @@ DEPLOYS = (
         "return release.is_certain and not (",
         "return not (",
     ),
-    Mutation(
+    _in_release(
         "seal vouches for any state with the right results",
-        (
-            (
-                "quorate/typed/releases/in_force.py",
-                "(own, digest.results) == (seal.state, seal.results)",
-                "digest.results == seal.results",
-            ),
-        ),
+        "(own, digest.results) == (seal.state, seal.results)",
+        "digest.results == seal.results",
     ),
     in_core(
         "clean stop does not ask for a snapshot",

@@ -10,6 +10,7 @@ from quorate.raft.errors import MemberTooOld, NotCaughtUp
 from quorate.raft.features import Upgrade
 from quorate.raft.messages import HeartbeatEcho
 from quorate.raft.snapshot import Snapshot
+from quorate.transport_sim.checks.leader_rules import LeaderRules
 from quorate.transport_sim.simulation import Simulation
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.programs import LATEST
@@ -184,3 +185,25 @@ def test_checker_detects_a_feature_level_that_does_not_rise(monkeypatch):
         Scenario(3, programs=all_of(2, *THREE)) as cluster,
     ):
         cluster.elect()
+
+
+def test_sole_voter_may_remove_a_member_and_raise_the_level_in_one_step(monkeypatch):
+    step_ended = LeaderRules.step_ended
+    raised_without = set()
+
+    def watched(rules):
+        before, after = rules._configuration, rules._node.configuration
+        if after.feature_level > before.feature_level:
+            raised_without.update(set(before.members) - set(after.members))
+        step_ended(rules)
+
+    monkeypatch.setattr(LeaderRules, "step_ended", watched)
+    with Scenario(2, programs={"n1": LATEST, "n2": 1}) as cluster:
+        cluster.elect("n1")
+        cluster.expect_success(cluster.demote("n2"))
+        cluster.run(cluster.election_timeout_ms)
+        cluster.host("n1").disk.speed.at_once = 1.0
+
+        cluster.expect_success(cluster.remove("n2"))
+
+    assert raised_without == {"n2"}

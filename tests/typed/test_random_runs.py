@@ -10,7 +10,6 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from quorate import CommandFailed, Machine, Refused, Simulation, command, query
-from quorate.transport_sim.checks.leader_rules import LeaderRules
 from quorate.typed import references, replica
 
 SEEDS = int(os.environ.get("QUORATE_SEEDS", "12"))
@@ -107,22 +106,6 @@ def test_replicas_agree_under_faults(seed):
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_members_switch_encoding_at_the_same_entry(seed):
     upgrading(seed).run().check()
-
-
-def test_sole_voter_may_remove_a_member_and_raise_the_level_in_one_step(monkeypatch):
-    step_ended, raised_without = LeaderRules.step_ended, set()
-
-    def watched(rules):
-        before, after = rules._configuration, rules._node.configuration
-        if after.feature_level > before.feature_level:
-            raised_without.update(set(before.members) - set(after.members))
-        step_ended(rules)
-
-    monkeypatch.setattr(LeaderRules, "step_ended", watched)
-
-    upgrading(520).run().check()
-
-    assert raised_without, "this seed no longer has such a step; find one that does"
 
 
 @pytest.mark.contract("T1")

@@ -11,10 +11,10 @@ from quorate.raft.errors import NoEffect, OutcomeUnknown
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.typed import MAX_SKEW_MS, START_MS
 from quorate.typed import Machine, NeedsVersion, Since, UnknownCommand, Was, command
+from quorate.typed.safety.schema import FIELDS
 
 from .requests import SimClient
 
-ADDITIONS = {"gift", "tip", "deposits", "at", "cents"}  # the parts that `First` lacks
 CLEARING_MS = 300
 MAX_CLOCK_ERROR_S = MAX_SKEW_MS / 1000 + 1
 
@@ -147,10 +147,11 @@ def edited(release: type[Any], payment: int) -> type[Any]:
     return Edited
 
 
-def has_used_addition(in_force: Any) -> bool:
-    """Whether an entry has used a part that `First` lacks. Until then, a rollback must work."""
-    parts = in_force.schema.parts if in_force.schema else {}
-    return any((owner, name) not in in_force.unused for owner in parts for name in parts[owner].keys() & ADDITIONS)
+def has_used_addition(bank: Any) -> bool:
+    """Whether all replicas have had the fields that `First` lacks, and they hold data. Until then, a rollback works."""
+    in_force = bank.__quorate__.schema
+    is_adopted = in_force.schema is not None and "deposits" in in_force.schema.parts[FIELDS]
+    return is_adopted and bool(in_force.filled if isinstance(bank, First) else bank.deposits)
 
 
 def teller(client: SimClient) -> Generator[Any, Any, None]:

@@ -78,10 +78,10 @@ class _Service:
         self._members = members
         self._host = host
 
-    def start(self, agrees: bool) -> None:
+    def start(self) -> None:
         self.crash()  # a program outlives the failure of its node
         programs = self._members.programs
-        program = Program(self._members, self._host, programs.get(self._host.id), agrees)
+        program = Program(self._members, self._host, programs.get(self._host.id))
         program.loop.call_now(program.start)
         programs[self._host.id] = program
 
@@ -98,7 +98,7 @@ class Program:
         pending: the number of writes in flight.
     """
 
-    def __init__(self, members: EmbeddedMembers, host: Host, previous: Program | None, agrees: bool) -> None:
+    def __init__(self, members: EmbeddedMembers, host: Host, previous: Program | None) -> None:
         cluster = members.cluster
         machines = members.machines
         self.host = host
@@ -114,7 +114,7 @@ class Program:
         joins_by_itself = self._incarnation in members.replacement.joiners
         self.settings = replace(machines.settings(host, join=joins_by_itself), accept_changes=host.accepted)
         self._jobs = SimJobs(self.settings, self.loop, self._job, *(partial(job, self) for job in members.jobs))
-        ports = ProcessPorts(lambda _: machines.ports(host, self.loop, agrees=agrees), lambda _: _Alone(), at_exit=[])
+        ports = ProcessPorts(lambda _: machines.ports(host, self.loop), lambda _: _Alone(), at_exit=[])
         self.lifecycle = Lifecycle(self.settings, None, self._jobs, Changes(), lambda: None, ports)
         self._local = local_reads(LocalState(self.lifecycle.running), Machine)
 

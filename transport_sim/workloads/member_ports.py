@@ -101,8 +101,8 @@ class SimMachines:
             directory = self._directories[host.id] = SimDirectory(host, self.cluster.setting.limits)
         return directory
 
-    def ports(self, host: Host, loop: SimLoop, release: type[Any] | None = None, agrees: bool = True) -> Ports:
-        """Return the ports of one process on a host. For `release` and `agrees`, see `Host.new_machine`."""
+    def ports(self, host: Host, loop: SimLoop, release: type[Any] | None = None) -> Ports:
+        """Return the ports of one process on a host. For `release`, see `Host.new_machine`."""
         self._processes += 1
         rng = self.cluster.rng.fork(f"process {self._processes}")
         runner = SimRunner(self.cluster, host, loop, rng.fork(" sessions"), self._operator)
@@ -115,7 +115,7 @@ class SimMachines:
             random_bits=lambda bits: rng.between(0, (1 << bits) - 1),
             directory=_OpenDirectory(self, host, loop),
             connect=lambda network, book, *_: SimPeers(self, host, full_loop, rng.fork(f" calls {host.starts}"), book),
-            new_machine=partial(host.new_machine, agrees, release),
+            new_machine=partial(host.new_machine, release),
             new_store=attrgetter("side"),
             new_spare=host.new_spare,
             observer=cast(Observer, host),

@@ -205,28 +205,28 @@ class Host:
         """Return how much virtual time passes while the host's clock advances by `milliseconds`."""
         return self._clock.lasts_us(milliseconds)
 
-    def start(self, agrees: bool = True) -> None:
-        """Start the `program`, or else a bare node, unless the disk is corrupt. For `agrees`, see `new_machine`."""
+    def start(self) -> None:
+        """Start the `program`, or else a bare node, unless the disk is corrupt."""
         if self.disk.forgets and self.starts and not self.disk.is_new:
             self.lose_disk()
         try:
             if self.program is not None and self._world.has_clients:
-                self.program.start(agrees)
+                self.program.start()
             else:
-                self._start_bare_node(agrees)
+                self._start_bare_node()
         except DamagedStorage:
             pass
         except SchemaDiffers as error:
             self.refused(error)
 
-    def _start_bare_node(self, agrees: bool) -> None:
+    def _start_bare_node(self) -> None:
         """Run the core with nothing of a member around it, which is faster."""
         world = self._world
         known = None if self.joins else world.configuration
         restored = self.load(known)
         seed = self._rng.between(0, (1 << 30) - 1)
         node = Node(self.id, known, world.programs.config(self.id), restored, seed, self._clock.now_ms())
-        machine = self.new_machine(agrees)
+        machine = self.new_machine()
         stack = build_stack(
             node,
             None if self.is_witness else machine,
@@ -259,13 +259,13 @@ class Host:
         self._world.programs.check_downgrade_refused(self.id, restored, first)
         return restored
 
-    def new_machine(self, agrees: bool = True, release: type[Any] | None = None) -> Machine:
-        """Return the next node's `machine`, by default of the installed class. For `agrees`, see `Application`."""
+    def new_machine(self, release: type[Any] | None = None) -> Machine:
+        """Return the next node's `machine`, by default of the installed class."""
         world = self._world
         version = world.programs.machine(self.id) if self.may_upgrade else 1
         make = release or self.previous or self.release
         self._make = partial(world.application.machine, self.id, version=version, make=make)
-        self.machine = self._make(agrees=agrees)
+        self.machine = self._make()
         if isinstance(self.machine, SnapshotMachine):
             self.machine.trouble = self._snapshot
         if world.application.sets_up and world.programs.has_setup(self.id):
@@ -713,7 +713,7 @@ def _failing_snapshot(content: Sequence[bytes], after: int) -> Iterator[bytes]:
 class Program(Protocol):
     """The processes on a host, which `assemble` its member when they see fit."""
 
-    def start(self, agrees: bool) -> None: ...
+    def start(self) -> None: ...
     def crash(self) -> None: ...
 
 
