@@ -75,6 +75,7 @@ def notes():
         state=b"state",
         results=b"results",
         base_index=3,
+        has_disagreed=True,
         contradiction=(4, "its result"),
         recorded=((4, 1, 5),),
         replayed=((4, 1, 6),),
