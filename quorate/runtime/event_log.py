@@ -20,6 +20,7 @@ from quorate.raft.events.observer import (
     RefusalEnded,
     Refused,
     Removed,
+    RestoreProgress,
     RoleChanged,
     SnapshotFailed,
     SpaceChanged,
@@ -30,6 +31,8 @@ from quorate.raft.membership import Configuration
 from quorate.raft.messages import Message
 
 from .advice import ADD_AGAIN, NEVER_JOINED, ONE_AWAY, REMOVED, SLOW, on_refusal
+
+SLOW_RESTORE_BYTES = 4 << 20
 
 _OBSERVED = {"debug": DEBUG, "trace": TRACE, "info": INFO}
 _WORDS = re.compile(r"(?<!^)(?=[A-Z])")
@@ -133,6 +136,8 @@ class EventLog:
                 self._missed_levels |= {id: known.feature_level for id in known.members if not known.has_joined(id)}
                 earlier, self._members = self._members, _shown(event.configuration)
                 return self._members != earlier  # skip changes to member details only, as at bootstrap
+            case RestoreProgress():
+                return event.size_bytes >= SLOW_RESTORE_BYTES  # a canary may restore a small state every second
             case RoleChanged(leader=None):
                 return False  # the campaign or the loss of leadership is logged instead
             case RoleChanged():

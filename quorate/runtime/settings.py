@@ -11,7 +11,7 @@ from quorate.actors.errors import ReplayDiffers, SchemaDiffers
 from quorate.actors.paths import with_home
 from quorate.actors.storage.policy import SyncPolicy
 from quorate.raft.config import Config
-from quorate.raft.errors import InvalidConfig
+from quorate.raft.errors import InvalidConfig, MachineDiffers
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.membership import Configuration
 from quorate.transport_zmq.errors import InvalidSecret
@@ -126,11 +126,11 @@ class Settings:
 
     def add_remedy(self, error: BaseException | None) -> None:
         """In dev mode, extend the message of an error that refuses an edit of the class."""
-        if self.is_dev and isinstance(error, SchemaDiffers | ReplayDiffers):
-            error.args = (
-                f"{error}. In dev mode, set QUORATE_ACCEPT_CHANGES=schema to drop the data that does not fit, or stop "
-                f"the program and delete {self.data_dir}",
-            )
+        if self.is_dev and isinstance(error, SchemaDiffers | ReplayDiffers | MachineDiffers):
+            remedy = f"stop the program and delete {self.data_dir}"
+            if isinstance(error, SchemaDiffers):
+                remedy = f"set QUORATE_ACCEPT_CHANGES=schema to drop the data that does not fit, or {remedy}"
+            error.args = (f"{error}. In dev mode, you can also {remedy}",)
 
     @property
     def session_limits(self) -> SessionLimits:

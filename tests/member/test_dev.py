@@ -2,6 +2,7 @@
 
 import asyncio
 import queue
+import shutil
 import sys
 import threading
 from pathlib import Path
@@ -123,6 +124,21 @@ def test_directory_that_a_renamed_class_has_used_stays_its_own(add, tmp_path):
 def test_real_directory_is_refused(tmp_path):
     with running(create(tmp_path, 1)), pytest.raises(InvalidConfig, match="belongs to the real member n1"):
         Member(dev=True, data_dir=tmp_path / "n1")
+
+
+def test_undone_version_names_a_remedy_that_works(tmp_path):
+    class Raised(Flags):
+        name = "Flags"
+        version = 2
+
+    with Member(Raised, dev=True, data_dir=tmp_path / "state") as member:
+        member.calls.set("dark", True, timeout=T)
+    with pytest.raises(QuorateError, match=f"also stop the program and delete {tmp_path}/state"):
+        Member(Flags, dev=True, data_dir=tmp_path / "state").start()
+
+    shutil.rmtree(tmp_path / "state")
+    with Member(Flags, dev=True, data_dir=tmp_path / "state") as member:
+        member.calls.set("dark", True, timeout=T)
 
 
 def test_refused_edit_names_a_remedy_that_works(tmp_path, monkeypatch):
