@@ -40,6 +40,8 @@ class NodeView:
         index = log.readable_index
         if not index or node.snapshots.restoring is not None:
             return
+        if self._replay is not None and self._replay.typed.release.is_contradicted:
+            return  # local reads must not begin with a state that is known to be wrong
         self._applied_ms = self._applied_ms or node.now
         if self._stored is None:  # it may be replacing a lost disk, so it has to catch up with the leader
             is_added = log.configurations.at(index).has(node.id, self.incarnation)
@@ -237,6 +239,11 @@ class NodeView:
     def is_replacing_state(self) -> bool:
         """Whether a transfer is replacing a provisional state. Calls wait for it, but it is no reason to be unready."""
         return self._replay is not None and self._replay.is_replacing
+
+    @property
+    def replay_refusal(self) -> str:
+        """Why no replica of a typed machine can take the state over, or ""."""
+        return "" if self._replay is None else self._replay.refusal
 
     def why_machine_not_ready(self) -> str:
         """Return why a typed machine keeps this member from being ready, or ""."""

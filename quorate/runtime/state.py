@@ -88,7 +88,7 @@ class State:
         staleness_ms = self._actor.staleness_ms()
         is_stale = staleness_ms is None or staleness_ms > 2 * self._settings.election_timeout_ms
         if is_stale or not self._actor.has_replayed or self._actor.awaits_first_level:
-            return f"it has not caught up with {status.leader}"
+            return self._actor.replay_refusal or f"it has not caught up with {status.leader}"
         return self._actor.why_machine_not_ready()
 
     @property

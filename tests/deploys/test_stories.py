@@ -3,7 +3,7 @@
 import pytest
 
 from quorate import QuorateError
-from tests.deploys.bank import ADDITIONS, BANK, HARMFUL, HARMLESS
+from tests.deploys.bank import ADDITIONS, BANK, HARMFUL, HARMLESS, compiled
 from tests.deploys.scripted_bank import new_bank
 
 
@@ -104,3 +104,22 @@ def test_late_member_with_another_class_stops_and_joins_with_the_right_one(diffe
 
         bank.start(source, "n3")
         assert bank.call("deposit", 2, at="n3") == 1
+
+
+@pytest.mark.contract("T5", "H4")
+def test_release_whose_replay_is_refused_serves_no_local_reads():
+    with new_bank(3) as bank:
+        service = bank.service
+        bank.start(BANK, *service.sites)
+        bank.call("deposit", 100)
+        service.run(0.1)  # the followers note the result
+        bank.stop(crashes=True)
+
+        for site in service.sites.values():
+            site.release = compiled(BANK.replace("+= amount", "+= 2 * amount"))
+        processes = [site.start().process for site in service.sites.values()]
+        service.expect("T5", lambda: [each for each in processes if "previous release" not in each.why_not_ready()])
+
+        for process in processes:
+            with pytest.raises(QuorateError, match="has not caught up"):
+                process.replica()

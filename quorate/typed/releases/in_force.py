@@ -160,6 +160,11 @@ class ReleaseInForce:
 
     # Certain, provisional and lost
 
+    @property
+    def is_contradicted(self) -> bool:
+        """Whether the state is known to be wrong."""
+        return self.contradiction is not None
+
     def ran(self, index: int) -> None:
         """Record that this class has run a command, an alarm or a migration, although it is not in force."""
         self.ran_index = index

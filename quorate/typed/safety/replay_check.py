@@ -331,6 +331,11 @@ class ReplayCheck(MachineWrapper):
         """Whether a member that was ready is fetching another's state."""
         return self._release.was_ready and self.rollout is not None and self.rollout.is_replacing
 
+    @property
+    def refusal(self) -> str:
+        """See `Rollout.refusal`."""
+        return "" if self.rollout is None else self.rollout.refusal
+
     def release_status(self) -> dict[str, Any] | None:
         """Return what `NodeView.release` shows."""
         if self.rollout is None or not self._release.code:
@@ -342,8 +347,8 @@ class ReplayCheck(MachineWrapper):
         node, schema = self._node, self.typed.schema
         if where := next(filter(None, self._checksums.disputes.values()), ""):
             return f"it has diverged from the leader in {where}; see Diverged replicas in docs/runbook.md"
-        if self.rollout is not None and self.rollout.refusal:
-            return self.rollout.refusal
+        if self.refusal:
+            return self.refusal
         if not self._release.was_ready:
             is_alone = node.configuration.members == (node.id,)
             level = node.features.offered if is_alone else node.configuration.feature_level
