@@ -84,8 +84,9 @@ class Hooks:
             return self._replica.change_schema(self._machine, payload)
 
     def offer(self) -> bytes:
-        """Return this class's schema, for the `SWITCH` entry that puts its code in force."""
-        return pack_state(self._machine._typed.extraction.schema.plain())
+        """Return this class's schema and the users of its fields, for the `SWITCH` entry that puts it in force."""
+        own = self._machine._typed
+        return pack_state([own.extraction.schema.plain(), own.field_users])
 
     def switch(self, offer: bytes) -> None:
         """Give the state the shape of an offer; raise `ValueError`, and change nothing, if that is malformed."""

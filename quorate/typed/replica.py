@@ -34,7 +34,7 @@ from .releases.in_force import ReleaseInForce
 from .requests import Rejected, Requests, Shape
 from .safety.checksums import Checksums
 from .safety.in_force import SchemaInForce
-from .safety.schema import FIELDS, Key, Schema
+from .safety.schema import FIELDS, Key, Schema, label
 from .safety.state_shape import StateFit, StateShape, state_difference
 from .specification import Specification
 from .wall_time import WallTime
@@ -99,6 +99,7 @@ class Replica:
         self.watchdog = Watchdog()
         self._carried = Carried()
         self._unfit_alarms: dict[Alarm, _UnfitAlarm] = {}
+        self._foreign_calls: dict[str, int] = {}  # the last index at which each method ran while not in force
         self._warned: set[str] = set()
 
     def apply(self, machine: Replicated, request: bytes) -> bytes:
@@ -122,7 +123,7 @@ class Replica:
         if checksums.outcomes is not None and not (schema.watched and schema.lacks_result_of(name)):
             checksums.outcomes += entry.index, entry.term, crc32(outcome)
         if self.release.is_foreign:
-            self._note_foreign_code()
+            self._note_foreign_call(name)
         checksums.has_news = checksums.has_run = self.has_history = True
         return answer
 
@@ -131,11 +132,33 @@ class Replica:
         if entry is not None:  # a copy that is called directly has no log
             self.release.ran(entry.index)
 
+    def _note_foreign_call(self, method: str) -> None:
+        self._note_foreign_code()
+        self._foreign_calls[method] = self.release.ran_index
+        self._check_writes(method, self.release.ran_index)
+
+    def _check_writes(self, method: str, index: int) -> None:
+        """Give up a provisional state if the code in force may have written more than this class could."""
+        gaps = self.schema.gaps
+        if gaps and method in gaps.in_state and not self.release.is_certain and index > self.release.base_index:
+            self._contradict(index, method, gaps.in_state[method])
+
+    def _check_rejection(self, command: str) -> None:
+        """Give up the state if the code in force may have run a call that this class has rejected."""
+        gaps = self.schema.gaps
+        entry = self.checksums.entry
+        if gaps and command in gaps.in_calls and entry is not None:
+            self._contradict(entry.index, command, gaps.in_calls[command])
+
+    def _contradict(self, index: int, method: str, lacked: Key) -> None:
+        self.release.contradict(index, f"the effect of {method} (the class lacks {label(lacked)})")
+
     def _unknown(self, machine: Replicated, name: str, request: bytes) -> bytes | None:
         schema = self.schema
         if machine.name == KeyValue.name:
             self._check_is_not_store(request)
         schema.rejected(name)
+        self._check_rejection(name)
         if schema.schema is None and not self._needs_encoding_2(request):
             self.skipped = name if name.isidentifier() else ""
             machine._typed.unknown_commands.met(request, self.version)
@@ -220,7 +243,7 @@ class Replica:
     def ring(self, machine: Replicated, alarm: Alarm) -> None:
         """Call the method of an alarm that is due."""
         if self.release.is_foreign:
-            self._note_foreign_code()
+            self._note_foreign_call(alarm.method.removesuffix(TYPED))
         if self._unfit_alarms and alarm in self._unfit_alarms:
             del self._unfit_alarms[alarm]
             return
@@ -256,9 +279,9 @@ class Replica:
             self._follow_schema(machine, after, is_first_schema)
         elif after.shape != before.shape:
             self._reshape(machine, after)
-        if after.shape and after.is_lacking and after.unused.keys() - before.unused.keys():
-            self._note_foreign_code()  # a switch would now set aside additions that this class has never held
         self.schema = after
+        for method, index in self._foreign_calls.items():  # an adoption protects the earlier writes too
+            self._check_writes(method, index)
         if not (is_first_schema or after.has_removed_from(before)):
             return False
         self.checksums.results.clear()  # classes that lacked a part could not compute them
@@ -299,26 +322,30 @@ class Replica:
             raise ValueError("a switch needs a schema")
         old = before.shape or StateShape(before.schema)
         try:
-            offered = Schema.of(next(unpacker([offer]), None))
+            plain, users = next(unpacker([offer]), ())
+            offered = Schema.of(plain)
             offered.unlabelled()  # follows every reference
             # Before the first switch, a class that lacks a field may not have kept its data.
             new = old.switched(offered, before.schema) if before.shape else StateShape(offered)
+            new = new._replace(users={field: list(map(str, methods)) for field, methods in sorted(users.items())})
             after = before.with_shape(new, self.version)
             found = state_difference(old.schema, new.schema)
             live = state_difference(old.live, offered)
-        except (AttributeError, LookupError, TypeError) as error:
+        except (AttributeError, LookupError, TypeError, ValueError) as error:
             raise ValueError("the offer is malformed") from error
         replaced = [] if before.accepts_any else found.changed
+        fresh = found.added | {key for _, key in replaced}
+        fresh |= {key for key in live.added if key[1] not in self._carried.fields}  # set aside by a replay without it
         if replaced:  # the new field must not read the data of the old one
             self._reshape(machine, before.with_shape(old.without(key for key, _ in replaced), self.version))
         adds_inside = any(owner != FIELDS for owner, _ in live.added)
         if adds_inside or live.missing or live.changed or live.retyped or old.aside != new.aside or before.filled:
             self._reshape(machine, after)
         self.schema = after
-        if after.is_lacking and before.filled and (found.added or found.retyped):
-            self._note_foreign_code()  # holders have converted the data that this class only carries
         assert after.state_fit is not None
-        fresh = found.added | {key for _, key in replaced}
+        if after.is_lacking and after.state_fit.restriction.carried and (live.added or live.changed or live.retyped):
+            self._note_foreign_code()  # holders have made or converted data that this class can only carry
+        self._foreign_calls.clear()  # the next code's methods may use other fields
         _reset(machine, after.state_fit, [name for owner, name in fresh if owner == FIELDS])
         self._warn(machine)
 
@@ -428,7 +455,7 @@ class Replica:
         state, unreadable = self._load_readable(machine, chunks)
         found, heading = state.contents, state.heading
         # A running replica objects to a switch instead: if it stopped, the code in force might lose its quorum.
-        is_starting = not self.schema.generation
+        is_starting = not (self.schema.generation or self.release.was_ready)
         if (is_starting or state.schema.shape is None) and (problems := _losses(state.schema, state.unfit_alarms)):
             raise _SnapshotDiffers(machine.name, problems)
         self._install(machine, state)

@@ -12,8 +12,8 @@ SCHEMAS = (
     _bug(
         "a switch discards the fields that the next code lacks",
         "safety/state_shape",
-        "(self.adopted(shared) | self.kept)",
-        "self.kept",
+        "filter(self.schema.is_field, found.missing)",
+        "()",
         _DROPS + "test_dropped_data_comes_back_with_a_rollback",
     ),
     _bug(

@@ -69,7 +69,7 @@ def test_fields_that_not_all_replicas_have_had_do_not_block_a_rollback():
     rollout.switch(rollout.start(FULL))
     rollout.call("place", 1)
 
-    old = rollout.switch(rollout.start(lean(FULL)))
+    old = rollout.deploy(lean(FULL))
 
     assert len(old.orders) == 1
     assert b"secret" not in b"".join(old.snapshot())
@@ -308,7 +308,7 @@ def test_json_form_of_a_snapshot_omits_what_is_set_aside():
     assert shown["fields"] == {"orders": [{"id": 1}]}
 
 
-@pytest.mark.parametrize("offer", [b"", pack(7), pack([1, 1, {}]), pack([1, 1, {"fields": {"a": [1]}}])])
+@pytest.mark.parametrize("offer", [b"", pack(7), pack([[1, 1, {}], {}]), pack([[1, 1, {"fields": {"a": [1]}}], {}])])
 def test_malformed_offer_changes_nothing(offer):
     machine = with_order().holder
     before = list(machine.snapshot())

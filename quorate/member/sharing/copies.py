@@ -143,7 +143,9 @@ def _restores(sessions: SessionMachine) -> int:
 
 
 def _is_lacking(sessions: SessionMachine) -> bool:
-    return sessions.typed is not None and sessions.typed.schema.is_lacking
+    """Whether a snapshot would omit a field. Once a release is in force, a class carries those that it lacks."""
+    typed = sessions.typed
+    return typed is not None and not typed.release.code and typed.schema.is_lacking
 
 
 class Copy:
@@ -169,6 +171,7 @@ class Copy:
         sessions.follow_levels(lambda index: self._level)
         if sessions.typed is not None:
             sessions.typed.silence()  # the owner logs the commands that fail
+            sessions.typed.release.was_ready = True  # whether the class may run is for the owner to judge
         if isinstance(sessions, SnapshotSessionMachine):
             sessions.restore(chunks)
         if sessions.typed is not None and sessions.typed.release.is_foreign:

@@ -430,6 +430,12 @@ class Rollout:
     def _sources(self) -> list[str]:
         return [each for each in self._current_plan().sources if each != self._node.id]
 
+    def _saves_by_fetching(self, plan: Plan) -> bool:
+        """Whether the state at the fence must come from a holder, since a class that lacks a part cannot save it."""
+        if not (plan.seal_index and self._typed.schema.is_lacking) or self._scheduler.covered >= plan.fence_index:
+            return False
+        return bool(set(self._sources()) - {id for id, _, _ in plan.others})
+
     def _fetch_deadline(self, now: int) -> int | None:
         node = self._node
         release = self._release
@@ -442,7 +448,7 @@ class Rollout:
             return None
         if node.log.applied_index < plan.fence_index:
             return None  # an earlier state would be of no use
-        if release.is_lost and (plan.fence_index or not release.is_foreign):
+        if self._saves_by_fetching(plan) or (release.is_lost and (plan.fence_index or not release.is_foreign)):
             return self._fetch_ms + node.config.heartbeat_interval_ms
         if not (release.is_certain or release.is_foreign or plan.fence_index):
             return self._fetch_ms + 2 * MARK_MS  # a leader with a large state logs no seals

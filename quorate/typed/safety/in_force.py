@@ -27,6 +27,7 @@ from ..packing import pack, pack_state, unpack_request, unpacker
 from ..requests import MAX_COMMAND_VALUES, MAX_NAMES
 from ..specification import Specification
 from .compatibility import Compatibility, Level6Compatibility, how_to_drop, kept_warning
+from .gaps import Gaps
 from .schema import COMMANDS, FIELDS, Key, Schema, difference, label
 from .state_shape import StateFit, StateShape
 
@@ -87,6 +88,13 @@ class SchemaInForce:
     def described(self) -> Specification:
         """Like `view`, but with the contested defaults, which JSON callers fill in for themselves."""
         return self.own.restricted(self.fit.restriction()) if self.contested and self.fit else self.view
+
+    @lockless_property
+    def gaps(self) -> Gaps | None:
+        """The calls that this class cannot replay; None until the first switch, or if the user accepts that."""
+        if self.schema is None or self.shape is None or self.accepts_any:
+            return None
+        return Gaps(self.schema, self.shape, self.own.extraction)
 
     # Snapshots
 
@@ -270,10 +278,12 @@ class SchemaInForce:
         return self.shape.aside & self.state_fit.whole.missing if self.shape and self.state_fit else frozenset()
 
     def _dropped(self) -> list[Key]:
-        """Return the fields that are set aside, and that this class names."""
+        """Return the fields that are set aside, and that this class names or rolls back."""
         if self.state_fit is None or self.shape is None or not self.shape.aside:
             return []
-        return [key for key in self._unwanted() if self.state_fit.whole.is_named(key, self.own.extraction.drops)]
+        found = self.state_fit.whole
+        drops = self.own.extraction.drops
+        return [key for key in self._unwanted() if key not in self.shape.kept or found.is_named(key, drops)]
 
     def _discards(self) -> list[Key]:
         return sorted({*self._dropped(), *(self._unwanted() - self.filled)})

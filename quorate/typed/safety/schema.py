@@ -287,6 +287,11 @@ class Difference:
         """Whether `drops` names an earlier part, by the earlier or the present name of its class."""
         return not drops.isdisjoint(map(drop_name, [key, *self.counterparts(key)]))
 
+    def lacked(self) -> set[Key]:
+        """Return the earlier parts that the class lacks, or has with fewer values."""
+        narrowed = {old for (old, _), retyping in self.retyped.items() if retyping.narrows}
+        return self.missing | {old for old, _ in self.changed} | narrowed
+
     def only_added(self) -> set[Key]:
         """Return the parts that are new wherever the class uses their owner."""
         return self.added - {new for _, new in self.same}

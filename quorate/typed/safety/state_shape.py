@@ -1,13 +1,14 @@
 """The shape of the state, which follows the code in force, and how a class fits it (ADR 0027, "Two schemas").
 
 A field that the code in force lacks is *set aside*: it stays in the shape, and every replica carries its data along,
-until a release has the field again or all replicas agree to drop it.
+until a release has the field again or all replicas agree to drop it. If not all of them have had it, lacking it is
+agreement enough.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from itertools import count
 from typing import Any, NamedTuple
 
@@ -31,22 +32,24 @@ class StateShape(NamedTuple):
     Attributes:
         schema: that of the code in force, plus the fields that are set aside.
         aside: those fields.
-        kept: the fields that are or were set aside. Their data is older than the release that has brought them back.
+        kept: the fields that are or were set aside after all replicas had had them.
+        users: for each of the machine's fields, the methods of the code in force that refer to it.
     """
 
     schema: Schema
     aside: frozenset[Key] = frozenset()
     kept: frozenset[Key] = frozenset()
+    users: Mapping[str, list[str]] = {}
 
     @classmethod
     def of(cls, plain: Any) -> StateShape:
         """Rebuild a shape from `plain`."""
-        schema, aside, kept = plain
-        return cls(Schema.of(schema), frozenset(map(tuple, aside)), frozenset(map(tuple, kept)))
+        schema, aside, kept, users = plain
+        return cls(Schema.of(schema), frozenset(map(tuple, aside)), frozenset(map(tuple, kept)), users)
 
     def plain(self) -> list[Any]:
         """Return the shape as msgpack types."""
-        return [self.schema.plain(), sorted(map(list, self.aside)), sorted(map(list, self.kept))]
+        return [self.schema.plain(), sorted(map(list, self.aside)), sorted(map(list, self.kept)), self.users]
 
     @property
     def live(self) -> Schema:
@@ -57,13 +60,17 @@ class StateShape(NamedTuple):
         """Return the parts that all replicas have had, given the schema that they share."""
         return {key for _, key in state_difference(shared, self.schema).same}
 
+    def lasting(self, shared: Schema) -> set[Key]:
+        """Return the parts whose data only `drops` may discard."""
+        return self.adopted(shared) | self.kept
+
     def without(self, keys: Iterable[Key]) -> StateShape:
         """Return the shape after the data of some fields is discarded."""
         gone = set(keys)
-        return StateShape(self.schema.without(gone), self.aside - gone, self.kept - gone)
+        return StateShape(self.schema.without(gone), self.aside - gone, self.kept - gone, self.users)
 
     def switched(self, offer: Schema, shared: Schema) -> StateShape:
-        """Return the shape under the next code. Of the fields that it lacks, those never adopted are discarded."""
+        """Return the shape under the next code, without its `users`."""
         found = state_difference(self.schema, offer)
         parts = {owner: dict(own) for owner, own in offer.parts.items()}
         labels: dict[str, str] = {}
@@ -77,14 +84,17 @@ class StateShape(NamedTuple):
                     parts[label] = {name: copied(each) for name, each in self.schema.parts[owner].items()}
             return part._replace(owners=[labels[owner] for owner in part.owners])
 
+        lasting = self.lasting(shared)
         aside = set()
-        for key in sorted(filter(self.schema.is_field, found.missing & (self.adopted(shared) | self.kept))):
+        kept = {new for old, new in found.same if old in self.kept}
+        for key in sorted(filter(self.schema.is_field, found.missing)):
             for owner, name in found.counterparts(key):
                 parts[owner][name] = copied(self.schema.part(key))
                 aside.add((owner, name))
-        kept = {new for old, new in found.same if old in self.kept}
+                if key in lasting:
+                    kept.add((owner, name))
         kept |= {(labels[owner], name) for owner, name in self.kept if owner in labels}
-        return StateShape(offer._replace(parts=parts), frozenset(aside), frozenset(aside | kept))
+        return StateShape(offer._replace(parts=parts), frozenset(aside), frozenset(kept))
 
 
 class StateFit:
@@ -106,8 +116,7 @@ class StateFit:
         self._own = own
         self._found = found = state_difference(shape.live, own)
         self.whole = state_difference(shape.schema, own)
-        self.lacked = found.missing | {old for old, _ in found.changed}
-        self.lacked |= {old for (old, _), retyping in found.retyped.items() if retyping.narrows}
+        self.lacked = found.lacked()
         self.has_extra = bool(found.added or found.changed or any(each.widens for each in found.retyped.values()))
         changed = [] if reads_any else found.changed
         unread = filter(shape.schema.is_field, found.missing | shape.aside | {old for old, _ in changed})

@@ -1,0 +1,178 @@
+"""A replica whose class lacks a part of the code in force loses no acknowledged write by accident."""
+
+import pytest
+
+from quorate.actors.client.deadline import Deadline
+from quorate.transport_sim.workloads.ledger import Ledger
+from tests.typed.rollouts import SHOP, compiled, new_shop
+from tests.workers.scripts import result, scripted, start, until_ready
+
+pytestmark = [pytest.mark.contract("T4"), pytest.mark.usefixtures("no_idle_snapshots")]
+
+TIP = "def tip(self, cents: int) -> None:"
+WITH_LIST = SHOP.replace("total: int", "total: int\n    tips: list[int]")
+FIELD = WITH_LIST.replace(TIP, TIP + "\n        self.tips.append(cents)")
+ARGUMENT = SHOP.replace(TIP, "def tip(self, cents: int, times: int = 1) -> None:\n        cents *= times")
+COMMAND = SHOP + "    @command\n    def reset(self) -> None: self.total = 0\n"
+RINGING = "    @command\n    def later(self) -> None: self.alarm(5000, self.ring)\n    def ring(self): "
+
+
+def wait_adopted(shop):
+    shop.cluster.run_until(lambda: shop.machine("n1").__quorate__.schema.is_settled)
+
+
+def crash(shop, *ids):
+    """Kill members, and lose their checksums as a power failure may."""
+    shop.cluster.run(100)
+    shop.cluster.kill(*ids)
+    for id in ids:
+        shop.cluster.host(id).notes.replace(b"")
+
+
+@pytest.mark.parametrize(
+    ("source", "call", "part", "total"),
+    [
+        (FIELD, ("tip", 20), "the field tips", 100),
+        (ARGUMENT, ("tip", 20, 2), "the argument times", 120),
+        (COMMAND, ("reset",), "the command reset", 0),
+    ],
+    ids=["field", "argument", "command"],
+)
+def test_replay_without_a_part_that_a_call_has_used_waits_for_the_code_in_force(source, call, part, total):
+    with new_shop(2) as shop:
+        shop.deploy(source, "n1", "n2")
+        wait_adopted(shop)
+        shop.call(*call)
+        crash(shop, "n1", "n2")
+
+        shop.start(SHOP, "n1", "n2")
+        shop.cluster.run_until(lambda: f"the effect of {call[0]} (the class lacks {part}" in shop.why_not_ready("n1"))
+
+        shop.deploy(source, "n1", "n2")
+        assert shop.machine("n1").total == total
+
+
+@pytest.mark.parametrize(
+    ("source", "call", "back", "accepted"),
+    [
+        (FIELD, "pay", SHOP, ()),
+        (ARGUMENT, "tip", SHOP, ()),
+        (FIELD, "tip", SHOP.replace("(Machine)", "(Machine, drops=['tips'])"), ()),
+        (FIELD, "tip", SHOP, ("results",)),
+    ],
+    ids=["unused field", "unused argument", "dropped", "accepted"],
+)
+def test_replay_may_lack_what_is_unused_or_given_up(source, call, back, accepted):
+    with new_shop(1) as shop:
+        shop.deploy(source, "n1")
+        shop.call(call, 20)
+        crash(shop, "n1")
+        shop.cluster.host("n1").accepted = accepted
+
+        shop.deploy(back, "n1")
+
+        assert shop.machine("n1").total == 100
+
+
+def test_alarm_counts_as_a_call():
+    with new_shop(2) as shop:
+        shop.deploy(SHOP + RINGING + "pass", "n1", "n2")
+        wait_adopted(shop)
+        shop.call("later")
+        shop.deploy(WITH_LIST + RINGING + "self.tips.append(1)", "n1", "n2")
+        shop.cluster.run_until(lambda: shop.machine("n1").tips)
+        crash(shop, "n1", "n2")
+
+        shop.start(SHOP + RINGING + "pass", "n1", "n2")
+
+        shop.cluster.run_until(lambda: "the effect of ring" in shop.why_not_ready("n1"))
+
+
+@pytest.fixture
+def shop():
+    """A new field is in force and has data, but n1 has the previous release."""
+    with new_shop() as shop:
+        shop.deploy(FIELD, "n3")
+        shop.deploy(FIELD, "n2")
+        shop.call("tip", 20)
+        yield shop
+
+
+def test_write_from_before_all_replicas_had_the_field_counts_afterwards(shop):
+    shop.deploy(FIELD, "n1")
+    wait_adopted(shop)
+    crash(shop, "n1", "n2", "n3")
+
+    shop.start(SHOP, "n2", "n3")
+
+    shop.cluster.run_until(lambda: "the field tips" in shop.why_not_ready("n2"))
+
+
+def test_unfinished_deploy_can_be_rolled_back_without_a_holder(shop):
+    shop.deploy(SHOP, "n2", "n3")
+
+    assert shop.call("pay", 20) == 110
+
+
+@pytest.mark.parametrize(("returning", "tips"), [(FIELD, [20]), (SHOP, [])], ids=["unfinished", "finished"])
+def test_new_field_keeps_its_data_until_a_rollback_is_finished(shop, returning, tips):
+    shop.deploy(SHOP, "n2")
+    shop.cluster.run_until(lambda: shop.holds("n1"))
+    shop.deploy(returning, "n3")
+    shop.cluster.run(2000)
+
+    shop.deploy(FIELD, "n1", "n2", "n3")
+
+    assert [shop.machine(id).tips for id in ("n1", "n2", "n3")] == [tips] * 3
+
+
+def test_replicas_set_the_same_data_aside_although_no_command_has_run():
+    with new_shop() as shop:
+        shop.deploy(FIELD, "n3")
+        shop.deploy(FIELD, "n2")
+        shop.deploy(SHOP, "n2")
+        shop.cluster.run(2000)
+
+        assert len({b"".join(shop.machine(id).snapshot()) for id in ("n1", "n2", "n3")}) == 1
+
+
+def test_idle_majority_without_a_field_takes_over_while_a_holder_remains(shop):
+    shop.cluster.run(3000)  # n1 fetches the state, and is certain
+
+    shop.deploy(SHOP, "n2")
+
+    shop.cluster.run_until(lambda: shop.holds("n1"))
+
+
+@pytest.mark.contract("H9")
+@pytest.mark.parametrize(
+    "source",
+    [
+        FIELD,
+        FIELD.replace(TIP, TIP + "\n        self.alarm(60_000, self.ring)") + "    def ring(self): pass",
+        FIELD.replace("total: int", "total: int | None"),
+    ],
+    ids=["field", "alarm", "wider type"],
+)
+def test_worker_keeps_a_copy_while_its_owner_lacks_a_part(source):
+    ledger = Ledger("tips")
+    old = compiled(SHOP)
+    new = compiled(source)
+    with scripted(3, machine=old) as service:
+        for site in service.sites.values():
+            start(site, old)
+        until_ready(service)
+        reader = start(service.sites["n1"], old)
+        for id in ("n2", "n3"):
+            writer = start(service.sites[id], new)
+            service.run(3)
+        assert reader.site.host.replay.typed.schema.is_lacking
+        attachment = reader.process.attachment
+        reader.loop.call_soon(attachment.ask_for_copy)
+
+        for total in (10, 20):
+            command = ledger.new_command(new._typed.calls["tip"].encode((20,), {}))
+            result(writer, writer.process.core.propose(command, Deadline(5)))
+            service.run(3)
+
+            assert attachment.readable.machine.inner.total == total
