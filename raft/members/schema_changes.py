@@ -124,9 +124,11 @@ class SchemaChanges:
         silent = [member for member in others if member not in self._wishes]
         is_replaying = any(node.role.hears(member, now) for member in silent)  # type: ignore[attr-defined]  # it leads
         grace_ms = (REPLAYING_GRACE if is_replaying else ABSENT_GRACE) * node.config.election_timeout_ms
-        may_wait = bool(silent) and now - self._began_ms < grace_ms
+        is_early = now - self._began_ms < grace_ms
+        may_wait = bool(silent) and is_early
         wishes = [self._wishes[member] for member in others if member in self._wishes]
-        decision = self._typed.schema.decide(wishes, not silent, may_wait)
+        # A member that has responded may be worth waiting for too: a switch of code outdates its wish.
+        decision = self._typed.schema.decide(wishes, not silent, is_early)
         if not may_wait and (wishes or not is_replaying):
             self._is_requested = False
         if decision is None:
