@@ -314,12 +314,14 @@ class SimRendezvous:
         self._site = worker.site
         self._accept: Callable[[Pipe], object] | None = None
         self._unaccepted: deque[SimPipe] = deque()
+        self._starts = 0  # of the host, when this worker took the lock
 
     def lock(self) -> bool:
         if self._site.holder is not None or not self._worker.is_alive:
             return False
         self._site.holder = self._worker
         self._site.launches += 1
+        self._starts = self._site.host.starts
         self._worker.log("launches the member")
         self._worker.note_joined()
         self._worker.reach("lock")
@@ -337,7 +339,8 @@ class SimRendezvous:
 
     def unlock(self) -> None:
         if self._site.holder is self._worker:
-            self._site.host.disk.crash(loses_power=False)  # a launch that has failed may have opened it
+            if self._site.host.starts == self._starts:
+                self._site.host.disk.crash(loses_power=False)  # a launch that has failed may have opened it
             self._site.holder = None
             self._accept = None
             while self._unaccepted:
