@@ -30,7 +30,7 @@ def simulation(seed, *workloads):
         return Simulation(seed, rng.pick((1, 1, 3, 3, 3, 5)), seconds=rng.between(1, 40), workloads=workloads)
     if Releases in workloads:
         return Simulation(
-            seed, rng.pick((1, 1, 2, 3, 3, 3, 3, 3, 4, 5)), seconds=rng.between(1, 4), workloads=workloads
+            seed, rng.pick((1, 1, 2, 3, 3, 3, 3, 3, 4, 5)), seconds=rng.pick((1, 1, 2, 4)), workloads=workloads
         )
     nodes = rng.pick((1, 3, 3) if Deploys in workloads or Lives in workloads else (1, 1, 3))
     return Simulation(seed, nodes, seconds=rng.between(1, 5), workloads=workloads)

@@ -2,6 +2,8 @@
 
 from contextlib import suppress
 from dataclasses import replace
+from io import StringIO
+from math import inf
 
 from quorate import MemberFailed, NeedsVersion, QuorateError, UnknownCommand
 from quorate.actors.client.deadline import Deadline
@@ -13,17 +15,25 @@ from quorate.transport_sim.service.service import AbandonedError
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.programs import LATEST
 from quorate.typed.snapshots import UnreadableField
 from tests.deploys.designs import ALARM_MS
 from tests.deploys.edits import BEHAVIOUR, DECLARED, SAFE, UNDECLARED, Edit, Editor
 from tests.deploys.model import Call, Model, by_id
+from tests.deploys.onlooker import adopts_replay, is_named_by, step_of
 
 CLEAN = "clean"
 KILLED = "killed"
 POWER_LOSS = "power loss"
 RELOADED = "reloaded"
+CONTRADICTED = "start the previous release"  # in the text of `ReplayDiffers`
 PROMPT_S = 5
 WAIT_TIMEOUTS = 60
+ROLLS = {
+    "the result": "return int(HOST.getvalue())",
+    "the state": "self.rung += int(HOST.getvalue()); return 0",
+    "both": "self.rung += int(HOST.getvalue()); return self.rung",
+}
 
 
 class Deploys(Workload):
@@ -41,7 +51,7 @@ class Deploys(Workload):
         plan.compare_ms = EVERY_MS
         plan.config |= {"snapshot_entries": rng.pick((7, 10_000)), "snapshot_tail_entries": rng.pick((0, 1000))}
         if rng.happens(0.2) and len(plan.workloads) == 1:  # the others need the features of this release
-            plan.programs = dict.fromkeys(plan.ids, 5)
+            plan.programs = dict.fromkeys(plan.ids, rng.pick((5, 6)))
 
     def __init__(self, service):
         super().__init__(service)
@@ -49,6 +59,10 @@ class Deploys(Workload):
         self.designs = {self.design: names}  # those that members run now
         self.previous = None  # the design to which a rollback may return
         self.model = Model(self.design)
+        self.switches = []  # those that the model has yet to make: the number of earlier commands, and the design
+        self.commit_index = 0
+        self.may_lose = False  # whether the deploy kills all holders, and lacks something that calls may have used
+        self.has_lost = False
         self.is_old = bool(service.plan.programs)
         self.has_schema = False
         self.is_deploying = False
@@ -73,8 +87,20 @@ class Deploys(Workload):
         self._work()
         if self.is_old:
             self._upgrade_quorate()
-        self._wait(lambda: all(self._schema(id).is_settled for id in self.ids))
+        self._wait(lambda: all(self._is_in_force(id, self.design) for id in self.ids))
         self.has_schema = True
+
+    def after_batch(self, site):
+        log = site.host.node.log
+        for index in range(self.commit_index + 1, log.commit_index + 1):
+            self.commit_index = index
+            if step_of(entry := log.entry(index)) == "switch":
+                position = self.service.cluster.checker._log.commands_at[index]
+                named = [design for design, names in self.designs.items() if is_named_by(entry, names["Ledger"])]
+                self.switches += [(position, design) for design in named]
+            self.has_lost |= self.may_lose and adopts_replay(entry)
+        if self.is_deploying and CONTRADICTED in (reason := self._why_not_ready(site.host.id)):
+            self.refusals.setdefault(site.host.id, ReplayDiffers.received(reason, {}))  # it stays up
 
     def steps(self):
         return [Step("rolling-restart", self._deploy)] * (1 if len(self.service.workloads) == 1 else 4)
@@ -142,7 +168,7 @@ class Deploys(Workload):
             if isinstance(command, str):
                 keywords = {"row": names[design.row](**keywords)}
         declared = names["Ledger"]._typed.calls[getattr(command, "name", command)]
-        call = Call(getattr(command, "id", command), values, tuple(self.designs))
+        call = Call(getattr(command, "id", command), values)
         error = self._send(declared.encode((), keywords), call, declared, design, waits)
         if error is None:
             return
@@ -200,7 +226,7 @@ class Deploys(Workload):
         unanswered = self.unanswered
         self.unanswered = []
         error = None
-        for _, (command, answer) in sorted(self.service.releases.answers.items()):
+        for position, (command, answer) in sorted(self.service.releases.answers.items()):
             for sent, call, declared, design in unanswered:
                 if command == sent:
                     try:
@@ -209,9 +235,15 @@ class Deploys(Workload):
                     except (NeedsVersion, UnknownCommand) as refusal:
                         error = refusal
                         continue
+                    self._switch_before(position)
                     result = by_id(design.columns, result) if call.command == "insert" else result
                     assert result == self.model.apply(call), f"wrong answer to {command}"
         return error
+
+    def _switch_before(self, position):
+        while self.switches and self.switches[0][0] < position:
+            _, design = self.switches.pop(0)
+            self.model.switch(design)
 
     def _flush(self):
         """Settle every call; return whether a member has stopped instead."""
@@ -234,7 +266,7 @@ class Deploys(Workload):
     def _upgrade_quorate(self):
         for id in self.ids:
             self._stop(id, self.rng.pick((CLEAN, KILLED, POWER_LOSS)))
-            self.host(id).upgrade()
+            self.service.cluster.programs.upgrade(id, LATEST)
             self.service.sites[id].deploy()
             self._work()
 
@@ -245,18 +277,19 @@ class Deploys(Workload):
         """Deploy an edit, and the previous release again if it is refused; return whether it was accepted."""
         rng = self.rng
         before = self.design
-        is_rolling = len(self.ids) > 1 and edit.kind != BEHAVIOUR and rng.happens(0.6)
+        is_rolling = len(self.ids) > 1 and rng.happens(0.6)
         stops = [CLEAN, KILLED] if edit.kind == BEHAVIOUR else [CLEAN, KILLED, POWER_LOSS]
         stop = rng.pick(stops + [RELOADED] * (is_rolling or len(self.ids) == 1))
-        # The model cannot tell whether a call that races with a change of the fields comes before or after it.
-        # Nor can it tell apart two arguments of one name.
-        may_race = before.stored.keys() == edit.design.stored.keys() and name not in ("retype", "change_default")
-        is_busy = edit.kind != BEHAVIOUR and may_race and rng.happens(0.5)
+        # Other code may decide what an unanswered call does; the workload `releases` judges that.
+        is_busy = edit.kind != BEHAVIOUR and name != "retype" and rng.happens(0.5)
         has_alarms = any(self.host(id).machine.inner.alarms for id in self.ids)
         self.service.log(f"{name} {edit.subject} ({edit.kind}): {stop}, {is_rolling=}, {is_busy=}")
         self.model.touched -= edit.design.ids - before.ids
         if edit.kind in (BEHAVIOUR, DECLARED):
             self.service.run(self.service.timeout_s)  # all members apply what was acknowledged
+        lacked = before.ids - edit.design.ids
+        kills_holders = stop in (KILLED, POWER_LOSS) and not (is_rolling and len(self.ids) > 2)
+        self.may_lose = kills_holders and bool(lacked if is_busy or is_rolling else lacked & self.model.touched)
         self._roll_out(edit, stop, is_rolling, is_busy)
         how = "rolling" if is_rolling else f"{len(self.ids)} together"
         self.seen.update([name, f"{edit.kind}, {stop}, {how}: {'refused' if self.refusals else 'accepted'}"])
@@ -281,7 +314,7 @@ class Deploys(Workload):
             ), error
         refused = self.refusals
         self.refusals = {}
-        self._roll_out(Edit(SAFE, before), CLEAN, False, False)
+        self._roll_out(Edit(DECLARED, before), CLEAN, False, False)
         # A member that has accepted a new method for its pending alarms has used it, and cannot go back.
         has_used = name == "rename_alarm" and refused.keys().isdisjoint(self.refusals)
         assert has_used or not self.refusals, f"the previous release does not start: {self.refusals}"
@@ -303,7 +336,6 @@ class Deploys(Workload):
                 self._work()
             if self._wait(lambda group=group: all(map(self._is_ready, group))) or self._flush():
                 return
-            self.model.drop(design, edit.kind == DECLARED)
             if any(self.service.sites[id].release is not names["Ledger"] for id in self.ids):
                 self._work()
         if is_rolling or design.version > self.design.version:  # otherwise all is in force when the members are ready
@@ -312,7 +344,9 @@ class Deploys(Workload):
             self.design = design
             self.designs = {design: names}
             self.service.release = names["Ledger"]
-            self.model.activate(design)
+            self._switch_before(inf)
+            self.model.switch(design)
+            self.model.drop(design, edit.kind == DECLARED)
 
     def _stop(self, id, how):
         site = self.service.sites[id]
@@ -340,6 +374,9 @@ class Deploys(Workload):
     def _wait(self, condition):
         """Run until a condition holds; return whether a member has stopped instead."""
         self._run_until(lambda: self.refusals or condition())
+        if self.has_lost:  # the window of T5: the model cannot know what is left of those calls
+            self.seen["replays that lack a part"] += 1
+            raise AbandonedError
         return bool(self.refusals)
 
     def _run_until(self, condition):
@@ -353,7 +390,8 @@ class Deploys(Workload):
         return self.host(id).replay.typed.schema
 
     def _is_in_force(self, id, design):
-        return self._schema(id).is_settled and self.host(id).machine.in_force == design.version
+        has_code = self.host(id).replay.typed.release.code
+        return has_code and self._schema(id).is_settled and self.host(id).machine.in_force == design.version
 
     def _is_ready(self, id):
         """Whether a member is ready, and has applied all that is committed."""
@@ -376,27 +414,35 @@ class Deploys(Workload):
     # Nondeterminism
 
     def _diverge(self):
-        """Deploy a command that depends on its host: the members that differ must notice."""
+        """Deploy a command that depends on its host. A minority whose state differs heals; results alone only warn."""
         rng = self.rng
         service = self.service
-        in_result = rng.happens(0.7)
         hosts = dict(zip(self.ids, rng.shuffle(rng.pick(([0, 0, 1], [0, 1, 2]))), strict=True))
-        design = replace(self.design, roll="return HOST" if in_result else "self.rung += HOST; return 0")
+        has_majority = 2 not in hosts.values()
+        subject = rng.pick(list(ROLLS))
+        design = replace(self.design, roll=ROLLS[subject])
         for id in self.ids:
             self._stop(id, CLEAN)
         for id, value in hosts.items():
-            self._start(id, design.compiled(HOST=value)["Ledger"])
+            self._start(id, design.compiled(HOST=StringIO(str(value)))["Ledger"])  # no fingerprint covers a file
         service.run(3 * PROMPT_S)  # the comparisons that follow a start are over
         assert not self.refusals, self.refusals
+        leader = self.leader().id
         self._propose(self.ledger.new_command(service.sites["n1"].release._typed.calls["roll"].encode((), {})))
-        service.run(PROMPT_S if in_result else PROMPT_S + EVERY_MS / 1000)
-        subject = "the results of roll" if in_result else "the field rung"
-        if 2 in hosts.values():
-            assert not self.refusals, self.refusals
-            assert {id for id in hosts if subject in self._why_not_ready(id)} == hosts.keys() - {self.leader().id}
-            outcome = self._propose(self.ledger.new_command())
-            self._wait(lambda: outcome)
-            assert outcome == [None], outcome
+        service.run(PROMPT_S + (EVERY_MS / 1000 if subject == "the state" else 0))
+
+        # The majority's state must not replace the one that explains what the caller was told.
+        is_outvoted = subject == "both" and has_majority and hosts[leader] == 1
+        stopped = {id: "the field rung" in str(error) for id, error in self.refusals.items()}
+        assert stopped == ({leader: True} if is_outvoted else {}), self.refusals
+        running = hosts.keys() - stopped
+        added = {id: self.host(id).machine.inner.rung - self.model.rung for id in running}
+        unready = {id: "the field rung" in reason for id in running if (reason := self._why_not_ready(id))}
+        if has_majority or subject == "the result":
+            assert (added, unready) == (dict.fromkeys(running, 0), {}), (added, unready)
         else:
-            assert [hosts[id] for id, error in self.refusals.items() if subject in str(error)] == [1], self.refusals
-        self.seen[f"divergence in {subject}, with{'out' * (2 in hosts.values())} a majority"] += 1
+            assert (added, unready) == (hosts, dict.fromkeys(running - {leader}, True)), (added, unready)
+        outcome = self._propose(self.ledger.new_command())
+        self._run_until(lambda: outcome)
+        assert outcome == [None], outcome
+        self.seen[f"divergence in {subject}, {'with' if has_majority else 'without'} a majority"] += 1

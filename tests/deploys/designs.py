@@ -20,7 +20,7 @@ Colour = Enum("Colour", {colours!r})
 class {row}:
 {columns}
 
-class Ledger(Machine):
+class Ledger(Machine, drops={drops!r}):
     version, oldest = {version}, {oldest}
     rows: list[{row}]
     colours: list[Colour]
@@ -55,23 +55,29 @@ class Ledger(Machine):
 
 @dataclass(frozen=True)
 class Part:
-    """A field, a column of the record, or an argument. `stored` is the name that the log knows."""
+    """A field, a column of the record, or an argument.
+
+    Attributes:
+        stored: the name that the log knows.
+        zero: the value with which an argument has no effect, which was its first default.
+    """
 
     id: int
     name: str
     stored: str
     default: int | None
     type: str = "int"
+    zero: int = 0
 
     @property
     def source(self):
         annotation = self.type if self.name == self.stored else f"Annotated[{self.type}, Was({self.stored!r})]"
-        return f"{self.name}: {annotation}" + ("" if self.default is None else f" = {self.default}")
+        return f"{self.name}: {annotation}" + ("" if self.default is None else f" = {self.default!r}")
 
 
 @dataclass(frozen=True)
 class Step:
-    """Adds a multiple of an argument, less its default, to a field or to a column of the last row."""
+    """Adds a multiple of an argument, less its zero, to a field or to a column of the last row."""
 
     target: int
     argument: int
@@ -104,6 +110,7 @@ class Design:
     is_verbose: bool = False
     version: int = 1
     oldest: int = 1
+    drops: tuple[str, ...] = ()
 
     @property
     def stored(self):
@@ -147,7 +154,7 @@ class Design:
         for step in command.steps:
             part, argument = self.stored[step.target], arguments[step.argument]
             target = f"self.{part.name}" if part in self.fields else f"self.rows[-1].{part.name}"
-            amount = f"{step.factor} * ({argument.name} - {argument.default or 0})"
+            amount = f"{step.factor} * ({argument.name} - {argument.zero})"
             line = f"{target} = {amount} + {target}" if self.is_verbose else f"{target} += {amount}"
             lines.append(line if part in self.fields else f"if self.rows: {line}")
         lines.append(f"return self.{self.stored[command.result].name}")

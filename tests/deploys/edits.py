@@ -28,6 +28,7 @@ class Editor:
     def __init__(self, rng):
         self.rng = rng
         self._ids = count(1)
+        self._first_ids = set()
 
     def first_design(self):
         rng = self.rng
@@ -35,15 +36,16 @@ class Editor:
         design = Design(fields, (self._part("column", is_required=True), self._part("column")), ())
         for _ in range(rng.between(1, 3)):
             design = self.add_command(design).design
+        self._first_ids = design.ids
         return design
 
     def edit(self, design):
         """Return the name of a random edit, and its result."""
         additions = [self.add_command, self.add_field, self.add_argument, self.add_colour]
-        safe = [self.declare_rename, self.refactor, self.raise_version]
-        others = [self.rename, self.remove, self.retype, self.change_default, self.require_argument, self.rename_alarm]
+        safe = [self.declare_rename, self.refactor, self.raise_version, self.widen, self.change_default]
+        others = [self.rename, self.remove, self.retype, self.drop, self.require_argument, self.rename_alarm]
         while True:
-            method = self.rng.pick([*additions * 2, *safe * 2, *others, self.change_factor, *[self.retire] * 4])
+            method = self.rng.pick([*additions * 2, *safe, *others, self.change_factor, *[self.retire] * 4])
             if edit := method(design):
                 return method.__name__, edit
 
@@ -91,10 +93,28 @@ class Editor:
     def raise_version(self, design):
         return design.version == design.oldest and Edit(SAFE, replace(design, version=design.version + 1))
 
+    def widen(self, design):
+        part, put = self._pick(design, commands=False)
+        return part.type == "int" and Edit(SAFE, put(replace(part, type="int | None")))
+
+    def change_default(self, design):
+        part, put = self._pick(design, commands=False)
+        return part.default is not None and Edit(SAFE, put(replace(part, default=part.default + 1)))
+
     # Other changes
 
+    def drop(self, design):
+        """Remove a part as the manual says: by naming it."""
+        edit = self.remove(design)
+        if not edit or edit.subject == "Colour":
+            return None
+        owners = {part.stored: f"{design.row}." for part in design.columns}
+        owners |= {part.stored: f"{each.stored}." for each in design.commands for part in each.arguments}
+        name = owners.get(edit.subject, "") + edit.subject
+        return Edit(DECLARED, replace(edit.design, drops=(*design.drops, name)), edit.subject)
+
     def retire(self, design):
-        """Remove a part as the manual says: by raising `oldest`."""
+        """Remove a part as programs for 0.3 do: by raising `oldest`."""
         edit = design.oldest < design.version and self.remove(design)
         return edit and Edit(DECLARED, replace(edit.design, oldest=design.version), edit.subject)
 
@@ -127,10 +147,12 @@ class Editor:
         return self._replace(design, True, lambda part: replace(part, name=name, stored=name))
 
     def retype(self, design):
-        return self._replace(design, False, lambda part: part.type == "int" and replace(part, type="int | None"))
+        """Make a string of a part of the first design. The bodies would fail with it, so it must be refused."""
 
-    def change_default(self, design):
-        return self._replace(design, False, lambda part: part.default and replace(part, default=part.default + 1))
+        def change(part):
+            return part.id in self._first_ids and replace(part, type="str", default="")
+
+        return self._replace(design, False, change)
 
     def require_argument(self, design):
         return self.add_argument(design, is_required=True)
@@ -175,7 +197,8 @@ class Editor:
 
     def _part(self, prefix, is_required=False):
         id = next(self._ids)
-        return Part(id, f"{prefix}{id}", f"{prefix}{id}", None if is_required else self.rng.between(0, 3))
+        default = None if is_required else self.rng.between(0, 3)
+        return Part(id, f"{prefix}{id}", f"{prefix}{id}", default, zero=default or 0)
 
     def _step(self, target, argument):
         return Step(target, argument.id, self.rng.between(1, 9))

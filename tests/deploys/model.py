@@ -10,36 +10,39 @@ class Call:
     Attributes:
         command: the id of a generated command, or the name of one in the template.
         values: the arguments, or the columns of the row, by id; or the name of a colour.
-        designs: the designs of the members at that time.
     """
 
     command: int | str
     values: dict | str
-    designs: tuple
 
 
 class Model:
     """Interprets designs. It shares no code with the product, and knows parts only by id.
 
     Attributes:
+        design: the one in force.
         touched: the ids that a call may have used.
     """
 
     def __init__(self, design):
-        self.parts, self.values, self.rows, self.colours, self.rung = {}, {}, [], [], 0
+        self.parts = {}
+        self.values = {}
+        self.rows = []
+        self.colours = []
+        self.rung = 0
         self.touched = set()
-        self.activate(design)
+        self.switch(design)
 
-    def activate(self, design):
-        """Begin the design's new fields and columns at their defaults."""
+    def switch(self, design):
+        """Put a design in force. Its new fields and columns begin at their defaults."""
+        self.design = design
+        self.parts |= design.stored
         for part in design.stored.values():
-            if part.id not in self.parts:
-                self.parts[part.id] = part
-                for owner in [self.values] if part in design.fields else self.rows:
-                    owner[part.id] = part.default
+            for owner in [self.values] if part in design.fields else self.rows:
+                owner.setdefault(part.id, part.default)
 
     def drop(self, design, is_declared):
-        """Drop what the design lacks. Unless that is declared, it must hold no data."""
+        """Drop what a design lacks, now that every member has it. Unless that is declared, it must hold no data."""
         assert set(self.colours) <= set(design.colours), "the data has a colour that the class lacks"
         for id in self.parts.keys() - design.stored.keys():
             part = self.parts.pop(id)
@@ -48,36 +51,37 @@ class Model:
 
     def apply(self, call):
         """Apply a call that was not refused, and return its result."""
-        columns = {part.id for design in call.designs for part in design.columns}
+        design = self.design
+        columns = {part.id: part.default for part in design.columns}
         if call.command == "paint":
-            self.touched |= {colour for design in call.designs for colour in design.colours}
+            self.touched.add(call.values)
             self.colours.append(call.values)
             return len(self.colours)
         if call.command == "remind":
-            self.touched |= columns
+            self.touched |= columns.keys()
             self.rung += call.values[min(call.values)]
             return None
         if call.command == "insert":
-            self.touched |= columns
-            self.rows.append({id: call.values.get(id, self.parts[id].default) for id in columns & self.parts.keys()})
+            self.touched |= columns.keys()
+            self.rows.append(columns | call.values)
             return call.values
-        commands = [each for design in call.designs for each in design.commands if each.id == call.command]
-        defaults = {part.id: part.default or 0 for each in commands for part in each.arguments}
-        amounts = {id: call.values.get(id, default) - default for id, default in defaults.items()}
-        self.touched |= {call.command, commands[0].result, *[id for id, amount in amounts.items() if amount]}
-        for step in {step for each in commands for step in each.steps}:
-            self.touched |= columns if step.target in columns else {step.target}
+        command = next((each for each in design.commands if each.id == call.command), None)
+        assert command is not None, "the code in force lacks a command that has succeeded"
+        amounts = {part.id: call.values.get(part.id, part.default) - part.zero for part in command.arguments}
+        self.touched |= {command.id, *[id for id, amount in amounts.items() if amount]}
+        for step in command.steps:
+            self.touched.add(step.target)
             for owner in (self.values, *self.rows[-1:]):
                 if step.target in owner:
                     owner[step.target] += step.factor * amounts[step.argument]
-        return self.values[commands[0].result]
+        return self.values[command.result]
 
     def check(self, design, machine):
         """Compare a replica with the model, once no alarm is pending."""
-        assert by_id(design.fields, machine) == self.values
-        assert [by_id(design.columns, row) for row in machine.rows] == self.rows
-        assert [colour.name for colour in machine.colours] == self.colours
-        assert machine.rung == self.rung
+        rows = [by_id(design.columns, row) for row in machine.rows]
+        found = by_id(design.fields, machine), rows, [colour.name for colour in machine.colours], machine.rung
+        implied = self.values, self.rows, self.colours, self.rung
+        assert found == implied, f"the state is {found}, but the answers imply {implied}"
 
 
 def by_id(parts, owner):

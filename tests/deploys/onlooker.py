@@ -10,6 +10,7 @@ import msgpack
 
 from quorate.raft.entries import COMMAND
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.typed.releases.entries import decode
 from tests.deploys.history import Window
 
 STEPS = ("mark", "seal", "switch")
@@ -20,6 +21,16 @@ def step_of(entry):
     """Return the step of a switch that an entry is, or None."""
     is_step = entry.kind == COMMAND and entry.data.startswith(b"\x11")
     return STEPS[msgpack.unpackb(entry.data[1:])[0]] if is_step else None
+
+
+def adopts_replay(entry):
+    """Whether an entry is a seal of what other code has replayed."""
+    return step_of(entry) == "seal" and bool(decode(entry.data[1:]).replayed_by)
+
+
+def is_named_by(entry, machine):
+    """Whether a switch puts a class in force."""
+    return machine().__quorate__.release.own_code in entry.data
 
 
 class Onlooker:
@@ -68,7 +79,8 @@ class Onlooker:
 
         def deliver():
             for site in self._reached(leader, committed_s - self._service.timeout_s):
-                self._noted[site, site.power_losses].add(number)
+                if site is not leader:
+                    self._noted[site, site.power_losses].add(number)
 
         self._service.scheduler.after(int(DELIVERY_S * 1e6), deliver)
 
@@ -91,6 +103,7 @@ class Onlooker:
     def _follow_appends(self, site):
         node = site.host.node
         log = node.log
+        self._marked_s.setdefault(node.term, self._service.now_s())  # it may go on with an earlier leader's mark
         for index in range(max(self._appended.get(node.term, 0), self._history.commit_index) + 1, log.last_index + 1):
             entry = log.entry(index)
             if entry.term == node.term and step_of(entry) == "mark":
@@ -137,14 +150,16 @@ class Onlooker:
             history.windows.append(window)
             self._service.log(f"entries {window.first} to {index} have no holder")
         elif step == "switch":
-            self._fence_index = self._mark_index
-            history.switches[index] = self._named_by(entry)
+            release = self._named_by(entry)
+            if release is not history.in_force:  # otherwise it may only describe new queries, without a fence
+                self._fence_index = self._mark_index
+            history.switches[index] = release
             self._service.log(f"entry {index} switches to {history.in_force}")
             self._service.seen["switches"] += 1
 
     def _named_by(self, entry):
         for machine, release in self._releases.items():
-            if machine().__quorate__.release.own_code in entry.data:
+            if is_named_by(entry, machine):
                 return release
         raise InvariantError("T5", f"entry {entry.index} switches to code that nobody has")
 

@@ -8,10 +8,12 @@ from quorate.actors.errors import ReplayDiffers
 from quorate.raft.changes import LEARNER, Change
 from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import StorageFailed
+from quorate.transport_sim.service.worker import STOP_TIMEOUT_MS
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
-from tests.deploys.deploys import CLEAN, KILLED, POWER_LOSS, RELOADED
+from quorate.transport_sim.world.host import REAL
+from tests.deploys.deploys import CLEAN, CONTRADICTED, KILLED, POWER_LOSS, RELOADED
 from tests.deploys.history import History, Report
 from tests.deploys.onlooker import Onlooker
 from tests.deploys.shop import EDITS, Release
@@ -19,9 +21,8 @@ from tests.deploys.troubles import Troubles
 
 STOPS = (CLEAN, KILLED, POWER_LOSS, RELOADED)
 MIXES = (("pay", "tip", "remind", "audit"), ("pay", "tip", "remind"), ("tip", "remind"), ("pay",), ("tip",))
-CONTRADICTED = "start the previous release"
 CALL_S = 10
-THINK_US = 100_000  # between two calls, in the whole service
+THINK_US = 200_000  # between two calls, in the whole service
 
 
 class Releases(Workload):
@@ -41,6 +42,7 @@ class Releases(Workload):
         plan.machine = first.machine
         plan.max_workers = max(plan.max_workers, rng.pick((1, 1, 2)))
         plan.pauses = (0, 0.02, 0.3, 1)
+        plan.storage = REAL if rng.happens(0.1) else plan.storage
         plan.compare_ms = rng.pick((2000, 60_000))
         plan.config |= {
             "snapshot_entries": rng.pick((10, 10_000, 10_000)),
@@ -168,7 +170,11 @@ class Releases(Workload):
 
         worker.loop.spawn(read)
         self.service.expect("T5", lambda: not views and f"a query of {worker} has not returned")
-        if views != [release.view]:
+        running = [self._releases[each.release] for each in self._replicas]
+        of_holders = {each.view for each in running if each.code == self._history.in_force.code}
+        # A query that the code in force has too may be passed on, and its holders need not agree on their queries.
+        may_pass_on = release.code != self._history.in_force.code and release.view in of_holders
+        if views[0] not in (of_holders if may_pass_on else {release.view}):
             raise InvariantError("T5", f"{worker} has {release}, but gets the query of release {views[0]}")
 
     # Rollouts
@@ -176,7 +182,7 @@ class Releases(Workload):
     def steps(self):
         ways = [self._all_at_once, self._rolled_back]
         if len(self._replicas) > 1:
-            ways += [self._rolling, self._canary, self._skipped_release, self._three_releases]
+            ways += [self._rolling, self._all_but_one, self._canary, self._skipped_release, self._three_releases]
         steps = [Step("rolling-restart", self._as_step(way)) for way in ways]
         may_heal = len(self._replicas) - len(self._learners) > 2 and self.service.plan.compare_ms < 10_000
         return steps + [Step("bit-rot", self._corrupt)] * (may_heal and not self._has_corrupted)
@@ -185,7 +191,7 @@ class Releases(Workload):
         def roll_out():
             service = self.service
             service.settle()
-            stop = self._rng.pick((CLEAN, *STOPS))
+            stop = self._rng.pick((CLEAN, KILLED, *STOPS))
             self._trouble_share = self._rng.pick((0, 0.4, 0.8))
             name = f"{way.__name__.strip('_').replace('_', ' ')}, {stop}"
             service.log(f"rollout: {name}")
@@ -201,6 +207,12 @@ class Releases(Workload):
         release = self._edit(self._current)
         self._replace(dict.fromkeys(sites, release), stop)
         return release
+
+    def _all_but_one(self, sites, stop):
+        """All hosts restart together, and one comes back with the previous release."""
+        release = self._edit(self._current)
+        self._replace(dict.fromkeys(sites, release) | {sites[0]: self._current}, stop)
+        return self._roll(sites[:1], release, stop)
 
     def _canary(self, sites, stop):
         release = self._roll(sites[:1], self._edit(self._current), stop)
@@ -296,14 +308,15 @@ class Releases(Workload):
             if worker.is_alive:
                 {CLEAN: worker.close, KILLED: worker.kill, POWER_LOSS: worker.site.lose_power}[how]()
         self.service.run(0)
-        self.service.expect("H2", lambda: [f"{each} has not stopped" for each in workers if each.is_alive])
+        seconds = 0.9 * STOP_TIMEOUT_MS / 1000 if self._is_calm else 30
+        self.service.expect("H2", lambda: [f"{each} has not stopped" for each in workers if each.is_alive], seconds)
 
     def _complete(self, release):
         """Let the faults pass. Then deploy the release cleanly wherever a remedy has put the previous one back."""
         service = self.service
         self._trouble_share = 0.0
         self._troubles.disarm()
-        service.run(max(0, self._troubles.until_s - service.now_s()))
+        service.expect("T5", lambda: service.now_s() <= self._troubles.until_s)
         self._wait()
         while outdated := [site for site in service.deployed_sites if site.release is not release.machine]:
             self._roll(outdated, release, CLEAN)
@@ -375,12 +388,11 @@ class Releases(Workload):
         return None
 
     def _follow_remedy(self):
-        """Start the previous release, as the error says: on one voter, or everywhere."""
+        """Start the previous release, as the error says: on one replica, or everywhere."""
         service = self.service
         service.log("the replay is refused")
         service.seen[f"refused replays of {'several replicas' if len(self._replicas) > 1 else 'one replica'}"] += 1
-        voters = [site for site in self._replicas if site.host.id not in self._learners]
-        sites = self._rng.pick(([self._rng.pick(voters)], self._replicas))
+        sites = self._rng.pick(([self._rng.pick(self._replicas)], self._replicas))
         self._restart(dict.fromkeys(sites, self._history.in_force), self._rng.pick((CLEAN, KILLED)))
         self._is_refused = False
         self._contradicted_s = None

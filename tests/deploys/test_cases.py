@@ -44,16 +44,18 @@ def test_cases_hold_and_reach_every_kind_of_deploy(count):
         assert seen[f"undeclared, reloaded, {how}: refused"]
     assert seen["behaviour, killed, 1 together: refused"]
     assert seen["rollback"]
-    assert seen["retire"]
+    assert all(seen[edit] for edit in ("retire", "drop", "widen", "change_default"))
     assert seen["NeedsVersion"]
-    assert sum(what.startswith("divergence") for what in seen) == 4
+    assert sum(what.startswith("divergence") for what in seen) == 6
 
 
 BUGS = {
-    "a member skips a call that its class cannot run": (SchemaInForce, "_refuse", lambda *_: None),
+    "a field that holds data is rolled back": (SchemaInForce, "losses", lambda self: []),
+    "a part that drops names may not go": (Compatibility, "_may_remove", Compatibility._is_declared),
+    "a changed default is refused": (Compatibility, "_may_change_default", lambda *_: False),
     "snapshots omit the schema": (SchemaInForce, "saved", lambda self: None),
     "an addition takes effect at once": (Specification, "restricted", lambda self, fit: self),
-    "a field that was written early is not reset": (replica.Replica, "_activate", lambda *_: None),
+    "a new field keeps what other code wrote to it": (replica, "_reset", lambda *_: None),
     "an undeclared removal is accepted": (Compatibility, "_removals", lambda self: ()),
     "a replay may contradict the notes": (ReplayCheck, "_contradict", lambda *_: None),
     "a clean stop takes no snapshot": (TypedActor, "take_last_snapshot", lambda self: False),

@@ -54,16 +54,33 @@ def test_unused_addition_can_be_rolled_back(bank, edit, crashes):
 
 
 @pytest.mark.contract("T4", "T5", "T6")
-def test_used_addition_cannot_be_rolled_back(bank, crashes):
+def test_used_command_can_be_rolled_back_once_no_call_of_it_is_replayed(bank, crashes):
     bank.start(ADDITIONS["command"])
     bank.call("withdraw", 1)
     bank.stop(crashes)
+    if crashes:
+        with pytest.raises(QuorateError, match="start the previous release"):
+            bank.start(BANK)
+        bank.start(ADDITIONS["command"])
+        bank.stop()
 
-    with pytest.raises(QuorateError, match="withdraw"):
+    bank.start(BANK)
+
+    assert bank.balance() == (299, 300)
+
+
+@pytest.mark.contract("T4", "T5")
+def test_field_that_holds_data_cannot_be_rolled_back(bank):
+    owned = ADDITIONS["field"].replace("return self.total\n", "self.owner += '!'\n        return len(self.owner)\n")
+    bank.start(owned)
+    bank.call("deposit", 1)
+    bank.stop()
+
+    with pytest.raises(QuorateError, match="the field owner"):
         bank.start(BANK)
 
-    bank.start(ADDITIONS["command"])
-    assert bank.balance() == (299, 300)
+    bank.start(owned)
+    assert bank.call("deposit", 1) == len("nobody!!")
 
 
 @pytest.mark.contract("T4", "T5", "T6")

@@ -2,10 +2,13 @@
 
 from functools import partial
 
+from quorate.raft.changes import LEARNER, VOTER, Change
 from quorate.transport_sim.faults import partitions
 from quorate.transport_sim.world.network import NetworkConditions
 from tests.deploys.onlooker import STEPS, step_of
 
+OF_HOSTS = ("crash", "pause", "slow-disk", "disk-error", "disk-full")
+OF_CLUSTERS = ("partition", "one-way", "drop", "transfer", "membership")
 MESSAGES = {"TimeoutNow": "is handed the leadership", "StateRequest": "is asked for its state", "StateChunk": "fetches"}
 MOMENTS = (
     *[f"{verb} a {step}" for verb in ("appends", "applies") for step in STEPS],
@@ -39,7 +42,7 @@ class Troubles:
             if "worst-moment" in service.plan.kinds:
                 self._traps[own_rng.pick(MOMENTS)] = own_rng
             return
-        fault = own_rng.pick(("crash", "partition", "one-way", "drop", "pause", "transfer", "slow-disk", "disk-error"))
+        fault = own_rng.pick(OF_HOSTS + OF_CLUSTERS)
         delay_s = own_rng.pick((0, 0.02, 1)) * own_rng.unit()
         self._later(delay_s, partial(self._strike, fault, own_rng.pick(service.deployed_sites), own_rng))
 
@@ -93,6 +96,10 @@ class Troubles:
             site.holder.freeze()
         elif fault == "disk-error":
             site.host.disk.fails = True
+            self._later(seconds, partial(setattr, site.host.disk, "fails", False))
+        elif fault == "disk-full":
+            site.host.disk.space.fill()
+            self._later(seconds, site.host.disk.make_space)
         elif fault == "slow-disk":
             site.host.disk.speed.stall = 0.3
             self._later(seconds, partial(setattr, site.host.disk.speed, "stall", 0.0))
@@ -112,8 +119,11 @@ class Troubles:
                 kind: rng.pick((0, 0.2)) for kind in ("drop", "duplicate", "reorder") if kind in service.plan.kinds
             }
             service.network.network_conditions = NetworkConditions(**shares)
-        elif leader is not None:
+        elif leader is not None and fault == "transfer":
             leader.transfer(id, lambda *_: None)
+        elif leader is not None:
+            for learner in set(leader.node.configuration.learners) - {id}:
+                leader.change([Change(learner, VOTER), Change(id, LEARNER)], lambda *_: None)
 
     def _later(self, seconds, action):
         self.until_s = max(self.until_s, self._service.now_s() + seconds)

@@ -28,14 +28,13 @@ def balance(calls):
     return calls.balance()
 
 
-def test_addition_keeps_the_state_and_can_be_rolled_back_until_it_is_used(host, crashes):
+def test_addition_keeps_the_state_and_can_be_rolled_back(host, crashes):
     assert host.run(ADDITIONS["command"], lambda calls: calls.deposit(1), crashes) == 301
     assert host.run(BANK, balance) == (301, 301)
 
     host.run(ADDITIONS["command"], lambda calls: calls.withdraw(2), crashes)
-    with pytest.raises(QuorateError, match="withdraw"):
-        host.run(BANK)
     assert host.run(ADDITIONS["command"], balance) == (299, 301)
+    assert host.run(BANK, balance) == (299, 301)
 
 
 def test_harmful_edit_is_refused_unless_it_is_accepted(host):

@@ -1,10 +1,11 @@
 """Three members with a typed machine: a rolling deploy, and replicas that diverge."""
 
 from contextlib import ExitStack, suppress
+from io import StringIO
 
 import pytest
 
-from quorate import Machine, Member, NeedsVersion, QuorateError, UnknownCommand, command, query
+from quorate import Machine, Member, NeedsVersion, UnknownCommand, command, query
 from tests.member.members import QUICK, T, leader_of
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
@@ -71,30 +72,54 @@ def test_new_command_has_no_effect_until_all_members_have_it(deploy):
     assert [member.calls.balance(timeout=T) for member in members] == [90] * 3
 
 
-def charging(fee):
+def charging(fee, keeps_it):
+    tariff = StringIO(str(fee))  # like a file on the host, it is no part of the release
+
     class Charging(Till):
         @command
         def add(self, amount: int) -> int:
-            return amount - fee
+            charged = int(tariff.getvalue())
+            self.total += charged if keeps_it else 0
+            return amount - charged
 
     return Charging
 
 
-def is_ready(member):
-    with suppress(QuorateError):
-        return member.wait_until_ready(0.1) is None
-    return False
+def has_logged(logged, level, text):
+    return any(line.startswith(level) and text in line for line in logged)
 
 
 @pytest.mark.contract("M16")
-@pytest.mark.parametrize("fees", [(0, 0, 1), (0, 1, 2)], ids=["majority", "no majority"])
-def test_different_results_are_reported_by_command(deploy, logged, fees):
-    members = ready(*[deploy(number, charging(fee)) for number, fee in enumerate(fees)])
+def test_results_that_differ_only_warn(deploy, logged):
+    members = ready(*[deploy(number, charging(number, keeps_it=False)) for number in range(3)])
+    members[0].calls.add(10, timeout=T)
+
+    until(lambda: has_logged(logged, "WARNING", "the results of add"))
+
+    assert all(member.calls.add(10, timeout=T) for member in ready(*members))
+    assert not has_logged(logged, "ERROR", "diverged")
+
+
+@pytest.mark.contract("M16")
+def test_minority_that_differs_heals(deploy, logged):
+    majority = ready(*[deploy(number, charging(1, keeps_it=True)) for number in range(2)])
+    [other] = ready(deploy(2, charging(5, keeps_it=True)))
+    majority[0].calls.add(10, timeout=T)
+
+    # Well before the regular comparison of states, which comes after a minute.
+    until(lambda: has_logged(logged, "ERROR", "in the field total, and takes the majority's state"))
+
+    until(lambda: other.ready and other.local.balance() == 1, "has it healed")
+
+
+@pytest.mark.contract("M16")
+def test_without_a_majority_no_state_is_overwritten(deploy, logged):
+    members = ready(*[deploy(number, charging(number, keeps_it=True)) for number in range(3)])
     leader = leader_of(members)
     members[0].calls.add(10, timeout=T)
 
-    # Well before the comparison of states, which comes after a minute.
-    until(lambda: any(line.startswith("ERROR") and "the results of add" in line for line in logged))
-    agreeing = members[:2] if fees[1] == 0 else [leader]
-    until(lambda: [member for member in members if is_ready(member)] == agreeing, "are only the others ready")
-    assert agreeing[0].calls.add(10, timeout=T) == 10 - fees[members.index(agreeing[0])], "a quorum still votes"
+    until(lambda: has_logged(logged, "ERROR", "the field total"))
+
+    until(lambda: [member for member in members if member.ready] == [leader], "is only the leader ready")
+    assert [member.local.balance() for member in members] == [0, 1, 2]
+    assert leader.calls.add(10, timeout=T) == 10 - members.index(leader), "a quorum still votes"
