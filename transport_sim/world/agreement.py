@@ -54,10 +54,11 @@ class Agreement:
     """Compares each replica's results and state with the first replica to reach the same position (contract S5).
 
     `examples` holds an unused state machine of each version, oldest first. Divergence is an error only while
-    `is_active` is true. `restored_at` holds the positions at which replicas were restored.
+    `is_active` is true, and breaks `promise`. `restored_at` holds the positions at which replicas were restored.
     """
 
-    def __init__(self, examples: Sequence[object]) -> None:
+    def __init__(self, examples: Sequence[object], promise: str = "machine") -> None:
+        self._promise = promise
         self.is_active = True
         self.restored_at: set[int] = set()
         self._examples = examples
@@ -81,7 +82,7 @@ class Agreement:
         """Raise `InvariantError`, because the members' own comparison has found a replica to differ."""
         if self.is_active:
             raise InvariantError(
-                "machine",
+                self._promise,
                 f"{self._machine} is not deterministic: as of entry {index}, {owner} differs from the majority in "
                 f"{where}; {_ADVICE}",
             )
@@ -102,7 +103,7 @@ class Agreement:
         machines = self._examples[other.program], self._examples[replica.program]
         results = " and ".join(differing(command, machines, (result, answer.encoded)))
         raise InvariantError(
-            "machine",
+            self._promise,
             f"{self._problem(other, replica)}: command {answer.position}, {text_of(machines[1], command)}, has "
             f"different results on {other.name} and {owner} after the same commands: {results}; "
             f"{self._failures.get(position, '')}{self._cause(other, replica, position)}",
@@ -143,7 +144,7 @@ class Agreement:
             problem += f"; {self._cause(other, replica, position)}"
         if are_alike and not fields:
             problem += "; equal states must have equal snapshots, byte for byte: sort unordered data"
-        raise InvariantError("machine", problem)
+        raise InvariantError(self._promise, problem)
 
     def _problem(self, one: _Replica, other: _Replica) -> str:
         if one.program == other.program:

@@ -71,7 +71,8 @@ class Application:
         self.make_store: Callable[[], Any] = new_store
         self._releases = KnownReleases(self._makes, self.examples)
         self._versions = MachineVersions()
-        self._agreement = Agreement(self.examples)
+        # Our own releases are deterministic, so a difference is the fault of the deploy.
+        self._agreement = Agreement(self.examples, "T5" if self.waits_for_schema and not of_users else "machine")
         # Without these methods, nodes take no snapshots, as in production.
         kept_as_log = self._makes != () and not (self._can("snapshot") and self._can("restore"))
         self._machine = Machine if kept_as_log else SnapshotMachine
