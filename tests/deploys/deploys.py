@@ -20,7 +20,7 @@ from quorate.typed.snapshots import UnreadableField
 from tests.deploys.designs import ALARM_MS
 from tests.deploys.edits import BEHAVIOUR, DECLARED, SAFE, UNDECLARED, Edit, Editor
 from tests.deploys.model import Call, Model, by_id
-from tests.deploys.onlooker import adopts_replay, is_named_by, step_of
+from tests.deploys.onlooker import is_named_by, step_of
 
 CLEAN = "clean"
 KILLED = "killed"
@@ -61,8 +61,6 @@ class Deploys(Workload):
         self.model = Model(self.design)
         self.switches = []  # those that the model has yet to make: the number of earlier commands, and the design
         self.commit_index = 0
-        self.may_lose = False  # whether the deploy kills all holders, and lacks something that calls may have used
-        self.has_lost = False
         self.is_old = bool(service.plan.programs)
         self.has_schema = False
         self.is_deploying = False
@@ -98,7 +96,6 @@ class Deploys(Workload):
                 position = self.service.cluster.checker._log.commands_at[index]
                 named = [design for design, names in self.designs.items() if is_named_by(entry, names["Ledger"])]
                 self.switches += [(position, design) for design in named]
-            self.has_lost |= self.may_lose and adopts_replay(entry)
         if self.is_deploying and CONTRADICTED in (reason := self._why_not_ready(site.host.id)):
             self.refusals.setdefault(site.host.id, ReplayDiffers.received(reason, {}))  # it stays up
 
@@ -287,9 +284,6 @@ class Deploys(Workload):
         self.model.touched -= edit.design.ids - before.ids
         if edit.kind in (BEHAVIOUR, DECLARED):
             self.service.run(self.service.timeout_s)  # all members apply what was acknowledged
-        lacked = before.ids - edit.design.ids
-        kills_holders = stop in (KILLED, POWER_LOSS) and not (is_rolling and len(self.ids) > 2)
-        self.may_lose = kills_holders and bool(lacked if is_busy or is_rolling else lacked & self.model.touched)
         self._roll_out(edit, stop, is_rolling, is_busy)
         how = "rolling" if is_rolling else f"{len(self.ids)} together"
         self.seen.update([name, f"{edit.kind}, {stop}, {how}: {'refused' if self.refusals else 'accepted'}"])
@@ -374,9 +368,6 @@ class Deploys(Workload):
     def _wait(self, condition):
         """Run until a condition holds; return whether a member has stopped instead."""
         self._run_until(lambda: self.refusals or condition())
-        if self.has_lost:  # the window of T5: the model cannot know what is left of those calls
-            self.seen["replays that lack a part"] += 1
-            raise AbandonedError
         return bool(self.refusals)
 
     def _run_until(self, condition):

@@ -5,7 +5,7 @@ It runs no machine, and shares no code with the product.
 
 from bisect import bisect_left, bisect_right
 from dataclasses import dataclass
-from itertools import accumulate, pairwise
+from itertools import accumulate
 from math import inf
 from typing import NamedTuple
 
@@ -86,8 +86,7 @@ class History:
             replayed[length] = windows
             written = {name for name, lengths in fields.items() if length in lengths}
             in_force = {self._release_at(index) for index in range(first, last + 1)}
-            kept = {name for name in fields if self._is_kept(name, last)}
-            if any(_explains(release, event) and written == kept & set(release.fields) for release in in_force):
+            if any(_explains(release, event) and written == fields.keys() & release.fields for release in in_force):
                 continue
             changed += 1
             others = {release for window in windows for release in window.releases}
@@ -127,8 +126,7 @@ class History:
                 raise InvariantError("L1", f"a query is stale: {report}")
             if any(report.commit_index < self._end_of(window) for window in replayed.get(report.length, ())):
                 continue  # nothing records what a query has shown
-            kept = [name for name in report.counts if name in fields and self._is_kept(name, report.commit_index)]
-            counts = {name: bisect_right(fields[name], report.length) for name in kept}
+            counts = {name: bisect_right(fields[name], report.length) for name in report.counts if name in fields}
             if report.total != totals[report.length] or not counts.items() <= report.counts.items():
                 implied = totals[report.length], counts
                 raise InvariantError("T5", f"a query has shown {report[:3]}, but the state implies {implied}")
@@ -142,11 +140,6 @@ class History:
 
     def _release_at(self, index):
         return self.switches[max((each for each in self.switches if each < index), default=0)]
-
-    def _is_kept(self, field, index):
-        """Whether a field keeps its data after an entry. A switch back to code without it discards that (T4)."""
-        later = [self._release_at(index), *[release for at, release in self.switches.items() if at >= index]]
-        return not any(field in old.fields and field not in new.fields for old, new in pairwise(later))
 
     def _end_of(self, window):
         """Return the index of the switch that has made a replay permanent."""

@@ -10,7 +10,6 @@ import msgpack
 
 from quorate.raft.entries import COMMAND
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.typed.releases.entries import decode
 from tests.deploys.history import Window
 
 STEPS = ("mark", "seal", "switch")
@@ -21,11 +20,6 @@ def step_of(entry):
     """Return the step of a switch that an entry is, or None."""
     is_step = entry.kind == COMMAND and entry.data.startswith(b"\x11")
     return STEPS[msgpack.unpackb(entry.data[1:])[0]] if is_step else None
-
-
-def adopts_replay(entry):
-    """Whether an entry is a seal of what other code has replayed."""
-    return step_of(entry) == "seal" and bool(decode(entry.data[1:]).replayed_by)
 
 
 def is_named_by(entry, machine):
