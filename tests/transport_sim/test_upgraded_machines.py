@@ -7,7 +7,7 @@ import pytest
 from quorate import Machine, Simulation, command
 from quorate.raft.errors import InvalidConfig
 from quorate.transport_sim.world.agreement import Agreement
-from tests.support.seeds import first_violation
+from tests.support.seeds import first_seed, first_violation
 
 
 class First(Machine):
@@ -143,15 +143,16 @@ def test_operator_follows_the_remedy_for_a_refused_replay(nodes):
 @pytest.mark.contract("T5")
 @pytest.mark.system
 def test_reference_and_second_process_repeat_an_adopted_replay():
-    simulation = deploying(First, Saves, second_process=True)
-    simulation.scheduler.after(700_000, kill_and_upgrade, simulation)
+    def adopts_replay(seed):
+        simulation = deploying(First, Saves, seed=seed, second_process=True)
+        simulation.scheduler.after(700_000, kill_and_upgrade, simulation)
+        result = simulation.run()
+        result.check()
+        assert not result.unchecked
+        steps = simulation.cluster.setting.application.journal.steps
+        return any(method == "restart" and argument.calls for method, argument in steps)
 
-    result = simulation.run()
-
-    result.check()
-    assert not result.unchecked
-    steps = simulation.cluster.setting.application.journal.steps
-    assert any(method == "restart" and argument.calls for method, argument in steps)
+    first_seed(adopts_replay)  # in other runs, a digest shows the edit, and the replay is refused
 
 
 def test_adopted_replay_that_cannot_be_repeated_is_reported():

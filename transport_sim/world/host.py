@@ -683,7 +683,7 @@ class Host:
         if isinstance(error, MachineDiffers):
             return self.machine.version < error.version
         if isinstance(error, ReplayDiffers):
-            return self.machine.is_provisional
+            return self.machine.is_provisional and self._world.application.waits_for_schema  # else nobody rolls back
         return isinstance(error, SchemaDiffers) and self._world.application.is_outdated(self.machine)
 
     def _replace_class(self, error: Exception) -> None:
