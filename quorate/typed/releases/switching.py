@@ -339,6 +339,10 @@ class Switching:
 
     def _confirm(self, fence: Fence, fenced: Reports, target: bytes, is_late: bool, now: int) -> str:
         takers = [id for id in self._candidates() if id in fenced and fenced[id].code == target and fenced[id].switch]
+        # A class that lacks a field cannot send its state, even if that is certain.
+        is_stuck = is_late and not takers and not any(each.can_save or each.is_saved for each in fenced.values())
+        contradiction = self._release.contradiction
+        self._refusal = str(ReplayDiffers(self._machine, *contradiction)) if is_stuck and contradiction else ""
         if not takers:
             return "a voter with the new code to have the state"
         saved = [id for id, each in fenced.items() if each.is_saved]
