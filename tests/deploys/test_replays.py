@@ -239,6 +239,16 @@ def test_returning_the_time_does_not_excuse_an_edit(service):
     assert service.users == ["ann", "bob"]
 
 
+def test_returning_the_time_does_not_excuse_an_edit_at_level_6():
+    releases = Releases(compiled(SHOP))
+    with Scenario(1, machine=releases, compare_ms=60_000, snapshot_entries=10_000, feature_level=6) as cluster:
+        service = Service(cluster, releases)
+        service.call("try_register_timed", "bob")
+
+        assert "the code of Shop has changed" in service.restart(SHOP.replace('os.environ.get("BANNED")', '"bob"'))
+        cluster.abandon()
+
+
 def test_reading_the_clock_does_not_excuse_an_edit(service):
     service.call("era")
 
