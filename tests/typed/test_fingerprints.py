@@ -3,10 +3,12 @@
 import os
 import subprocess
 import sys
+import types
 from types import ModuleType
 
 import pytest
 
+from quorate import Machine, command
 from quorate.typed.safety.fingerprints import code_of, query_codes
 
 pytestmark = pytest.mark.contract("T5")
@@ -186,3 +188,21 @@ def test_codes_do_not_depend_on_the_folder_the_hash_seed_or_the_module_name(tmp_
         environment = os.environ | {"PYTHONHASHSEED": seed}
         printed.add(subprocess.check_output([sys.executable, *arguments], cwd=tmp_path / seed, env=environment))
     assert len(printed) == 1
+
+
+def test_installed_package_counts_with_its_code_and_constants_but_not_its_variables(monkeypatch):
+    def code(edit=""):
+        library = types.ModuleType("pricing")
+        library.__file__ = "/venv/site-packages/pricing.py"
+        exec("RATE = 1\ncalls = []\ndef fee():\n    calls.append(1)\n    return RATE\n" + edit, vars(library))
+        monkeypatch.setitem(sys.modules, "pricing", library)
+
+        class Shop(Machine):
+            @command
+            def pay(self) -> int:
+                return library.fee()
+
+        return code_of(Shop._typed)
+
+    assert code() == code("fee()")
+    assert len({code(), code("RATE = 2"), code("def fee(): return 3")}) == 3

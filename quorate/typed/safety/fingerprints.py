@@ -131,6 +131,7 @@ class _Graph:
         self.members = {name: list(types) for name, types in fields.items()}
         self._fields = fields.keys()
         self._nodes: dict[int, _Node] = {}
+        self._package = cls.__module__.partition(".")[0]
         self._folder = _import_root(cls)
         for position, base in enumerate(cls.__mro__):
             for name, item in attributes_of(base):
@@ -165,7 +166,7 @@ class _Graph:
 
     def _node(self, value: Any) -> _Node:
         if id(value) not in self._nodes:
-            parts = _parts(value)
+            parts = _parts(value, self._package)
             if issubclass(type(value), set | frozenset):
                 parts += sorted(value, key=self._sort_key)
             label = blake2b(" ".join(map(self._text, parts)).encode(), digest_size=16).digest()
@@ -204,13 +205,13 @@ class _Graph:
             return str(value.__qualname__)
         if issubclass(cls, set | frozenset):
             return " ".join(sorted(self._sort_key(each, depth - 1) for each in value))
-        return f"({' '.join(self._sort_key(each, depth - 1) for each in _parts(value))})"
+        return f"({' '.join(self._sort_key(each, depth - 1) for each in _parts(value, self._package))})"
 
 
-def _parts(value: object) -> list[Any]:
+def _parts(value: object, package: str) -> list[Any]:
     parts = []
     with suppress(Exception):  # an object that resists inspection must not keep a member from starting
-        for part in parts_of(value):
+        for part in parts_of(value, package):
             parts.append(part)
     return parts
 

@@ -47,6 +47,7 @@ _PICKLED = re.compile(r"_?(builtins|array|datetime|decimal|fractions|ipaddress|o
 _PLAIN = re.compile(
     r"(argparse|calendar|collections|configparser|functools|json|pydantic|statistics|string|textwrap)\b"
 )
+_CODE = (type, FunctionType, BuiltinFunctionType, ModuleType, property, classmethod, staticmethod)
 _WRAPPED = ("fget", "fset", "fdel", "__func__", "__wrapped__", "func", "args", "keywords")
 _BOOKKEEPING = frozenset(("_abc_impl", "_value2member_map_", "_typed", "_attributes_set"))
 _DECLARATIONS = frozenset(("__match_args__", "__pydantic_fields__", "__private_attributes__"))
@@ -72,8 +73,12 @@ def steps_of(code: CodeType) -> list[Step]:
     return steps
 
 
-def parts_of(value: Any) -> Iterator[Any]:
-    """Yield everything that decides how a value behaves, except for the items of a set, which have no order."""
+def parts_of(value: Any, package: str) -> Iterator[Any]:
+    """Yield everything that decides how a value behaves, except for the items of a set, which have no order.
+
+    Of an installed package other than the machine's own `package`, only code and constants count. Its variables hold
+    registries, clients and caches, which differ in each process, and lead to the rest of the heap.
+    """
     cls = type(value)  # a lazy proxy would evaluate itself for `isinstance`
     if cls is tuple or cls is list:  # first, for the rows of a large table
         yield from (cls.__name__, *value)
@@ -83,15 +88,16 @@ def parts_of(value: Any) -> Iterator[Any]:
         for step in steps_of(value):
             yield from step
     elif cls is FunctionType:
-        yield from _function(value)
+        yield from _function(value, _is_dependency(str(value.__globals__.get("__name__")), package))
     elif cls is MethodType:
         yield from (value.__func__, value.__self__)
     elif cls is BuiltinFunctionType or cls.__base__ is BuiltinFunctionType:
         yield from (value.__qualname__, value.__self__)
     elif issubclass(cls, ModuleType):
-        yield from _public(vars(value)) if _is_users(value.__name__) else [value.__name__]
+        is_own = _is_users(value.__name__) and not _is_dependency(value.__name__, package)
+        yield from _public(vars(value)) if is_own else [value.__name__]
     elif issubclass(cls, type):
-        yield from _class(value)
+        yield from _class(value, _is_dependency(str(value.__module__), package))
     else:
         yield cls
         yield from _instance(value)
@@ -130,10 +136,23 @@ def _is_users(module: str) -> bool:
     return file.endswith(".py") and not file.startswith(os.path.dirname(inspect.__file__))
 
 
+def _is_dependency(module: str, package: str) -> bool:
+    file = str(getattr(sys.modules.get(module), "__file__", ""))
+    return module.partition(".")[0] != package and ("site-packages" in file or "dist-packages" in file)
+
+
+def _is_fixed(name: str, value: Any) -> bool:
+    """Whether a dependency's variable is code, or a constant by its name and its type."""
+    cls = type(value)
+    if issubclass(cls, _CODE):
+        return True
+    return name.isupper() and not _CACHE.search(name) and (issubclass(cls, Enum) or not _is_users(str(cls.__module__)))
+
+
 # Functions
 
 
-def _function(function: FunctionType) -> Iterator[Any]:
+def _function(function: FunctionType, is_dependency: bool) -> Iterator[Any]:
     code = function.__code__
     cells = {}
     for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
@@ -150,14 +169,17 @@ def _function(function: FunctionType) -> Iterator[Any]:
     yield from (each for each in _public(vars(function)) if each[0] not in caches)
     for steps in bodies:
         for at, (operation, name) in enumerate(steps):
-            if operation == "IMPORT_NAME":
+            if operation == "IMPORT_NAME" and not is_dependency:
                 yield from _imported(function, "." * steps[at - 2].operand + name, steps[at - 1].operand)
             elif operation.startswith("LOAD_") and operation.endswith(("GLOBAL", "GLOBALS", "NAME", "DEREF")):
                 scope = cells if operation.endswith("DEREF") else function.__globals__
-                if name in scope and name not in caches and name != "__name__":
+                if name in scope and name not in caches and name != "__name__" and name.isidentifier():  # not pytest's
                     loads = takewhile(lambda step: step.operation in _ATTRIBUTE_LOADS, steps[at + 1 :])
-                    yield from (name, _narrowed(scope[name], [step.operand for step in loads]))
-                elif name in ("globals", "eval"):
+                    path = [step.operand for step in loads]
+                    value = _narrowed(scope[name], path)
+                    if not is_dependency or scope is cells or any(_is_fixed(each, value) for each in (name, *path)):
+                        yield from (name, value)
+                elif name in ("globals", "eval") and not is_dependency:
                     yield from _public(function.__globals__)
 
 
@@ -228,10 +250,11 @@ def _source(module: str) -> bytes | None:
 # Classes and their instances
 
 
-def _class(cls: type) -> Iterator[Any]:
+def _class(cls: type, is_dependency: bool) -> Iterator[Any]:
     yield cls.__name__
     if _is_users(str(cls.__module__)):
-        yield from (type(cls), cls.__bases__, *attributes_of(cls))
+        yield from (type(cls), cls.__bases__)
+        yield from (each for each in attributes_of(cls) if not is_dependency or _is_fixed(*each))
     else:
         yield cls.__module__.partition(".")[0]
 
