@@ -66,7 +66,13 @@ _EITHER_LOST = (
     "must not campaign now",
 )
 CAMPAIGN_LOST = (*_EITHER_LOST, "a majority is out of reach", "no majority answered in time", "voted for another")
-LEADERSHIP_LOST = (*_EITHER_LOST, "it is no voter any more", "no quorum is heard", "the own disk stands still")
+LEADERSHIP_LOST = (
+    *_EITHER_LOST,
+    "it is no voter any more",
+    "no quorum is heard",
+    "the own disk stands still",
+    "its state is replaced",
+)
 MESSAGE_REFUSED = (
     "another cluster",
     "beyond the log",

@@ -37,7 +37,7 @@ def test_removed_leader_still_compares_the_other_members():
 @pytest.mark.contract("M16")
 def test_member_is_listed_as_diverged_until_it_reports_matching_checksums():
     leader = leading("abc")
-    comparison = ChecksumComparison(leader.node, Mock(**{"typed.checksums.disputes": {}}))
+    comparison = ChecksumComparison(leader.node, Mock(**{"typed.checksums.disputes": {}, "typed.release.code": b""}))
 
     def diverged_after(index, **tables):
         for id, table in tables.items():

@@ -233,7 +233,7 @@ def test_schema_above_the_entry_limit_is_reported(bank, tmp_path, monkeypatch, c
 
     with LocalCluster(1, machine=edited, directory=tmp_path, config=Config(max_entry_bytes=200)) as cluster:
         if has_schema:  # no entry can put this code in force, so it is refused
-            until(lambda: problem in str(cluster.status()["n1"].failure), "the refusal")
+            until(lambda: problem in str(cluster.status()[0].failure), "the refusal")
         else:
             edited.on(cluster).deposit(1)
             until(lambda: not why_not_ready(cluster, "n1"), "it is ready at its earlier feature level")
