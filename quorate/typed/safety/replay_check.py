@@ -31,6 +31,7 @@ from quorate.raft.machines.session_commands import set_schema
 from quorate.raft.members.machine_versions import other_replicas
 from quorate.raft.members.releases import MAX_LABEL_BYTES
 
+from ..releases.entries import Switch, backwards
 from ..releases.evidence import MAX_KEPT, Evidence, Outcome
 from ..releases.healing import Healing
 from ..releases.rollout import Rollout
@@ -123,6 +124,9 @@ class ReplayCheck(MachineWrapper):
         self._last_noted = max((index for index, _ in self._noted()), default=0)
         if SCHEMA in accepted and len(node.configuration.members) == 1:
             typed.schema.accepts_any = True
+        # A power failure may have left only a note from before the first switch, when fewer edits were allowed.
+        if node.configuration.feature_level >= RELEASE_LEVEL:
+            typed.schema.expects_switch |= any(isinstance(each, Switch) for _, each in backwards(node.log))
         if _SCHEMA in self._latest:
             typed.check_schema(self._latest[_SCHEMA])
         log = node.log
