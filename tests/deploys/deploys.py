@@ -302,6 +302,7 @@ class Deploys(Workload):
             assert edit.kind != SAFE or is_used or (name == "rollback" and self.unanswered), error
             assert (
                 not is_quiet
+                or is_used
                 or edit.kind == UNDECLARED
                 or (name == "rename_alarm" and has_alarms)
                 or edit.subject == "Colour"

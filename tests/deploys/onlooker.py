@@ -34,9 +34,13 @@ class Onlooker:
         sites: those of the replicas.
         releases: by class, all releases so far.
         calls: by command, its method and number.
+
+    Attributes:
+        steps: how many steps of switches are committed.
     """
 
     def __init__(self, service, history, sites, releases, calls):
+        self.steps = 0
         self._service = service
         self._history = history
         self._sites = sites
@@ -138,6 +142,7 @@ class Onlooker:
                 history.commands[number] = method, index
                 self._leaders[number] = site, site.host.starts, site.power_losses, self._service.now_s()
         step = step_of(entry)
+        self.steps += step is not None
         if step == "mark":
             self._mark_index = index
         elif step == "seal" and (window := self._windows[index, entry.term]):

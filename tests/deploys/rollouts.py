@@ -99,7 +99,10 @@ class Releases(Workload):
         return f"{id} is no learner"
 
     def after_batch(self, site):
+        steps = self._onlooker.steps
         self._onlooker.after_batch(site)
+        if self._onlooker.steps > steps and not self.service.is_ending:
+            self.service.scheduler.next(self._start_calls)  # a fence is too brief to meet a call by chance
         self._troubles.after_batch(site)
 
     # Callers
@@ -166,7 +169,11 @@ class Releases(Workload):
         views = []
 
         async def read():
-            views.append(await self._read(worker, release.queries[-1]))
+            await self._write(worker, "tip")  # with other code, the state is now provisional
+            try:
+                views.append(await self._read(worker, release.queries[-1]))
+            except UnknownCommand as error:
+                raise InvariantError("T5", f"{worker} is ready, and yet: {error}") from error
 
         worker.loop.spawn(read)
         self.service.expect("T5", lambda: not views and f"a query of {worker} has not returned")

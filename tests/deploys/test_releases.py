@@ -82,4 +82,4 @@ def test_planted_bug_is_caught(bug):
 
     failure = first_find(lambda monkeypatch: monkeypatch.setattr(*BUGS[bug]), run, range(300), record=bug)
 
-    assert failure.result.violation.invariant in ("T5", "M16", "H11"), failure
+    assert failure.result.violation.place is None, failure  # a check has failed, and not the planted code
