@@ -59,11 +59,18 @@ def test_bug_in_the_assembly_is_found_and_its_seed_shrinks():
         return load_node(replace(settings, accept_changes=("results",)), *arguments)
 
     def deploying(seed):
-        return Simulation(seed, 1, seconds=12, workloads=[Deploys])
+        return Simulation(seed, 1, seconds=3, workloads=[Deploys])
+
+    def fails_after_an_edited_body(seed):
+        run = deploying(seed)
+        if run.run().violation is None:
+            return False
+        deploys = [line for line in run.service.story if "is_rolling" in line]
+        return "(behaviour): killed" in deploys[-1]
 
     with pytest.MonkeyPatch.context() as monkeypatch:
         monkeypatch.setattr(assembly, "_load_node", accept_any_replay)
-        seed = first_seed(lambda seed: deploying(seed).run().violation, range(300), record="any replay is accepted")
+        seed = first_seed(fails_after_an_edited_body, range(300), record="any replay is accepted")
         small = shrink(deploying(seed), seconds=600, jobs=1)
 
         assert small.shrunk.decisions_after <= 3
