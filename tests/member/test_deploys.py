@@ -18,7 +18,7 @@ def crashes(request):
 
 
 @pytest.fixture
-def host(tmp_path, crashes):
+def host(tmp_path, crashes, no_idle_snapshots):
     host = Host(tmp_path)
     host.run(BANK, lambda calls: [calls.deposit(100) for _ in range(3)], crashes)
     return host

@@ -3,11 +3,13 @@
 import sys
 import types
 from contextlib import contextmanager
+from unittest.mock import patch
 
 from click.testing import CliRunner
 
 from quorate import LocalCluster
 from quorate.cli.main import cli
+from quorate.raft.driver.idle_snapshots import IdleSnapshots
 from tests.support.waiting import until
 
 BANK = """
@@ -66,7 +68,7 @@ def running(machine, directory, nodes=1, **settings):
 
 def crashed(machine, directory, nodes=1):
     """Leave a balance of 300 and an alarm in the logs, as after `kill -9`; return the leader's directory."""
-    with running(machine, directory, nodes) as (cluster, bank):
+    with patch.object(IdleSnapshots, "is_enabled", False), running(machine, directory, nodes) as (cluster, bank):
         until(lambda: cluster.machine(cluster.wait_for_leader()).__quorate__.release.code, "the first switch")
         bank.remind()
         for _ in range(3):
