@@ -57,6 +57,7 @@ nightly: test-extended bench-memory ## Run test-extended, bench-memory and fresh
 	$(MAKE) test ARGS=--random-order
 	QUORATE_SEEDS=1000 $(BIN)/python -m pytest tests/transport_sim/test_many_seeds.py tests/typed/test_random_runs.py
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) deploys
+	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) releases
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) lives
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers calls jobs leases
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers schedules
