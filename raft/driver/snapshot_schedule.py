@@ -216,7 +216,7 @@ class SnapshotScheduler:
 
     def is_short(self) -> bool:
         """Whether taking a snapshot is expected to block the node for only a small part of an election timeout."""
-        return SHORT_STALL_DIVISOR * self.stall_ms < self._node.config.election_timeout_ms
+        return SHORT_STALL_DIVISOR * max(self._lasted_ms, self._expected_ms) < self._node.config.election_timeout_ms
 
     def _should_wait(self, now: int) -> bool:
         """Whether to defer a snapshot: it is another member's slot, or this node should transfer leadership first."""

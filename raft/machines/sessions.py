@@ -471,8 +471,9 @@ class SnapshotSessionMachine(SessionMachine):
         self._snapshots = machine
         if Capabilities(machine).is_comparable:
             self.state = StateDigest(self.snapshot)
-        if self.typed is not None:
-            self.state.failures = lambda: self.failures
+        typed = self.typed
+        if typed is not None:
+            self.state.failures = lambda: typed.failures
 
     def snapshot(self) -> "Iterable[bytes]":
         """Serialize the current state for `restore`, as an iterable of bytes."""

@@ -61,11 +61,17 @@ class SchemaChanges:
         self._round: object = None  # the term and generation that the times below belong to
         self._began_ms = self._due_ms = self._pause_ms = 0
         self._is_requested = False
+        self._settled_generation = -1
 
     def deadline(self, now: int) -> "int | None":
         """Return when to poll, or to request a poll; None if there is nothing to change."""
         schema = self._typed.schema
-        if (schema.is_settled and not self._is_requested) or not self._can_report():
+        if schema.generation == self._settled_generation and not self._is_requested:
+            return None  # most batches end here
+        if schema.is_settled and not self._is_requested:
+            self._settled_generation = schema.generation
+            return None
+        if not self._can_report():
             return None
         if self._round != (self._node.term, schema.generation):
             self._round = (self._node.term, schema.generation)
