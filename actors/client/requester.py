@@ -32,6 +32,7 @@ from quorate.raft.errors import (
     TermNotCommitted,
     TransferInProgress,
 )
+from quorate.raft.members.releases import PROVISIONAL
 
 from .deadline import BACK_OFF_S as BACK_OFF_S
 from .deadline import MAX_BACK_OFF_S as MAX_BACK_OFF_S
@@ -182,6 +183,8 @@ class Requester:
         pause = Pause(deadline)
         while True:
             for member in self._readers(leader_last) if node is None else (node,):
+                if node is None and self._must_skip(member, answers):
+                    continue
                 is_cut_short = deadline.left_s < MIN_READ_S
                 try:
                     return await self.loop.outcome(self._submit(member, request), attempt_timeout_s(deadline))
@@ -195,6 +198,14 @@ class Requester:
                 if not deadline.left_s:
                     raise self._unavailable("no node served the read", deadline, answers)
             await self.loop.sleep(pause.take_s())
+
+    def _must_skip(self, member: str, answers: dict[str, Exception]) -> bool:
+        """Whether a member might answer with the query of a third release. The leader has the code in force."""
+        if not answers:
+            return False
+        first, leader = self.leadership.first_reader(), self.leadership.leader()
+        is_passed_on = first is not None and first != leader and PROVISIONAL in str(answers.get(first))
+        return is_passed_on and member not in (first, leader)
 
     def _readers(self, leader_last: bool) -> Iterator[str]:
         members = self._members()

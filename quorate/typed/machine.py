@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overload
 
-from quorate.raft.driver.certain_reads import PROVISIONAL
 from quorate.raft.errors import ReadFailed
 from quorate.raft.features import SCHEMA_LEVEL
+from quorate.raft.members.releases import PROVISIONAL
 
 from .alarms import MAX_ALARMS
 from .description import DESCRIBE, DESCRIBE_STATE, state_description_of

@@ -1,5 +1,6 @@
 """Keeps linearizable reads and backups away from a provisional state (contract T5)."""
 
+from ..members.releases import PROVISIONAL
 from .machine_reads import MachineReads, fail
 from .requests import Read, ReadAll
 
@@ -8,7 +9,6 @@ if TYPE_CHECKING:
     from ..machines.protocols import TypedMachine
     from ..node import Node
 
-PROVISIONAL = "this member's state is provisional, because it has not run the code in force"
 MAX_WAIT = 5  # in election timeouts
 
 

@@ -6,6 +6,7 @@ Its content is opaque to the core; see `quorate.typed.releases`.
 from ..messages import Message
 
 REPORT, PLAN, RESULTS = KINDS = (0, 1, 2)
+PROVISIONAL = "this member's state is provisional, because it has not run the code in force"
 MAX_LABEL_BYTES = 128  # of a release; any commit hash or image tag fits
 
 
