@@ -149,10 +149,10 @@ def test_member_stops_if_its_snapshot_contains_a_lost_write():
 def test_member_may_refuse_an_edited_class_after_a_committed_write_was_lost(monkeypatch):
     forked, may_refuse, start_mistake = [], Deploys._may_refuse, Deploys._start_mistake
 
-    def fork(deploys, host):
+    def fork(deploys, host, *options):
         """Report a loss while the edited class replays. By chance, that happens in one run of a thousand."""
         starts = host.starts
-        start_mistake(deploys, host)
+        start_mistake(deploys, host, *options)
         if host.starts > starts:
             deploys._cluster.checker.stopped = lambda _: pytest.fail("the checker of the old history is still in use")
             raise CommittedLost("a write is lost")
@@ -163,7 +163,7 @@ def test_member_may_refuse_an_edited_class_after_a_committed_write_was_lost(monk
 
     monkeypatch.setattr(Deploys, "_may_refuse", record)
     monkeypatch.setattr(Deploys, "_start_mistake", fork)
-    simulate = partial(Simulation, nodes=3, seconds=6)
+    simulate = partial(Simulation, nodes=1, seconds=6)  # a replica with peers would fetch their state instead
 
     first_run(simulate, lambda _: any(forked), (seed for seed in range(1000) if simulate(seed).deploys))
 
