@@ -322,7 +322,7 @@ class Replica:
             raise ValueError("a switch needs a schema")
         old = before.shape or StateShape(before.schema)
         try:
-            plain, users = next(unpacker([offer]), ())
+            plain, users = next(unpacker([offer]), [])
             offered = Schema.of(plain)
             offered.unlabelled()  # follows every reference
             # Before the first switch, a class that lacks a field may not have kept its data.

@@ -183,6 +183,7 @@ class ReplicatedSchema(Protocol):
 
     generation: int
     accepts_any: bool
+    expects_switch: bool
 
     @property
     def schema(self) -> object | None: ...
