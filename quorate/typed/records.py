@@ -91,6 +91,7 @@ class Named(Composite):
         is_mutable: whether object identity matters, so that sharing must be preserved.
         is_recursive: whether values may contain other values of this kind.
         carried: the fields whose data passes through snapshots unread; see `carried.py`.
+        shown, blanks: see `Restriction`.
         owner: the kind's name in the schema, if it has such fields.
     """
 
@@ -105,6 +106,8 @@ class Named(Composite):
         self.fields: Sequence[Field] = ()
         self.all_fields: Sequence[Field] = ()  # also those that are not in force
         self.carried: Sequence[str] = ()
+        self.shown: dict[str, Field] = {}
+        self.blanks: dict[str, Any] = {}
         self.ignored: dict[str, bytes | None] = {}  # the fields in force that the class lacks, with their defaults
 
     def restrict(self, pending: Collection[str]) -> None:
@@ -139,7 +142,16 @@ class Named(Composite):
             encoding.carried.keep(value, self.owner, self.carried, plain)
 
     def _kept(self, value: Any, encoding: Encoding) -> dict[str, Any]:
-        return {} if encoding.carried is None else encoding.carried.of(value, encoding)
+        return {} if encoding.carried is None else self.blanks | encoding.carried.of(value, encoding)
+
+    def _read_shown(self, plain: dict[str, Any], encoding: Encoding) -> dict[str, Any]:
+        """Decode the fields that are set aside. A class that cannot read one objects to a switch, not to a restore."""
+        values = {}
+        for name, field in self.shown.items():
+            if name in plain:
+                with suppress(Misfit):
+                    values[name] = field.kind.read(plain[name], encoding)
+        return values
 
     def _check_unknown(self, plain: dict[str, Any], missing: Sequence[Field], encoding: Encoding) -> None:
         unknown = plain.keys() - self._by_name.keys()
@@ -273,6 +285,8 @@ class Record(Named):
                 _set(value, attribute, field.default())
         if len(plain) + len(missing) != len(self._readers):
             self._check_unknown(plain, missing, encoding)
+            for name, item in self._read_shown(plain, encoding).items():
+                _set(value, self.shown[name].attribute, item)
             if type(value) is not _Draft:
                 self._keep(value, plain, encoding)
 
@@ -332,7 +346,9 @@ class Models(Record):
             {
                 "__dict__": dict(vars(draft)),
                 "__pydantic_fields_set__": {
-                    field.attribute for field in self.fields if field.name in given and field.name not in unset
+                    field.attribute
+                    for field in (*self.fields, *self.shown.values())
+                    if field.name in given and field.name not in unset
                 },
                 "__pydantic_extra__": None,
                 "__pydantic_private__": None,
@@ -365,7 +381,7 @@ class TypedDicts(Named):
         if type(plain) is dict and not plain.keys() <= self._by_name.keys():
             self._check_unknown(plain, (), encoding)
             known = {name: item for name, item in plain.items() if name in self._by_name}
-            value = self._converted(known, "read", encoding)
+            value = self._converted(known, "read", encoding) | self._read_shown(plain, encoding)
             self._keep(value, plain, encoding)
             return value
         return self._converted(plain, "read", encoding)

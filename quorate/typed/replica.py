@@ -453,11 +453,12 @@ class Replica:
     def restore(self, machine: Replicated, chunks: Iterable[bytes]) -> None:
         """Restore the state from a snapshot. If this raises, the state is unchanged."""
         state, unreadable = self._load_readable(machine, chunks)
-        found, heading = state.contents, state.heading
+        found = state.contents
+        heading = state.heading
         # A running replica objects to a switch instead: if it stopped, the code in force might lose its quorum.
         is_starting = not (self.schema.generation or self.release.was_ready)
         if (is_starting or state.schema.shape is None) and (problems := _losses(state.schema, state.unfit_alarms)):
-            raise _SnapshotDiffers(machine.name, problems)
+            raise SnapshotDiffers(machine.name, problems)
         self._install(machine, state)
         self.version = self.made_by = found.version
         self.is_first = found.is_first
@@ -486,7 +487,7 @@ class Replica:
             chunks, attempt = tee(chunks)
             try:
                 state = self._load(machine, attempt, skipped=unreadable)
-            except _ValueIsUnknown as error:
+            except UnknownStoredValue as error:
                 if error.field in unreadable or error.field not in fields:
                     raise
                 unreadable.append(error.field)
@@ -560,7 +561,7 @@ class Replica:
             stored = view or schema.stored
             fields = {snapshots.ALARMS: stored.alarms, **stored.fields}
             readable = {name: field for name, field in fields.items() if name not in unreadable}
-            return snapshots.Wanted(readable, None if stored is schema.own else stored.carried)
+            return snapshots.Wanted(readable, None if stored is schema.own else stored.carried, stored.shown)
 
         chunks = list(chunks) if self.schema.accepts_any else chunks
         while True:
@@ -569,7 +570,7 @@ class Replica:
             except snapshots.UnreadableField as error:
                 if not self.schema.accepts_any or error.field in unreadable:
                     if schema is not None and schema.shape is not None and schema.is_lacking:
-                        raise _ValueIsUnknown(machine.name, error) from None
+                        raise UnknownStoredValue(machine.name, error) from None
                     raise
                 logger.warning("{}; its data is dropped", error)
                 unreadable.add(error.field)
@@ -636,11 +637,11 @@ def _restored(
     return f"an alarm in the snapshot calls {name}, {problem}"
 
 
-class _SnapshotDiffers(SchemaDiffers, ValueError):
+class SnapshotDiffers(SchemaDiffers, ValueError):
     """Also a `ValueError`, like every other failure of `restore`."""
 
 
-class _ValueIsUnknown(_SnapshotDiffers):
+class UnknownStoredValue(SnapshotDiffers):
     """The code in force has stored a value that the class's type of a field lacks."""
 
     def __init__(self, machine: str, error: snapshots.UnreadableField) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 from typing import Any, NamedTuple
@@ -127,10 +128,12 @@ class Wanted(NamedTuple):
     Attributes:
         fields: the fields to read.
         carried: the machine's fields to keep unread; None if no field is carried, not even in a record.
+        shown: those of them to decode as well, if the class can.
     """
 
     fields: Mapping[str, Field]
     carried: Collection[str] | None = None
+    shown: Mapping[str, Field] = {}
 
 
 class Contents(NamedTuple):
@@ -166,7 +169,7 @@ def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wa
             is_first = "encoding" not in more
         case _:
             raise ValueError("the snapshot was not written by a typed machine, or comes from a later release")
-    fields, unread = fields_for(version, more)
+    fields, unread, shown = fields_for(version, more)
     since: Any = more.get("since", {})
     removed = RemovedFields(oldest, 0 if is_first else version, since, has_schema="schema" in more)
     objects = Objects()
@@ -178,6 +181,7 @@ def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wa
     collected: dict[str, Any] = {}
     values: dict[str, Any] = {}
     unknown: dict[str, Any] = {}
+    aside: dict[str, list[Any]] = {}
     name = ""
     try:
         for batch in batches:
@@ -186,6 +190,8 @@ def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wa
                 objects.rows += parts
             elif unread and name in unread:
                 carried.keep_field(name, parts, is_linked=batch[0] == LINKED)
+                if name in shown:
+                    aside.setdefault(name, []).append(batch)
             elif name not in fields:
                 unknown[name] = unknown.get(name) or (None if parts == [None] else parts[:1])
             elif batch[0] == LINKED:
@@ -198,6 +204,9 @@ def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wa
         for name, parts in collected.items():
             values[name] = fields[name].kind.end(parts, encoding)
             objects.complete(encoding)
+        for name, kept in aside.items():
+            with suppress(Misfit):  # such a class objects to a switch
+                values[name] = _decoded(shown[name].kind, kept, objects, encoding)
         name = "the state"
         for each, plain in unknown.items():
             removed.check(each, plain, {one.name: one.since for one in fields.values() if one.name not in values})
@@ -207,6 +216,19 @@ def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wa
         raise UnreadableField(name, f"{name} is malformed, or its type has changed") from error
     carried.source = []
     return Contents(is_first, version, now_ms, values, sorted(removed.dropped), carried)
+
+
+def _decoded(kind: Kind, batches: list[Any], objects: Objects, encoding: Encoding) -> Any:
+    """Return the value of a field, given all its batches."""
+    if batches[0][0] == LINKED:
+        value = kind.read(batches[0][2], encoding)
+    else:
+        collected = kind.begin()
+        for _, *parts in batches:
+            kind.add(collected, parts, encoding)
+        value = kind.end(collected, encoding)
+    objects.complete(encoding)
+    return value
 
 
 def _unpacked(chunks: Iterable[bytes]) -> Iterator[Any]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import binascii
 import inspect
+from collections.abc import Iterable
 from contextlib import suppress
 from functools import cache, cached_property, lru_cache, partial
 from typing import Any, ClassVar, Final, get_origin
@@ -17,7 +18,7 @@ from .encoding import VALUE_2, Misfit
 from .errors import InvalidMachine
 from .failures import UnknownCommandLog
 from .kinds import Kind, reachable
-from .packing import unpacker
+from .packing import unpack, unpacker
 from .records import Field, Named, Record
 from .requests import Declared, Requests
 from .safety.bytecode import ANYTHING, alarm_methods, names_by_method
@@ -47,6 +48,7 @@ class Specification:
         has_composite_keys: whether dict keys in the state may be non-scalar.
         has_links: whether one of the records is mutable and recursive.
         carried: the machine's fields whose data passes through snapshots unread.
+        shown: those of them that the class has.
         calls: commands and queries, by name.
         commands, queries: the request parsers.
         unknown_commands: logs received commands that the class does not know.
@@ -60,6 +62,7 @@ class Specification:
         self._arguments = version, reserved, settings, annotations
         self._views: dict[object, Specification] = {}
         self.carried: list[str] = []
+        self.shown: dict[str, Field] = {}
         self.alarm_kinds: dict[tuple[str, int], list[Kind]] = {}
         self.calls: dict[str, Declared] = {}
         self.unknown_commands = UnknownCommandLog(cls.__name__)
@@ -212,12 +215,16 @@ class Specification:
     def _restrict(self, restriction: Restriction) -> None:
         defaults = dict(restriction.defaults)
         types = dict(restriction.types)
+        blanks = sorted(restriction.blanks)
 
         def pending(owner: str) -> set[str]:
             return {name for each, name in restriction.pending if each == owner}
 
         def carried(owner: str) -> list[str]:
             return sorted(name for each, name in restriction.carried if each == owner)
+
+        def shown(owner: str, fields: Iterable[Field]) -> dict[str, Field]:
+            return {each.name: retyped(owner, each) for each in fields if (owner, each.name) in restriction.shown}
 
         def retyped(owner: str, field: Field) -> Field:
             if (in_force := types.get((owner, field.name))) is None:
@@ -230,6 +237,8 @@ class Specification:
                 if isinstance(kind, Named):
                     kind.owner = owner
                     kind.carried = carried(owner)
+                    kind.shown = shown(owner, kind.all_fields)
+                    kind.blanks = {name: unpack(value) for (each, name), value in blanks if each == owner}
                     kind.ignored = {name: default for (each, name), default in restriction.ignored if each == owner}
                     kind.all_fields = [_as_in_force(retyped(owner, each), defaults, owner) for each in kind.all_fields]
                 kind.restrict(pending(owner))
@@ -244,6 +253,7 @@ class Specification:
                     parameter = parameter._replace(is_required=default is None, default=default and default())
                 declared.parameters[at] = parameter
         self.carried = carried(FIELDS)
+        self.shown = shown(FIELDS, self.fields.values())
         self.fields = {name: retyped(FIELDS, each) for name, each in self.fields.items() if name not in pending(FIELDS)}
         self.calls = {name: each for name, each in self.calls.items() if each.stored_name not in pending(COMMANDS)}
         self.kinds.finish()

@@ -118,6 +118,41 @@ def test_dropped_data_comes_back_with_a_rollback(form):
         assert [each.model_fields_set for each in old.orders] == [each.model_fields_set for each in expected]
 
 
+@pytest.mark.parametrize("form", FORMS)
+def test_class_that_has_a_field_sees_its_data_while_it_is_set_aside(form):
+    full = FULL.replace(FORMS[0], form)
+    rollout = with_order(full)
+    old = rollout.holder
+    expected = {1: "secret"}, rollout.value("[Order(id=1, note='secret 1')]")
+    new = rollout.switch(rollout.start(dropping(lean(full))))
+    assert (old.legacy, old.orders) == expected
+
+    old.legacy[2] = "provisional"
+    assert list(old.snapshot()) == list(new.snapshot())
+    rollout.fence()
+
+    assert (old.legacy, old.orders) == expected
+
+
+def test_class_sees_data_that_was_set_aside_under_a_narrower_type():
+    rollout = with_order()
+    rollout.switch(rollout.start(dropping(lean(FULL))))
+
+    wider = rollout.start(FULL.replace("dict[int, str]", "dict[int, str] | None").replace("e: str", "e: str | date"))
+
+    assert (wider.legacy, wider.orders[0].note) == ({1: "secret"}, "secret 1")
+
+
+def test_holder_can_read_the_records_that_a_replay_has_made_without_a_required_field():
+    rollout = with_order(FULL.replace('note: str = ""', "note: str"))
+    replaying = rollout.start(dropping(lean(FULL)))
+    rollout.call("place", 2)
+
+    rollout.holder.restore(replaying.snapshot())
+
+    assert [each.note for each in rollout.holder.orders] == ["", "secret 1"]
+
+
 def test_required_field_is_empty_in_newer_records_after_a_rollback():
     rollout = with_order(FULL.replace('note: str = ""', "note: str"))
     old = rollout.holder

@@ -137,6 +137,8 @@ class Restriction(NamedTuple):
         defaults, types: those of the other release, where they differ.
         ignored: the default of each part that the class lacks. A request may carry that value.
         carried: the fields whose data passes through snapshots unread.
+        shown: those of them that the class has. A restore also decodes their data, for its queries.
+        blanks: for each of them that is required, the value in a record that this class has made.
         narrows: whether to reject the values that `types` lack.
     """
 
@@ -145,6 +147,8 @@ class Restriction(NamedTuple):
     types: frozenset[tuple[Key, Type]] = frozenset()
     ignored: frozenset[tuple[Key, bytes | None]] = frozenset()
     carried: frozenset[Key] = frozenset()
+    shown: frozenset[Key] = frozenset()
+    blanks: frozenset[tuple[Key, bytes]] = frozenset()
     narrows: bool = False
 
 

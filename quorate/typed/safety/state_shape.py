@@ -121,15 +121,18 @@ class StateFit:
         changed = [] if reads_any else found.changed
         unread = filter(shape.schema.is_field, found.missing | shape.aside | {old for old, _ in changed})
         self._carried = [(key, place) for key in unread for place in found.counterparts(key)]
+        shown = frozenset(new for old, new in self.whole.same if old in shape.aside)
         # Records that are created while a required field is set aside have no value for it.
-        required = [new for old, new in self.whole.same if old in shape.aside and own.part(new).default is None]
-        empties = {key: empty_of(own.part(key)) for key in required}
-        self._stand_ins = frozenset((key, pack_state(each)) for key, each in empties.items() if each is not UNKNOWN)
+        self._stand_ins = _empties({key: own.part(key) for key in shown})
+        live = {new for _, new in found.same}
+        types_aside = {key: each for key, each in self.whole.earlier_types().items() if key not in live}
         self.restriction = Restriction(
             pending=frozenset(found.only_added() | {new for _, new in changed}),
             defaults=self._stand_ins.union((new, shape.schema.part(old).default) for old, new in found.defaults),
-            types=frozenset(found.earlier_types().items()),
+            types=frozenset((types_aside | found.earlier_types()).items()),
             carried=frozenset(place for _, place in self._carried),
+            shown=shown,
+            blanks=_empties({place: shape.schema.part(key) for key, place in self._carried if key not in shape.aside}),
         )
         self.of_results = Restriction(frozenset(difference(shape.live, own, sys.maxsize, relates=True).only_added()))
 
@@ -159,6 +162,12 @@ class StateFit:
         roots = {root for key in edited for root in self._own.roots(key)}
         initials = {old[1]: _initial(self._schema, old) for old, new in self._found.same if new in roots}
         return {name: plain for name, plain in initials.items() if plain is not UNKNOWN}
+
+
+def _empties(fields: Mapping[Key, Part]) -> frozenset[tuple[Key, bytes]]:
+    """Return the packed empty value of each required field that has one."""
+    empties = {key: empty_of(part) for key, part in fields.items() if part.default is None}
+    return frozenset((key, pack_state(each)) for key, each in empties.items() if each is not UNKNOWN)
 
 
 def _initial(schema: Schema, key: Key) -> Any:
