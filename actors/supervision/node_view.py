@@ -236,6 +236,11 @@ class NodeView:
         return tuple(id for id in self._node.configuration.members if id in diverged)
 
     @property
+    def own_queries(self) -> list[str]:
+        """The queries that a member with the code in force could not answer as this one does."""
+        return [] if self._replay is None else self._replay.typed.release.own_queries()
+
+    @property
     def is_replacing_state(self) -> bool:
         """Whether a transfer is replacing a provisional state. Calls wait for it, but it is no reason to be unready."""
         return self._replay is not None and self._replay.is_replacing

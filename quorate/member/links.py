@@ -110,6 +110,15 @@ class MemberLinks(RemoteLinks):
     def first_reader(self) -> str | None:
         return self._own if self._actor.has_state else self._actor.leader
 
+    async def find_reader(self, query: Any, node: str | int | None, deadline: Deadline) -> str | None:
+        """Keep a query that only this release has away from the other members, however long it waits here."""
+        reader = await super().find_reader(query, node, deadline)
+        if reader is None and type(query) is bytes and (own_queries := self._actor.own_queries):
+            from quorate.typed.replica import name_in  # a program without a machine need not load that package
+
+            return self._own if name_in(query) in own_queries else None
+        return reader
+
     def submit(self, member: str, request: Request) -> PendingResult:
         future = self.loop.future()
         if self.closed:

@@ -64,6 +64,9 @@ class MemberNode(Protocol):
     def has_state(self) -> bool: ...
 
     @property
+    def own_queries(self) -> list[str]: ...
+
+    @property
     def has_replayed(self) -> bool: ...
 
     @property

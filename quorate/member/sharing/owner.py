@@ -230,6 +230,7 @@ class Owner:
             routes=routes,
             hello=forwarding.hello(),
             has_state=node.has_state,
+            own_queries=node.own_queries,
             has_replayed=node.has_replayed,
             is_removed=node.is_removed,
             yield_reason=node.yield_reason,

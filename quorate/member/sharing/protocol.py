@@ -75,6 +75,7 @@ class View:
     routes: Mapping[str, Sequence[Any]] = field(default_factory=dict)
     hello: dict[str, Any] = field(default_factory=dict)
     has_state: bool = True
+    own_queries: list[str] = field(default_factory=list)
     has_replayed: bool = False
     is_removed: bool = False
     yield_reason: str = ""

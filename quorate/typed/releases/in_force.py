@@ -136,6 +136,10 @@ class ReleaseInForce:
             return False
         return theirs is None or (self._python == PYTHON and theirs != own)
 
+    def own_queries(self) -> list[str]:
+        """Return the names of all such queries."""
+        return list(filter(self.is_own_query, query_codes(self._own))) if self.is_foreign else []
+
     # Snapshots
 
     def saved(self) -> list[Any]:
