@@ -88,7 +88,8 @@ class StateSource:
         elif newest is not None and newest.index >= request.index:
             self._sending[request.sender] = newest
             self._read(request, newest)
-        elif self._scheduler.can_save():
+        elif self._scheduler.can_save() and request.index <= node.log.last_index:
+            # A goal beyond the log would hold back the snapshots that others wait for.
             self._waiting[request.sender] = request
             self._scheduler.hurry(request.index)
             if node.log.applied_index >= request.index:
@@ -158,6 +159,13 @@ class StateFetch:
         log.is_held = True
         self._download = _Download(source, max(log.applied_index, self._scheduler.covered + 1), now)
         self.settle(now)
+
+    def redirect(self, sources: "list[str]", now: int) -> None:
+        """Ask another member, if the one that was asked has sent nothing and is no longer among the sources."""
+        download = self._download
+        if download is not None and not download.chunks and sources and download.source not in sources:
+            download.source = sources[0]
+            download.due_ms = now
 
     def deadline(self, now: int) -> "int | None":
         """Return when `settle` must be called next; None unless a transfer is in progress."""

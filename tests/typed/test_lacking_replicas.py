@@ -144,6 +144,22 @@ def test_idle_majority_without_a_field_takes_over_while_a_holder_remains(shop):
     shop.cluster.run_until(lambda: shop.holds("n1"))
 
 
+def test_replica_without_a_field_passes_the_only_state_on_to_a_third_release(shop):
+    shop.cluster.run(3000)  # n1 fetches the state, and is certain
+    shop.cluster.expect_success(shop.cluster.demote("n1"))
+    shop.cluster.fail_snapshots("n2")
+    shop.cluster.fail_snapshots("n3")
+    assert shop.call("pay", 20) == 110
+    shop.cluster.run(20)
+    shop.cluster.fail_snapshots("n2", 0)
+    shop.cluster.fail_snapshots("n3", 0)
+
+    shop.deploy(FIELD.replace("FEE = 10", "FEE = 12"), "n2", "n3")
+
+    assert shop.call("pay", 20) == 118
+    assert shop.machine("n2").tips == [20]
+
+
 @pytest.mark.contract("H9")
 @pytest.mark.parametrize(
     "source",

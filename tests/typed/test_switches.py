@@ -2,11 +2,15 @@
 
 import pytest
 
+from quorate.actors.client.deadline import Deadline
+from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import ChangeInProgress, InvalidChange, ReadFailed
-from quorate.raft.members.state_transfer import StateChunk
+from quorate.raft.members.state_transfer import StateChunk, StateRequest
+from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.typed.releases import rollout
 from tests.support.logs import captured_log
-from tests.typed.rollouts import DEARER, REFACTORED, SHOP, new_shop
+from tests.typed.rollouts import DEARER, REFACTORED, SHOP, compiled, new_shop
+from tests.workers.scripts import result, scripted, start, until_ready
 
 pytestmark = pytest.mark.contract("T5")
 
@@ -122,6 +126,77 @@ def test_switch_that_cannot_move_the_state_lets_writes_continue(shop):
     shop.cluster.release(chunks)
     shop.cluster.run_until(lambda: shop.holds("n2"), timeout_ms=30 * shop.cluster.election_timeout_ms)
     assert shop.call("pay", 100) == 358
+
+
+def test_request_beyond_the_log_does_not_hold_back_other_transfers(shop):
+    cluster = shop.cluster
+    shop.deploy(DEARER, "n3")
+    for id in ("n1", "n2"):
+        node = cluster.node(id)
+        node.extensions[StateRequest].on_state_request(StateRequest("n3", node.term, 1000, 0), node.now)
+
+    shop.call("pay", 100)
+
+    cluster.run_until(lambda: shop.status("n3")["transfers"] == 1)
+
+
+def test_transfer_moves_on_when_its_source_becomes_provisional(shop):
+    cluster = shop.cluster
+    shop.deploy(DEARER, "n3")
+    cluster.drop(StateRequest, receiver="n2")
+    shop.call("pay", 100)
+    cluster.run_until(lambda: cluster.node("n3").log.is_held)
+
+    shop.start(REFACTORED, "n2")
+
+    cluster.run_until(lambda: shop.status("n3")["transfers"] == 1, timeout_ms=cluster.election_timeout_ms)
+
+
+def test_transfer_that_has_failed_is_soon_tried_again(shop):
+    cluster = shop.cluster
+    chunks = cluster.drop(StateChunk)
+    shop.deploy(DEARER, "n3")
+    shop.call("pay", 100)
+    cluster.run_until(lambda: cluster.node("n3").log.is_held)
+    cluster.run_until(lambda: not cluster.node("n3").log.is_held)
+
+    cluster.release(chunks)
+
+    cluster.run_until(lambda: shop.status("n3")["transfers"] == 1, timeout_ms=2000)
+
+
+@pytest.mark.parametrize("is_owner", [True, False], ids=["owner", "attached"])
+def test_changed_query_waits_for_a_slow_transfer_instead_of_asking_the_old_code(is_owner):
+    old = compiled(SHOP)
+    new = compiled(DEARER.removesuffix("\n") + " * 2\n")
+    calls = new._typed.calls
+    with scripted(3, machine=old) as service:
+        for site in service.sites.values():
+            start(site, old)
+        until_ready(service)
+        site = service.sites["n3"]
+        start(site, new)
+        service.run(3)
+        worker = site.holder if is_owner else start(site, new)
+        until_ready(service)
+        site.host.restoring_us = 6_000_000
+        core = worker.process.core
+        result(worker, core.propose(Ledger("tips").new_command(calls["tip"].encode((100,), {})), Deadline(10)))
+
+        _, answer = result(worker, core.read(calls["revenue"].encode((), {}), Deadline(10), LINEARIZABLE))
+
+        assert calls["revenue"].answer(answer) == 180
+
+
+def test_status_stops_counting_when_the_rollout_ends(shop):
+    shop.deploy(DEARER, "n3")
+    shop.cluster.run(500)
+    assert shop.status("n2")["mixed_s"] > 0
+
+    shop.start(SHOP, "n3")
+    shop.cluster.run_until(lambda: not shop.status("n2")["others"])
+
+    assert shop.status("n2")["mixed_s"] == 0
 
 
 def test_last_holder_keeps_its_seat(pair):

@@ -164,10 +164,21 @@ class Rollout:
         """Why no replica can take the state over, or ""."""
         return self._current_plan().refusal
 
+    @property
+    def is_last_resort(self) -> bool:
+        """Whether a switch needs this replica's state, because no holder has it, and nobody who could take over."""
+        plan = self._current_plan()
+        if not plan.seal_index or self._node.id not in plan.sources:
+            return False
+        may_lead = self._node.configuration.may_lead
+        bystanders = {id for id, code, _ in plan.others if code != plan.target or not may_lead(id)}
+        return bystanders.issuperset(plan.sources)
+
     def status(self) -> dict[str, Any]:
         """Return what `NodeView.release` shows."""
         release = self._release
         plan = self._current_plan()
+        mixed_ms = self._mixed_ms if plan.others else None
         return {
             "code": release.code.hex(),
             "label": release.label or None,
@@ -176,7 +187,7 @@ class Rollout:
             "provisional": not release.is_certain,
             "others": {id: {"code": code.hex(), "label": label or None} for id, code, label in plan.others},
             "waits_for": plan.waits_for if plan.others else None,
-            "mixed_s": 0.0 if self._mixed_ms is None else (self._node.now - self._mixed_ms) / 1000,
+            "mixed_s": 0.0 if mixed_ms is None else (self._node.now - mixed_ms) / 1000,
             "switches": release.switches,
             "transfers": self._fetch.completed,
         }
@@ -217,6 +228,7 @@ class Rollout:
         self._plan = self._last_plan = plan
         self._plan_term = self._node.term
         self._plan_ms = now
+        self._fetch.redirect(self._sources(), now)
 
     def _current_switching(self) -> Switching | None:
         switching = self._switching
@@ -469,7 +481,10 @@ class Rollout:
             self._fetch_ms = now
             self._fetch.begin(sources[self._fetch.failed % len(sources)], now)
         elif self._fetch.deadline(now) is not None:
+            failed = self._fetch.failed
             self._fetch.settle(now)
+            if self._fetch.failed > failed:
+                self._fetch_ms = now  # a silent source says nothing about what a transfer costs
         else:
             self.is_replacing = False
             self._fetch_took_ms = now - self._fetch_ms

@@ -262,7 +262,7 @@ class Switching:
         if fence.seal_index:
             waits_for = self._confirm(fence, fenced, target, is_late, now)
         else:
-            waits_for = self._seal(fence, fenced, now)
+            waits_for = self._seal(fence, fenced, target, now)
         if is_late and not (fence.switch_index or self._refusal):
             logger.warning(
                 "the switch of {} has timed out, waiting for {}; it is tried again", self._machine, waits_for
@@ -284,8 +284,10 @@ class Switching:
                 return index if isinstance(entry, Mark) and is_inherited else 0
         return 0
 
-    def _seal(self, fence: Fence, fenced: Reports, now: int) -> str:
-        states = {id: each.at_fence for id, each in fenced.items() if each.at_fence is not None}
+    def _seal(self, fence: Fence, fenced: Reports, target: bytes, now: int) -> str:
+        # Of equally good states, one of the next code needs no transfer.
+        ranked = sorted(fenced.items(), key=lambda item: item[1].code != target)
+        states = {id: each.at_fence for id, each in ranked if each.at_fence is not None}
         certain = [id for id in states if fenced[id].is_certain]
         if self._own.is_certain:
             certain = [id for id in certain if id == self._node.id]  # its state has answered the callers

@@ -321,11 +321,15 @@ class ReplayCheck(MachineWrapper):
         """Whether a snapshot is safe. It would make the effects of a class that may yet be refused permanent."""
         if not self._release.is_certain:
             return False
-        return self.is_verified() and not self.typed.schema.is_lacking and not (is_extra and self._has_skipped)
+        return self.is_verified() and self._may_write_state() and not (is_extra and self._has_skipped)
+
+    def _may_write_state(self) -> bool:
+        """A class that lacks a field carries its data, but as a copy of what that shared with other fields."""
+        return not self.typed.schema.is_lacking or (self.rollout is not None and self.rollout.is_last_resort)
 
     def _whole_snapshot(self) -> Iterable[bytes]:
         """Refuse a backup whose schema would have a field, but not its data."""
-        if self.typed.schema.is_lacking:
+        if not self._may_write_state():
             raise ReadFailed("this member's class lacks a part that is still in force")
         chunks: Iterable[bytes] = self._snapshot()
         return chunks
