@@ -459,10 +459,10 @@ class RaftActor:
     def _set_alarm(self, now: int) -> None:
         # If the deadline has moved later, leave the timer alone: the early tick finds nothing due and re-arms it. That
         # costs one wake-up per timeout, rather than one timer reset per message.
+        due = None if self._log_timer is None else self._log_timer.deadline(now)  # first: a duty may queue a message
         queries = self._blocking_queries
         has_work = self.node.has_work or self._reads.ready or (queries is not None and queries.unchecked)
         deadline = now if has_work else self.node.deadline
-        due = None if self._log_timer is None else self._log_timer.deadline(now)
         if due is not None and (deadline is None or due < deadline):
             deadline = due
         self.deadline = deadline
