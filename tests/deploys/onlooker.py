@@ -74,13 +74,22 @@ class Onlooker:
         if leader.host.starts != run or leader.runtime is None:
             return  # another member may have answered a retry
         self._noted[leader, power_losses].add(number)
+        notes = {site: self._noted[site, site.power_losses] for site in self._sites}
 
         def deliver():
             for site in self._reached(leader, committed_s - self._service.timeout_s):
                 if site is not leader:
-                    self._noted[site, site.power_losses].add(number)
+                    notes[site].add(number)
 
         self._service.scheduler.after(int(DELIVERY_S * 1e6), deliver)
+
+    def note_jump(self, host):
+        """To a node, a jump of its clock is a pause."""
+        self._broken_s[host.id] = self._service.now_s()
+
+    def note_lost_disk(self, site):
+        self._stopping.pop(site, None)
+        self._noted.pop((site, site.power_losses), None)
 
     def may_contradict(self):
         """Whether members that all reach each other may be unable to replay what the code in force has done."""

@@ -8,6 +8,7 @@ from quorate.actors.errors import ReplayDiffers
 from quorate.raft.changes import LEARNER, Change
 from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import StorageFailed
+from quorate.runtime.options import AUTO
 from quorate.transport_sim.service.worker import STOP_TIMEOUT_MS
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
@@ -64,7 +65,7 @@ class Releases(Workload):
         self._pending = []  # the worker of each call in flight
         self._history = History(first)
         self._onlooker = Onlooker(service, self._history, self._replicas, self._releases, self._calls)
-        self._troubles = Troubles(service)
+        self._troubles = Troubles(service, self._onlooker.note_jump)
         self._trouble_share = 0.0
         self._is_gentle = len(service.plan.workloads) == 1  # until the first fault or outage, no call may fail
         self._restarts_s = {}  # by site without a worker: when its supervisor starts one
@@ -190,6 +191,8 @@ class Releases(Workload):
         ways = [self._all_at_once, self._rolled_back]
         if len(self._replicas) > 1:
             ways += [self._rolling, self._all_but_one, self._canary, self._skipped_release, self._three_releases]
+        if len(self._replicas) > 2 and not (self._learners or self.service.plan.witnesses):
+            ways.append(self._on_new_disks)
         steps = [Step("rolling-restart", self._as_step(way)) for way in ways]
         may_heal = len(self._replicas) - len(self._learners) > 2 and self.service.plan.compare_ms < 10_000
         return steps + [Step("bit-rot", self._corrupt)] * (may_heal and not self._has_corrupted)
@@ -209,6 +212,28 @@ class Releases(Workload):
 
     def _rolling(self, sites, stop):
         return self._roll(sites, self._edit(self._current), stop)
+
+    def _on_new_disks(self, sites, stop):
+        """Each host comes back empty, and joins again."""
+        release = self._edit(self._current)
+        self._is_gentle = False
+        for site in sites:
+            self.service.expect("M20", self._why_not_seated)
+            self._stop(site.workers, CLEAN if stop == RELOADED else stop)
+            site.lose_disk()
+            site.join = AUTO
+            self._onlooker.note_lost_disk(site)
+            self._replace({site: release}, stop)
+        self.service.expect("M20", self._why_not_seated)
+        return release
+
+    def _why_not_seated(self):
+        if reasons := self.why_unsettled():
+            return reasons
+        disks = {site.host.id: site.host.disk.incarnation for site in self._replicas}
+        logs = [site.host.node.log for site in self._replicas]
+        committed = [log.configurations.at(log.commit_index) for log in logs]
+        return [each for each in committed if each.outgoing or each.learners or each.incarnations != disks]
 
     def _all_at_once(self, sites, stop):
         release = self._edit(self._current)
@@ -412,7 +437,9 @@ class Releases(Workload):
         machines = [site.host.machine for site in self._replicas]
         committed = self.service.releases.model.commands
         is_behind = any(each.inner.due_ms() is not None or each.commands != committed for each in machines)
-        return self.why_unsettled() or (is_behind and "a command or an alarm is pending")
+        if reasons := self.why_unsettled() or (is_behind and "a command or an alarm is pending"):
+            return reasons
+        return [f"{site.host.id} is provisional" for site in self._replicas if site.host.machine.is_provisional]
 
     def check(self):
         states = []

@@ -19,7 +19,16 @@ from tests.workloads import check_reached, seen_in
 
 pytestmark = pytest.mark.contract("T5", "M16")
 
-WAYS = ("rolling", "all at once", "all but one", "canary", "rolled back", "skipped release", "three releases")
+WAYS = (
+    "rolling",
+    "all at once",
+    "all but one",
+    "canary",
+    "rolled back",
+    "skipped release",
+    "three releases",
+    "on new disks",
+)
 
 
 def test_first_case():

@@ -7,8 +7,8 @@ from quorate.transport_sim.faults import partitions
 from quorate.transport_sim.world.network import NetworkConditions
 from tests.deploys.onlooker import STEPS, step_of
 
-OF_HOSTS = ("crash", "pause", "slow-disk", "disk-error", "disk-full")
-OF_CLUSTERS = ("partition", "one-way", "drop", "transfer", "membership")
+OF_HOSTS = ("crash", "pause", "slow-disk", "disk-error", "disk-full", "clock-jump")
+OF_CLUSTERS = ("partition", "one-way", "bridge", "ring", "drop", "transfer", "membership")
 MESSAGES = {"TimeoutNow": "is handed the leadership", "StateRequest": "is asked for its state", "StateChunk": "fetches"}
 MOMENTS = (
     *[f"{verb} a {step}" for verb in ("appends", "applies") for step in STEPS],
@@ -21,15 +21,19 @@ MOMENTS = (
 class Troubles:
     """Injects the faults.
 
+    Args:
+        on_jump: called with a host whose clock jumps.
+
     Attributes:
         count: how many have struck.
         until_s: when the last of them ends.
     """
 
-    def __init__(self, service):
+    def __init__(self, service, on_jump):
         self.count = 0
         self.until_s = 0.0
         self._service = service
+        self._on_jump = on_jump
         self._traps = {}  # by moment: the random source of its fault
         self._progress = {}  # by site, as of its last batch
         service.cluster.overheard = self._overhear
@@ -94,6 +98,9 @@ class Troubles:
             site.holder.kill()
         elif fault == "pause":
             site.holder.freeze()
+        elif fault == "clock-jump":
+            site.host.jump_clock(int(rng.pick((-0.25, 0.5, 2, 25)) * service.cluster.timeout_us))
+            self._on_jump(site.host)
         elif fault == "disk-error":
             site.host.disk.fails = True
             self._later(seconds, partial(setattr, site.host.disk, "fails", False))
@@ -114,6 +121,10 @@ class Troubles:
             service.network.cut = partitions.split(rng, service.deployed, id, leader and leader.id)
         elif fault == "one-way":
             service.network.cut = partitions.one_way(rng, service.deployed, id)
+        elif fault == "bridge":
+            service.network.cut = partitions.bridge(rng, service.deployed)
+        elif fault == "ring":
+            service.network.cut = partitions.ring(rng, service.deployed)
         elif fault == "drop":
             shares = {
                 kind: rng.pick((0, 0.2)) for kind in ("drop", "duplicate", "reorder") if kind in service.plan.kinds

@@ -41,7 +41,8 @@ class Site:
         started: all workers that it has ever had.
         holder, runtime: the worker that has the directory's lock, and the member that it runs.
         launches, power_losses: how often a worker has tried to launch the member, and the host has lost power.
-        clean_runs: the values of `Host.starts` with which its member has shut down to the end.
+        clean_runs: the values of `Host.starts` with which its member has shut down to the end, unless a freeze has
+            used up the time for that.
         traps: by step, what happens to the next worker that reaches it.
         claims: by each `current_ms` of its nodes, how many commands the node had then.
         tenures: those of its nodes, by token.
@@ -395,8 +396,11 @@ class _WatchedLauncher:
     async def shut_down(self, runtime: MemberRuntime, timeout_s: float | None) -> None:
         self._worker.reach("shut down")
         if self._worker.is_alive:
+            service = self._worker.service
+            began_s = service.now_s()
             await self._launcher.shut_down(runtime, timeout_s)
-            if runtime.failure is None:
+            has_timed_out = 1000 * (service.now_s() - began_s) >= STOP_TIMEOUT_MS
+            if runtime.failure is None and not (has_timed_out and self._worker.thaws_s > began_s):
                 self._worker.site.clean_runs.add(self._worker.site.host.starts)
 
     def release(self, runtime: MemberRuntime) -> None:
