@@ -203,7 +203,8 @@ class Requester:
         """Whether a member might answer with the query of a third release. The leader has the code in force."""
         if not answers:
             return False
-        first, leader = self.leadership.first_reader(), self.leadership.leader()
+        first = self.leadership.first_reader()
+        leader = self.leadership.leader()
         is_passed_on = first is not None and first != leader and PROVISIONAL in str(answers.get(first))
         return is_passed_on and member not in (first, leader)
 

@@ -255,7 +255,9 @@ class SchemaInForce:
         """Describe the data that this class would abandon without having declared it, each with the remedy."""
         if self.schema is None or self.shape is None or self.state_fit is None or self.accepts_any:
             return []
-        found, own, shape = self.state_fit.whole, self.own.extraction, self.shape
+        found = self.state_fit.whole
+        own = self.own.extraction
+        shape = self.shape
         adopted = shape.adopted(self.schema)
         retyped = [
             f"{label(old)} holds data of type {shape.schema.part(old).text}; keep that type, and add a new field"

@@ -35,7 +35,8 @@ STEP_MS = 20  # of copying, between other work
 
 def migration_problem(copy: SessionMachine) -> str:
     """Move a disposable replica to its class's version; return why that fails, or ""."""
-    typed, version = copy.typed, copy.version
+    typed = copy.typed
+    version = copy.version
     assert typed is not None
 
     def migrate() -> None:
@@ -161,7 +162,8 @@ class Migration:
         return False
 
     def _rehearse(self, trial: _Trial, commands: Sequence[bytes], now: int) -> str:
-        node, copy = self._node, trial.copy
+        node = self._node
+        copy = trial.copy
         assert node.leading is not None
         stamp_ms = node.leading.log_time_ms(now)
 
