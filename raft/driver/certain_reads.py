@@ -17,11 +17,13 @@ class CertainReads(MachineReads):
 
     Attributes:
         parked: those that wait, each with its deadline.
+        is_leaving: whether the member is stopping, and so will fetch no state for them.
     """
 
     def __init__(self, node: "Node", machine, is_late, typed: "TypedMachine") -> None:
         super().__init__(node, machine, is_late or (lambda: False))
         self.parked: "list[tuple[int, Read | ReadAll]]" = []
+        self.is_leaving = False
         self._typed = typed
 
     def serve_some(self) -> None:
@@ -50,7 +52,7 @@ class CertainReads(MachineReads):
         if self._can_serve():
             self.ready = [read for _, read in self.parked] + self.ready
             self.parked = []
-        while self.parked and self.parked[0][0] <= self._node.now:
+        while self.parked and (self.is_leaving or self.parked[0][0] <= self._node.now):
             _, read = self.parked.pop(0)
             fail(read, PROVISIONAL)
 

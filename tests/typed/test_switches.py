@@ -69,6 +69,16 @@ def test_provisional_replica_passes_a_query_on_unless_only_it_has_it(shop):
     assert shop.query("n3", "doubled") == 540
 
 
+def test_query_does_not_hold_up_a_member_that_stops(shop):
+    shop.deploy(DEARER.removesuffix("\n") + " * 2\n", "n3")
+    shop.cluster.host("n3").hand_over_code()
+    shop.call("tip", 100)
+    began_ms = shop.cluster.now_ms
+
+    assert isinstance(shop.query("n3", "revenue"), ReadFailed)
+    assert shop.cluster.now_ms - began_ms < shop.cluster.election_timeout_ms
+
+
 def test_blocking_query_leaves_a_replica_that_becomes_provisional(shop):
     shop.deploy(DEARER, "n3")
     machine = shop.machine("n3")

@@ -129,13 +129,13 @@ class Rollout:
 
     def leave(self) -> bool:
         """Announce that this member stops; return whether it should wait, because its state may be needed."""
-        self._is_leaving = True
+        self._is_leaving = self._reads.is_leaving = True
         plan = self._current_plan()
         return self._release.is_authoritative and plan != NO_PLAN and self._node.id not in plan.dismissed
 
     def stay(self) -> None:
         """Take back `leave`."""
-        self._is_leaving = False
+        self._is_leaving = self._reads.is_leaving = False
 
     def share(self, results: bytes) -> None:
         """Send the checksums of this leader's latest results to the replicas that have other code."""
