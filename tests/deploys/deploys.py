@@ -279,12 +279,13 @@ class Deploys(Workload):
         stop = rng.pick(stops + [RELOADED] * (is_rolling or len(self.ids) == 1))
         # Other code may decide what an unanswered call does; the workload `releases` judges that.
         is_busy = edit.kind != BEHAVIOUR and name != "retype" and rng.happens(0.5)
-        has_alarms = any(self.host(id).machine.inner.alarms for id in self.ids)
+        has_alarms = self._has_alarms()
         self.service.log(f"{name} {edit.subject} ({edit.kind}): {stop}, {is_rolling=}, {is_busy=}")
         self.model.touched -= edit.design.ids - before.ids
         if edit.kind in (BEHAVIOUR, DECLARED):
             self.service.run(self.service.timeout_s)  # all members apply what was acknowledged
         self._roll_out(edit, stop, is_rolling, is_busy)
+        has_alarms |= self._has_alarms()  # the old code may have set one during the rollout
         how = "rolling" if is_rolling else f"{len(self.ids)} together"
         self.seen.update([name, f"{edit.kind}, {stop}, {how}: {'refused' if self.refusals else 'accepted'}"])
         if not self.refusals:
@@ -314,6 +315,9 @@ class Deploys(Workload):
         has_used = name == "rename_alarm" and refused.keys().isdisjoint(self.refusals)
         assert has_used or not self.refusals, f"the previous release does not start: {self.refusals}"
         return False
+
+    def _has_alarms(self):
+        return any(self.host(id).machine.inner.alarms for id in self.ids)
 
     def _roll_out(self, edit, stop, is_rolling, is_busy):
         design = edit.design

@@ -576,8 +576,8 @@ class Host:
             self._world.leadership.observe(event)
         elif type(event) is TransferBegun and snapshots is not None and not snapshots.is_short():
             self.changes += 1  # the node may transfer leadership before its next snapshot (contract N9)
-        elif type(event) is TransferBegun and self.replay is not None and self.replay.typed.release.is_foreign:
-            self.changes += 1  # a switch that was tried again has ended, and a holder must lead (contract T5)
+        elif type(event) is TransferBegun and self.replay and not self.replay.typed.release.is_authoritative:
+            self.changes += 1  # only a holder with the right state may lead (contract P2)
         elif type(event) is SnapshotFailed and snapshots is not None and isinstance(snapshots.failure, InvariantError):
             raise snapshots.failure  # the node would treat the violation as a mere snapshot failure
         self._world.coverage.observe(self, event)
