@@ -299,7 +299,7 @@ class Deploys(Workload):
             assert isinstance(error, SchemaDiffers | ReplayDiffers), error
             # Entries from before the first schema are guarded by their results alone, and those name the command.
             is_early = self.is_old and isinstance(error, ReplayDiffers) and edit.kind != BEHAVIOUR
-            assert ("the result of" if is_early else edit.subject) in str(error), error
+            assert edit.subject in str(error) or (is_early and "the result of" in str(error)), error
             assert edit.kind != SAFE or is_used or (name == "rollback" and self.unanswered), error
             assert (
                 not is_quiet

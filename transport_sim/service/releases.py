@@ -15,7 +15,8 @@ class Releases(Application):
 
     Attributes:
         model: the checker's machine, which knows the committed commands and the version in force.
-        answers: by position, each command that a member has applied, and the first answer to it.
+        answers: by position, each command that a member has applied, and the first answer of the code in force to it,
+            or else the latest provisional one.
     """
 
     def __init__(self, first: type[Any] | None) -> None:
@@ -23,6 +24,7 @@ class Releases(Application):
         self.follows_levels = True
         self.model = SnapshotMachine()
         self.answers: dict[int, tuple[bytes, int | Answer]] = {}
+        self._certain: set[int] = set()
 
     def machine(self, owner: str = "", *, agrees: bool = True, version: int = 1, make: Any = None) -> Machine:
         if owner:
@@ -40,7 +42,11 @@ class Releases(Application):
 
         def record(command: bytes) -> int | Answer:
             answer = apply(command)
-            self.answers.setdefault(len(machine.commands), (command, answer))
+            position = len(machine.commands)
+            if position not in self._certain:
+                self.answers[position] = command, answer
+            if not machine.is_provisional:
+                self._certain.add(position)
             return answer
 
         machine.apply = record  # type: ignore[method-assign]
