@@ -160,6 +160,21 @@ def test_replica_without_a_field_passes_the_only_state_on_to_a_third_release(sho
     assert shop.machine("n2").tips == [20]
 
 
+def test_release_that_drops_a_field_saves_the_state_on_a_quorum_before_it_takes_over(shop):
+    cluster = shop.cluster
+    ids = "n1", "n2", "n3"
+    shop.deploy(FIELD, "n1")
+    wait_adopted(shop)
+    shop.call("pay", 20)
+    paid_index = cluster.node(cluster.leader()).log.last_index
+    switches = shop.status("n1")["switches"]
+
+    shop.start(SHOP.replace("(Machine)", "(Machine, drops=['tips'])"), *ids)
+    cluster.run_until(lambda: any(shop.machine(id).__quorate__.release.switches > switches for id in ids))
+
+    assert sum(cluster.host(id).snapshot_index >= paid_index for id in ids) >= 2
+
+
 @pytest.mark.contract("H9")
 @pytest.mark.parametrize(
     "source",

@@ -166,13 +166,9 @@ class Rollout:
 
     @property
     def is_last_resort(self) -> bool:
-        """Whether a switch needs this replica's state, because no holder has it, and nobody who could take over."""
+        """Whether a switch needs this replica to save its own state, because no holder has it."""
         plan = self._current_plan()
-        if not plan.seal_index or self._node.id not in plan.sources:
-            return False
-        may_lead = self._node.configuration.may_lead
-        bystanders = {id for id, code, _ in plan.others if code != plan.target or not may_lead(id)}
-        return bystanders.issuperset(plan.sources)
+        return 0 < plan.seal_index <= self._node.log.applied_index and not _has_holder(plan)
 
     def status(self) -> dict[str, Any]:
         """Return what `NodeView.release` shows."""
@@ -339,11 +335,13 @@ class Rollout:
             return report
         digest = release.digest_at(plan.fence_index)
         is_sealed = release.is_certain and 0 < plan.seal_index <= applied_index
+        covered = self._scheduler.covered
         return report._replace(
             fence_index=plan.fence_index,
             has_digest=not plan.seal_index and digest is not None and digest.state is not None,
             takes_over=is_sealed and report.is_offered and plan.target == release.own_code,
-            is_saved=is_sealed and self._scheduler.covered >= plan.fence_index,
+            # A class that cannot read the state is never certain, but keeps what it has fetched.
+            is_saved=(is_sealed and covered >= plan.fence_index) or 0 < plan.seal_index <= covered,
         )
 
     def _detailed(self, report: Report) -> Report:
@@ -443,10 +441,10 @@ class Rollout:
         return [each for each in self._current_plan().sources if each != self._node.id]
 
     def _saves_by_fetching(self, plan: Plan) -> bool:
-        """Whether the state at the fence must come from a holder, since a class that lacks a part cannot save it."""
+        """Whether the state at the fence must come from a holder, since this class lacks a part."""
         if not (plan.seal_index and self._typed.schema.is_lacking) or self._scheduler.covered >= plan.fence_index:
             return False
-        return bool(set(self._sources()) - {id for id, _, _ in plan.others})
+        return _has_holder(plan)
 
     def _fetch_deadline(self, now: int) -> int | None:
         node = self._node
@@ -514,3 +512,8 @@ class Rollout:
                 name,
                 ", ".join(id for id, _, _ in plan.others),
             )
+
+
+def _has_holder(plan: Plan) -> bool:
+    """Whether one of the sources has the code in force."""
+    return bool(set(plan.sources) - {id for id, _, _ in plan.others})

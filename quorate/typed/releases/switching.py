@@ -341,8 +341,8 @@ class Switching:
 
     def _confirm(self, fence: Fence, fenced: Reports, target: bytes, is_late: bool, now: int) -> str:
         takers = [id for id in self._candidates() if id in fenced and fenced[id].code == target and fenced[id].switch]
-        # A class that lacks a field cannot send its state, even if that is certain.
-        is_stuck = is_late and not takers and not any(each.can_save or each.is_saved for each in fenced.values())
+        is_unsaveable = is_late and not any(each.can_save or each.is_saved for each in fenced.values())
+        is_stuck = is_unsaveable and not takers
         contradiction = self._release.contradiction
         self._refusal = str(ReplayDiffers(self._machine, *contradiction)) if is_stuck and contradiction else ""
         if not takers:
@@ -350,7 +350,7 @@ class Switching:
         saved = [id for id, each in fenced.items() if each.is_saved]
         is_durable = any(id in saved for id in takers) and self._is_quorum(saved)
         # The new release may be the very fix for a state that cannot be saved.
-        is_hopeless = is_late or not any(each.can_save or each.is_saved for each in fenced.values())
+        is_hopeless = self._is_unreadable or is_unsaveable
         if not is_durable and not (is_hopeless and not self._holders()):
             return "a quorum to save the state"
         fence.switch_index = self._propose(fenced[takers[0]].switch, now)
