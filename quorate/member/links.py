@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from pykka import ActorDeadError
 
 from quorate.actors.client.deadline import Deadline
+from quorate.actors.client.requester import attempt_timeout_s
 from quorate.actors.errors import NotAppliedHere, Unavailable
 from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.loop import PendingResult, TimedOut
@@ -165,7 +166,7 @@ class MemberLinks(RemoteLinks):
             for member in others:
                 with suppress(RaftError, TimedOut):
                     hello = self._ask_local(self._forwarding.connection(member), HELLO, None)
-                    answer = await self.loop.outcome(hello, deadline.left_s)
+                    answer = await self.loop.outcome(hello, attempt_timeout_s(deadline))
                     about = About.of(answer)
                     if about.machine is not None:
                         return about
