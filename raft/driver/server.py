@@ -172,7 +172,7 @@ class TypedActor(SharingActor):
         self.last_snapshot.cancel()
 
     def _wake(self) -> None:
-        self._alarm = self.deadline = self._clock.now_ms()
+        self._alarm = self.deadline = self.node.now
         self._timer.set(self._alarm)
 
     def _propose(self, proposal, now: int) -> None:
