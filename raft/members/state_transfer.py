@@ -125,6 +125,7 @@ class _Download:
         self.fingerprint = 0
         self.chunks: "list[bytes]" = []
         self.size_bytes = 0
+        self.is_for_disk = False
         self.was_answered = False
         self.is_complete = False
         self.is_saving = False
@@ -153,11 +154,12 @@ class StateFetch:
         self._restore = restore
         self._download: "_Download | None" = None
 
-    def begin(self, source: str, now: int) -> None:
-        """Stop applying entries, and ask a member for its state."""
+    def begin(self, source: str, now: int, is_for_disk: bool) -> None:
+        """Stop applying entries, and ask a member for its state. With `is_for_disk`, the one in memory is right."""
         log = self._node.log
         log.is_held = True
         self._download = _Download(source, max(log.applied_index, self._scheduler.covered + 1), now)
+        self._download.is_for_disk = is_for_disk
         self.settle(now)
 
     def redirect(self, sources: "list[str]", now: int) -> None:
@@ -180,7 +182,7 @@ class StateFetch:
         if download is None:
             return
         if self._is_stored(download):
-            self._finish(now)
+            self._finish(download, now)
         elif self._can_store(download):
             self._store(download)
         elif download.is_saving:
@@ -239,13 +241,15 @@ class StateFetch:
         is_idle = snapshots.installing is None and snapshots.restoring is None
         return is_idle and self._scheduler.covered >= download.index
 
-    def _finish(self, now: int) -> None:
+    def _finish(self, download: _Download, now: int) -> None:
         node = self._node
         snapshot = node.snapshots.newest
         assert snapshot is not None
         self._end()
         if snapshot.index < node.log.applied_index:
             return  # the leader's snapshot has overtaken the transfer
+        if download.is_for_disk and snapshot.index == node.log.applied_index:
+            return  # a restore would cost a leader its term, and the switch would begin again
         if node.role.name != "follower":
             node.become_follower(node.term, None, now, "its state is replaced")  # contract N7
         self.completed += 1

@@ -175,6 +175,18 @@ def test_release_that_drops_a_field_saves_the_state_on_a_quorum_before_it_takes_
     assert sum(cluster.host(id).snapshot_index >= paid_index for id in ids) >= 2
 
 
+def test_leader_without_a_field_keeps_its_term_while_it_saves_the_state_of_a_learner():
+    with new_shop(2, snapshot_tail_entries=0) as shop:
+        shop.deploy(FIELD, "n1", "n2")
+        wait_adopted(shop)
+        shop.cluster.demote("n2")
+        shop.cluster.run(3000)
+
+        shop.deploy(SHOP.replace("(Machine)", "(Machine, drops=['tips'])"), "n1")
+
+        assert shop.call("pay", 20) == 100
+
+
 @pytest.mark.contract("H9")
 @pytest.mark.parametrize(
     "source",

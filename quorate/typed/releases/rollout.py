@@ -477,7 +477,8 @@ class Rollout:
             sources = self._sources()
             self.is_replacing = True
             self._fetch_ms = now
-            self._fetch.begin(sources[self._fetch.failed % len(sources)], now)
+            is_for_disk = self._release.is_certain and self._saves_by_fetching(self._current_plan())
+            self._fetch.begin(sources[self._fetch.failed % len(sources)], now, is_for_disk)
         elif self._fetch.deadline(now) is not None:
             failed = self._fetch.failed
             self._fetch.settle(now)
