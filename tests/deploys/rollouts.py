@@ -425,6 +425,8 @@ class Releases(Workload):
         service.log("the replay is refused")
         service.seen[f"refused replays of {'several replicas' if len(self._replicas) > 1 else 'one replica'}"] += 1
         sites = self._rng.pick(([self._rng.pick(self._replicas)], self._replicas))
+        if self._history.in_force.fields != self._current.fields:
+            sites = sites[:1]  # otherwise all replicas would have had its fields, which rules out a rollback
         self._restart(dict.fromkeys(sites, self._history.in_force), self._rng.pick((CLEAN, KILLED)))
         self._is_refused = False
         self._contradicted_s = None

@@ -4,7 +4,7 @@ import pytest
 
 from quorate.typed.releases.healing import MAX_HEALS
 from tests.support.logs import captured_log
-from tests.typed.rollouts import new_shop
+from tests.typed.rollouts import DEARER, new_shop
 
 pytestmark = pytest.mark.contract("M16")
 
@@ -34,6 +34,18 @@ def test_replica_that_differs_heals_and_keeps_a_copy(shop, id, command):
     assert shop.status(id)["heals"] == 1
     assert b"\xa5total\xcd\x01\x0f" in shop.cluster.host(id).notes.kept_state  # 271
     assert [line for line in lines if line.startswith("ERROR Shop has diverged") and "the field total" in line]
+
+
+def test_leader_that_has_healed_passes_its_state_on_to_the_next_release(shop):
+    cluster = shop.cluster
+    corrupt(shop, "tip", n1=1)
+    cluster.expect_success(cluster.transfer("n1"))
+    cluster.kill("n3")
+    assert shop.call("pay", 100) == 360
+
+    shop.deploy(DEARER, "n2", "n3")
+
+    assert shop.call("pay", 100) == 448
 
 
 def test_replica_that_keeps_differing_stops(shop):
