@@ -458,7 +458,7 @@ class Replica:
         # A running replica objects to a switch instead: if it stopped, the code in force might lose its quorum.
         is_starting = not (self.schema.generation or self.release.was_ready)
         if (is_starting or state.schema.shape is None) and (problems := _losses(state.schema, state.unfit_alarms)):
-            raise SnapshotDiffers(machine.name, problems)
+            raise _SnapshotDiffers(machine.name, problems)
         self._install(machine, state)
         self.version = self.made_by = found.version
         self.is_first = found.is_first
@@ -487,7 +487,7 @@ class Replica:
             chunks, attempt = tee(chunks)
             try:
                 state = self._load(machine, attempt, skipped=unreadable)
-            except UnknownStoredValue as error:
+            except _ValueIsUnknown as error:
                 if error.field in unreadable or error.field not in fields:
                     raise
                 unreadable.append(error.field)
@@ -570,7 +570,7 @@ class Replica:
             except snapshots.UnreadableField as error:
                 if not self.schema.accepts_any or error.field in unreadable:
                     if schema is not None and schema.shape is not None and schema.is_lacking:
-                        raise UnknownStoredValue(machine.name, error) from None
+                        raise _ValueIsUnknown(machine.name, error) from None
                     raise
                 logger.warning("{}; its data is dropped", error)
                 unreadable.add(error.field)
@@ -637,11 +637,11 @@ def _restored(
     return f"an alarm in the snapshot calls {name}, {problem}"
 
 
-class SnapshotDiffers(SchemaDiffers, ValueError):
+class _SnapshotDiffers(SchemaDiffers, ValueError):
     """Also a `ValueError`, like every other failure of `restore`."""
 
 
-class UnknownStoredValue(SnapshotDiffers):
+class _ValueIsUnknown(_SnapshotDiffers):
     """The code in force has stored a value that the class's type of a field lacks."""
 
     def __init__(self, machine: str, error: snapshots.UnreadableField) -> None:

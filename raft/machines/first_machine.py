@@ -43,7 +43,7 @@ ORIGIN_SECTION = "began-as-store"
 _SIDE_KINDS = {PLAIN: bytes([STORE]), SESSION: bytes([STORE_SESSION])}
 
 
-class StoreIsSubclass(MachineDiffers):
+class _StoreIsSubclass(MachineDiffers):
     """The cluster's machine has the name of the store, but commands of its own."""
 
     def __init__(self, index: int, own: MachineVersion) -> None:
@@ -186,7 +186,7 @@ class FirstMachine(SnapshotSessionMachine):
             return
         command = _command_in(entry.data)
         if command and not (kv_commands.PUT <= command[0] <= kv_commands.USAGE or command[:1].isdigit()):
-            raise StoreIsSubclass(entry.index, self.version)
+            raise _StoreIsSubclass(entry.index, self.version)
 
     def _replay_as_machine(self, table: "list[bytes]", entries: "list[Entry]") -> None:
         """Start over: the first leader had no machine by mistake, and the other members have outvoted it."""
