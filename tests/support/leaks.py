@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 import gevent
 import pykka
 
+from quorate.transport_sim.world.runtime import SimActor
 from tests.support.timeouts import ScaledDeadline
 
 
@@ -34,6 +35,8 @@ def no_descriptor_leaked(timeout=10):
 def assert_hub_is_idle():
     """No actor is registered, and no timer, watcher or greenlet is left."""
     hub = gevent.get_hub()
+    for simulated in pykka.ActorRegistry.get_by_class(SimActor):  # of any earlier test; they are not on the hub
+        pykka.ActorRegistry.unregister(simulated)
     actors = pykka.ActorRegistry.get_all()
     pykka.ActorRegistry.stop_all()  # else each later test fails, too
     assert actors == []

@@ -27,3 +27,4 @@ def test_every_race_can_strike_a_host_that_has_just_restarted_empty(theme):
 
         for _ in targeted._themes()[theme][number].strike(host) or ():
             pass
+        simulation.close()
