@@ -169,6 +169,11 @@ class StateFetch:
             download.source = sources[0]
             download.due_ms = now
 
+    def cancel(self) -> None:
+        """Go on applying entries, unless the new state is already being stored."""
+        if self._download is not None and not self._download.is_saving:
+            self._end()
+
     def deadline(self, now: int) -> "int | None":
         """Return when `settle` must be called next; None unless a transfer is in progress."""
         download = self._download

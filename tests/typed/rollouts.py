@@ -91,13 +91,18 @@ class Shop:
         cluster.expect_success(outcome)
         return declared.answer(outcome.result.value.value)
 
-    def query(self, id, name):
-        """Return a member's linearizable answer, or its error."""
+    def ask(self, id, name):
+        """Begin a linearizable query at a member."""
         declared = self.machine(id)._typed.calls[name]
         outcome = PendingRequest(name)
         self.cluster.host(id).read(LINEARIZABLE, outcome.settle, Query(declared.encode((), {})))
+        return outcome
+
+    def query(self, id, name):
+        """Return a member's linearizable answer, or its error."""
+        outcome = self.ask(id, name)
         self.cluster.expect_settled(outcome)
-        return outcome.error or declared.answer(outcome.result)
+        return outcome.error or self.machine(id)._typed.calls[name].answer(outcome.result)
 
     def _on_failure(self, id, error):
         if not isinstance(error, StateDiffers):

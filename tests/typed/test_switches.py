@@ -16,6 +16,11 @@ pytestmark = pytest.mark.contract("T5")
 
 ALL = ("n1", "n2", "n3")
 WINDOW = "WARNING no member has the code of Shop"
+DOUBLED = """
+    @query
+    def doubled(self) -> int:
+        return 2 * self.total
+"""
 
 
 @pytest.fixture
@@ -60,7 +65,7 @@ def test_edited_query_is_no_other_code(shop):
 
 
 def test_provisional_replica_passes_a_query_on_unless_only_it_has_it(shop):
-    shop.deploy(DEARER + "\n    @query\n    def doubled(self) -> int:\n        return 2 * self.total\n", "n3")
+    shop.deploy(DEARER + DOUBLED, "n3")
     shop.call("pay", 100)
     shop.cluster.run_until(lambda: shop.status("n3")["transfers"] == 1)
     shop.call("tip", 100)
@@ -99,6 +104,34 @@ def test_canary_that_is_elected_hands_the_leadership_back(shop):
 
     assert shop.call("pay", 100) == 180
     assert shop.status("n3")["switches"] == 0
+
+
+def test_canary_that_is_elected_gives_up_a_transfer_for_its_query(shop):
+    cluster = shop.cluster
+    shop.deploy(REFACTORED + DOUBLED, "n3")
+    cluster.drop(StateChunk)
+    shop.call("tip", 100)
+    doubled = shop.ask("n3", "doubled")
+    cluster.run_until(lambda: cluster.node("n3").log.is_held)
+
+    cluster.expect_success(cluster.transfer("n3"))
+
+    cluster.run_until(lambda: cluster.leader() in ("n1", "n2"), timeout_ms=cluster.election_timeout_ms // 2)
+    cluster.expect_success(doubled)
+
+
+def test_leader_that_takes_the_state_over_does_not_step_down_for_a_query(shop):
+    cluster = shop.cluster
+    extended = REFACTORED.replace("total: int", "total: int\n    fees: int") + DOUBLED
+    shop.call("tip", 100)
+    cluster.kill(*ALL)
+    shop.start(extended, "n2", "n3")
+    leader = cluster.elect(without=["n1"])
+    elections = cluster.elections
+
+    assert shop.query(leader, "doubled") == 360
+    assert cluster.elections == elections
+    assert cluster.leader() == leader
 
 
 def test_priority_of_a_canary_causes_no_elections():

@@ -446,6 +446,16 @@ class Rollout:
             return False
         return _has_holder(plan)
 
+    def _is_fetch_harmful(self) -> bool:
+        """Whether a transfer would cost this node its election or its term, although it can lead without one.
+
+        Its waiting queries lose nothing: a leader that is no holder soon takes the state over, or hands over.
+        """
+        release = self._release
+        if self._node.role.name == "follower" or release.is_lost or self._saves_by_fetching(self._current_plan()):
+            return False
+        return release.is_certain or release.is_foreign
+
     def _fetch_deadline(self, now: int) -> int | None:
         node = self._node
         release = self._release
@@ -458,6 +468,8 @@ class Rollout:
             return None
         if node.log.applied_index < plan.fence_index:
             return None  # an earlier state would be of no use
+        if self._is_fetch_harmful():
+            return None
         if self._saves_by_fetching(plan) or (release.is_lost and (plan.fence_index or not release.is_foreign)):
             return self._fetch_ms + node.config.heartbeat_interval_ms
         if not (release.is_certain or release.is_foreign or plan.fence_index):
@@ -470,6 +482,8 @@ class Rollout:
         return None
 
     def _replace_state(self, now: int) -> None:
+        if self.is_replacing and self._is_fetch_harmful():
+            self._fetch.cancel()
         due_ms = self._fetch_deadline(now)
         if due_ms is None or due_ms > now:
             return
