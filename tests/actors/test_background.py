@@ -64,17 +64,41 @@ def test_errors_reach_the_caller(caller):
     assert (type(error), str(error)) == (LookupError, "nothing")
 
 
-def test_timed_out_function_is_cancelled_while_blocked(caller):
+def test_timed_out_function_is_cancelled_while_blocked(caller, monkeypatch):
     ended = background.call(gevent.event.Event)
+    begun = threading.Event()
+    submit = background.Work.submit
+
+    def submit_and_let_begin(work):
+        submit(work)
+        begun.wait(LONG_S)  # on a busy machine, the timeout could pass first
 
     def wait():
+        begun.set()
         try:
             gevent.sleep(LONG_S)
         finally:
             ended.set()
 
-    assert isinstance(caller(lambda: background.call(wait, 0.01)), TimedOut)
+    monkeypatch.setattr(background.Work, "submit", submit_and_let_begin)
+    error = caller(lambda: background.call(wait, 0.01))
+
+    assert isinstance(error, TimedOut)
+    assert error.has_begun
     assert background.call(lambda: ended.wait(LONG_S))
+
+
+def test_function_that_times_out_before_it_begins_never_runs(caller):
+    unblocked = threading.Event()
+    calls = []
+    background.spawn(lambda: unblocked.wait(LONG_S))
+
+    error = caller(lambda: background.call(lambda: calls.append("late"), 0.01))
+    unblocked.set()
+
+    assert isinstance(error, TimedOut)
+    assert not error.has_begun
+    assert background.call(calls.copy) == []
 
 
 def test_ctrl_c_unblocks_the_caller(interruptible):
