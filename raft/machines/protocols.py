@@ -224,6 +224,7 @@ class ResultChecksums(Protocol):
     answered_index: int
     is_outvoted: bool
     heal: Callable[[int, str], bool]
+    replies: Callable[[], Iterable[bytes]]
 
     def judge(self, kind: int, index: int, has_majority: bool, table: bytes) -> bool: ...
 

@@ -110,6 +110,8 @@ class SessionMachine:
         self.is_postponed = False
         self._divert: Callable[[Entry], Reply | None] | None = None  # may apply an entry in place of `apply`
         self.typed = can.typed
+        if self.typed is not None:
+            self.typed.checksums.replies = self._table.snapshot
         self.on_digest: Callable[[int, bytes], None] = lambda index, table: None
         self._use_level = can.use_level
         self._level = FEATURE_LEVEL  # the level last passed to the machine; matters only if it follows levels

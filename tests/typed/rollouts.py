@@ -83,10 +83,16 @@ class Shop:
     def holds(self, id):
         return self.status(id)["code"] == self.status(id)["own_code"]
 
+    def submit(self, command):
+        """Return the `Reply` to a command of the session layer."""
+        outcome = PendingRequest("a command")
+        self.cluster.host(self._leader()).propose(command, outcome.settle)
+        self.cluster.expect_success(outcome)
+        return outcome.result
+
     def call(self, name, *args):
         cluster = self.cluster
-        cluster.run_until(lambda: cluster.leader() is not None and cluster.node(cluster.leader()).may_propose())
-        declared = self.machine(cluster.leader())._typed.calls[name]
+        declared = self.machine(self._leader())._typed.calls[name]
         outcome = cluster.propose(payload=declared.encode(args, {}))
         cluster.expect_success(outcome)
         return declared.answer(outcome.result.value.value)
@@ -103,6 +109,11 @@ class Shop:
         outcome = self.ask(id, name)
         self.cluster.expect_settled(outcome)
         return outcome.error or self.machine(id)._typed.calls[name].answer(outcome.result)
+
+    def _leader(self):
+        cluster = self.cluster
+        cluster.run_until(lambda: cluster.leader() is not None and cluster.node(cluster.leader()).may_propose())
+        return cluster.leader()
 
     def _on_failure(self, id, error):
         if not isinstance(error, StateDiffers):

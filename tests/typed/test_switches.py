@@ -5,8 +5,10 @@ import pytest
 from quorate.actors.client.deadline import Deadline
 from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import ChangeInProgress, InvalidChange, ReadFailed
+from quorate.raft.machines.session_commands import in_session, register
 from quorate.raft.members.state_transfer import StateChunk, StateRequest
 from quorate.transport_sim.workloads.ledger import Ledger
+from quorate.transport_sim.world.machine import addressed
 from quorate.typed.releases import rollout
 from tests.support.logs import captured_log
 from tests.typed.rollouts import DEARER, REFACTORED, SHOP, compiled, new_shop
@@ -16,6 +18,12 @@ pytestmark = pytest.mark.contract("T5")
 
 ALL = ("n1", "n2", "n3")
 WINDOW = "WARNING no member has the code of Shop"
+CLOSED = f"""from quorate import Refused
+{SHOP}
+    @command
+    def enter(self) -> None:
+        raise Refused("closed")
+"""
 DOUBLED = """
     @query
     def doubled(self) -> int:
@@ -55,6 +63,23 @@ def test_harmless_edit_needs_no_transfer(shop):
         shop.cluster.run(1500)
         assert [shop.status(id)["transfers"] for id in ALL] == [0] * 3
     assert all(map(shop.holds, ALL))
+
+
+def test_retry_after_a_switch_gets_the_refusal_of_the_code_that_applied_it(shop):
+    reworded = CLOSED.replace("closed", "we open at nine")
+    shop.deploy(CLOSED, *ALL)
+    shop.deploy(reworded, "n3")
+    declared = shop.machine("n3")._typed.calls["enter"]
+    session = shop.submit(register()).value
+    command = in_session(session, 1, 1, addressed("script-retried", declared.encode((), {})))
+    first = shop.submit(command)
+    shop.cluster.run(3000)
+
+    shop.deploy(reworded, "n2")
+    shop.cluster.elect("n3")
+
+    assert b"closed" in first.value
+    assert shop.submit(command) == first
 
 
 def test_edited_query_is_no_other_code(shop):

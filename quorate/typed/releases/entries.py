@@ -20,7 +20,8 @@ class Seal(NamedTuple):
     """Says what the state was at a `Mark`.
 
     Attributes:
-        state, results: the tables of its fields and of its results; the first is empty if it could not be read.
+        state: the table of its fields; empty if it could not be read.
+        results: the table of its results, and the checksum of the replies that are kept for retries.
         is_fence: whether no command lies between the mark and this entry.
         replayed_by: empty if the code in force produced the state. Otherwise the code whose replay is adopted.
         base_index: the entry after which that replay began.

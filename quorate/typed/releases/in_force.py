@@ -57,7 +57,7 @@ class Digest:
     def __init__(self, state: State, mark_index: int) -> None:
         self.mark_index = mark_index
         self.state: bytes | None = None
-        self.results = state.checksums.results_table()
+        self.results = state.checksums.results_table() + state.checksums.of_replies()
         self._steps = self._read(state)
         self.advance()
 

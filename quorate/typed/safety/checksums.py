@@ -53,12 +53,14 @@ class Checksums:
         answered_index: the last entry whose result this replica has given to a caller.
         is_outvoted: whether a majority has contradicted results that callers got from this replica.
         heal: called with the index and the place of a difference; returns whether the majority's state is taken.
+        replies: returns the sessions' snapshot, which has the replies that are kept for retries.
     """
 
     def __init__(self, machine: str, release: ReplicatedRelease) -> None:
         self.answered_index = 0
         self.is_outvoted = False
         self.heal: Callable[[int, str], bool] = lambda index, where: False
+        self.replies: Callable[[], Iterable[bytes]] = tuple
         self._release = release
         self._outvoted_index = 0
         self._previous_index = 0  # of the comparison of results before the last
@@ -96,6 +98,13 @@ class Checksums:
     def results_table(self) -> bytes:
         """Return the table of the results so far."""
         return _table(0, self.results)
+
+    def of_replies(self) -> bytes:
+        """Return a checksum of the kept replies. Unlike `results`, it covers all of a refusal."""
+        checksum = 0
+        for chunk in self.replies():
+            checksum = crc32(chunk, checksum)
+        return checksum.to_bytes(4)
 
     def check_state(self, index: int, table: bytes) -> None:
         """Capture the table of the fields, for a comparison."""
