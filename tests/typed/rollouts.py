@@ -2,6 +2,7 @@
 
 from contextlib import contextmanager
 
+from quorate.actors.errors import SchemaDiffers
 from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import StateDiffers
 from quorate.transport_sim.world.machine import Query
@@ -49,11 +50,13 @@ class Shop:
 
     Attributes:
         stopped: the members that have stopped because their state differs.
+        refusals: by member that has stopped, why its release is refused, until `wait_ready` raises that.
     """
 
     def __init__(self, cluster, releases):
         self.cluster = cluster
         self.stopped = []
+        self.refusals = {}
         self._releases = releases
         cluster._cluster.world.broke = self._on_failure
 
@@ -69,7 +72,12 @@ class Shop:
         self.wait_ready(*ids)
 
     def wait_ready(self, *ids):
-        self.cluster.run_until(lambda: all(self.status(id) and not self.why_not_ready(id) for id in ids))
+        def is_ready(id):
+            if id in self.refusals:
+                raise self.refusals.pop(id)
+            return self.status(id) and not self.why_not_ready(id)
+
+        self.cluster.run_until(lambda: all(map(is_ready, ids)))
 
     def why_not_ready(self, id):
         return self.cluster.host(id).replay.why_not_ready()
@@ -116,11 +124,14 @@ class Shop:
         return cluster.leader()
 
     def _on_failure(self, id, error):
-        if not isinstance(error, StateDiffers):
+        if not isinstance(error, SchemaDiffers | StateDiffers):
             raise error
         self.cluster._cluster.checker.stopped(self.cluster.host(id))
         self.cluster.host(id).disk.crash(loses_power=False)
-        self.stopped.append(id)
+        if isinstance(error, SchemaDiffers):
+            self.refusals[id] = error
+        else:
+            self.stopped.append(id)
 
 
 @contextmanager
@@ -134,4 +145,5 @@ def new_shop(nodes=3, **settings):
         assert shop.call("pay", 100) == 90
         cluster.run(1500)
         yield shop
+        assert not shop.refusals
         cluster.abandon()

@@ -45,10 +45,12 @@ class Report(NamedTuple):
         is_certain, is_lost: see `ReleaseInForce`.
         wants_mark: whether it waits for a certain state.
         can_save: whether it can take a snapshot of a certain state.
+        objection: why its class could not take the state when it last checked, or "".
         fence_index: the fence that it has reached, or 0. The remaining fields belong to that fence.
         has_digest: whether the report has `at_fence`.
         is_saved: whether it has the state that the seal names on disk.
-        takes_over: whether it has that state and the plan's target code. `switch` is then the command for that.
+        takes_over: whether it has that state and the plan's target code.
+        switch: the command that then puts this code in force, unless it has an objection.
     """
 
     code: bytes
@@ -59,6 +61,7 @@ class Report(NamedTuple):
     is_lost: bool = False
     wants_mark: bool = False
     can_save: bool = False
+    objection: str = ""
     fence_index: int = 0
     has_digest: bool = False
     is_saved: bool = False

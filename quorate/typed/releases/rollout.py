@@ -96,6 +96,7 @@ class Rollout:
         self._described_term = 0
         self._is_leaving = False
         self._has_fitted = False  # whether the class has been checked against a certain state
+        self._objection = ""  # why it could not take over at its last check
         self._fetch_ms: int = node.now - MARK_MS  # when the last transfer began, and then when it ended
         self._fetch_took_ms = 0
         self._mixed_ms: int | None = None
@@ -156,6 +157,8 @@ class Rollout:
             return f"the switch of code waits for {plan.waits_for}"
         if not release.is_foreign:
             return "it waits for the state of the code in force"
+        if self._guard.migration.is_untried:
+            return "it waits for a state on which to try migrate"
         is_known = any((id, code) == (self._node.id, release.own_code) for id, code, _ in plan.others)
         return "" if is_known else "it waits for the members to compare their code"
 
@@ -345,8 +348,9 @@ class Rollout:
         )
 
     def _detailed(self, report: Report) -> Report:
+        report = report._replace(objection=self._objection)
         if report.takes_over:
-            return report._replace(switch=self._own_switch())
+            return report if self._objection else report._replace(switch=self._own_switch())
         if not report.has_digest:
             return report
         release = self._release
@@ -371,11 +375,8 @@ class Rollout:
         self._sent = _, leader, report = self._addressed_report()
         if report.is_offered and self._release.is_foreign and self._guard.oversize:
             raise SchemaDiffers(self._typed.name, [self._guard.oversize])  # no entry could put it in force
-        is_unchecked = not self._has_fitted or (report.takes_over and not had_taken_over)
-        if is_unchecked and report.is_offered and report.is_certain:
-            self._check_fit()
-            if report.takes_over:
-                self._guard.migration.check_again()
+        if report.is_offered:
+            self._check_fit(report.takes_over and not had_taken_over)
         if report.fence_index and report.is_certain:
             self._scheduler.hurry(report.fence_index)
         if leader is None or not (self._release.code or self._plan != NO_PLAN):
@@ -387,10 +388,28 @@ class Rollout:
         elif not self._release.is_authoritative or self._plan != NO_PLAN:
             self._send(leader, REPORT, reports.encode(self._detailed(report)))
 
-    def _check_fit(self) -> None:
-        self._has_fitted = True
-        if self._release.is_foreign and (objection := self._typed.objection()):
-            raise SchemaDiffers(self._typed.name, [objection])
+    def _check_fit(self, is_at_seal: bool) -> None:
+        """Check that this class can take the state: as early as possible, and again when it is about to."""
+        release = self._release
+        migration = self._guard.migration
+        if is_at_seal or not release.is_foreign:
+            self._objection = ""
+        if release.is_certain and (is_at_seal or not self._has_fitted):
+            self._has_fitted = True
+            if release.is_foreign:
+                self._object(self._typed.objection())
+        if release.is_foreign and not self._objection and (is_at_seal or migration.is_untried):
+            self._object(migration.problem())
+
+    def _object(self, problem: str) -> None:
+        """Refuse this release for a problem. A member that has been ready stays: a deploy counts on its vote."""
+        if not problem:
+            return
+        error = SchemaDiffers(self._typed.name, [problem])
+        if not self._release.was_ready:
+            raise error
+        logger.error("this member keeps voting, but its release cannot take over: {}", error)
+        self._objection = str(error)
 
     def _lead(self, switching: Switching, now: int) -> None:
         node = self._node

@@ -222,11 +222,11 @@ class Switching:
     # Which code
 
     def _majority(self) -> bytes:
-        """Return the other code that most replicas have, if one of them could lead."""
+        """Return the other code that most replicas have, if one of them could lead and has no objection."""
         counts = Counter(each.code for each in self.reports.values() if not each.is_leaving)
         replicas = 1 + len(other_replicas(self._node))
         for each in self._candidates().values():
-            if each.code != self._release.code and 2 * counts[each.code] > replicas:
+            if each.code != self._release.code and 2 * counts[each.code] > replicas and not each.objection:
                 return each.code
         return b""
 
@@ -243,7 +243,9 @@ class Switching:
         may_find_holder = self.fence is None and not self._release.is_authoritative
         if may_find_holder and self._awaited(lambda each: each.is_offered, now):
             return b""
-        codes = [each.code for each in self._candidates().values()]  # the leader's own comes first, and wins a tie
+        candidates = self._candidates().values()  # the leader comes first, and wins a tie
+        # As a last resort, those that have objected check again.
+        codes = [each.code for each in candidates if not each.objection] or [each.code for each in candidates]
         return self._release.code if self._release.code in codes else max(codes, key=codes.count, default=b"")
 
     # The steps of a switch
@@ -346,6 +348,9 @@ class Switching:
         contradiction = self._release.contradiction
         self._refusal = str(ReplayDiffers(self._machine, *contradiction)) if is_stuck and contradiction else ""
         if not takers:
+            candidates = self._candidates()
+            if all(id in fenced and fenced[id].takes_over and fenced[id].objection for id in candidates):
+                self._refusal = next((each.objection for each in candidates.values()), "")
             return "a voter with the new code to have the state"
         saved = [id for id, each in fenced.items() if each.is_saved]
         is_durable = any(id in saved for id in takers) and self._is_quorum(saved)
@@ -399,12 +404,13 @@ class Switching:
         reports = sorted(self.reports.items())
         fence = self.fence
         is_switching = bool(target) or self.is_fenced() or not self._release.is_authoritative
+        must_stay = is_switching and not self._refusal
         # A deploy that went on would stop the last holder. Only the fix for a state that cannot be saved needs that.
         is_imminent = bool(self._majority()) and not self._is_unreadable
         return Plan(
             others=tuple((id, each.code, each.label) for id, each in reports if each.code != self._release.code),
             sources=tuple(self._sources()),
-            dismissed=() if is_switching else tuple(id for id, each in reports if each.is_leaving),
+            dismissed=() if must_stay else tuple(id for id, each in reports if each.is_leaving),
             waits_for=waits_for,
             is_switching=is_switching or is_imminent,
             refusal=self._refusal,

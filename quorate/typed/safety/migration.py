@@ -1,9 +1,11 @@
 """Runs `migrate` on a copy before a version takes effect, because that cannot be undone (contract T4).
 
-A member tries it once it has replayed its log, and refuses to start if it fails. Data that arrives later may still
-break it, so the leader tries again just before it proposes the version. Its copy first applies the rest of its log: if
-the new entry is ever committed, so are those, and the copy has met the very state that every replica will. Writes need
-no fence, and a failure leaves nothing in the log that the previous release, or a corrected one, would have to replay.
+A member tries it once it has replayed its log, or else fetched a state, and refuses to start if it fails. Data that
+arrives later may still break it, so it tries again at the switch, and the leader just before it proposes the version.
+
+The leader's copy first applies the rest of its log: if the new entry is ever committed, so are those, and the copy has
+met the very state that every replica will. Writes need no fence, and a failure leaves nothing in the log that the
+previous release, or a corrected one, would have to replay.
 """
 
 from __future__ import annotations
@@ -95,6 +97,7 @@ class Migration:
         self._sessions = sessions
         self._make_spare = make_spare
         self._is_checked = not node.log.last_index  # a new member has no state to try
+        self._is_tried = False
         self._timeout_ms: int = node.config.election_timeout_ms
         self._trial: _Trial | None = None
         self._problem = ""  # of the last trial as leader
@@ -107,24 +110,33 @@ class Migration:
         """Whether `check` may yet refuse the class."""
         return not self._is_checked and _is_ahead(self._sessions)
 
+    @property
+    def is_untried(self) -> bool:
+        """Whether the class has yet to meet a state on which to try `migrate`."""
+        return not self._is_tried and self._needs_trial()
+
     def check(self) -> None:
         """Try `migrate` on the state that the member has replayed; raise `SchemaDiffers` if it fails."""
-        typed = self._sessions.typed
-        assert typed is not None
-        release = typed.release
-        # The code in force must start, or it could not hand its state over. A state that is wrong proves nothing.
-        is_exempt = (release.code and not release.is_foreign) or release.is_lost or typed.schema.accepts_any
-        if self.is_unchecked and not is_exempt:
-            copy = self._copy()
-            copy.advance()
-            if _is_usable(copy) and (problem := migration_problem(copy.replica)):
-                raise SchemaDiffers(typed.name, [problem])
+        if self.is_unchecked and (problem := self.problem()):
+            raise SchemaDiffers(self._sessions.version.name, [problem])
         self._is_checked = True
 
-    def check_again(self) -> None:
-        """Like `check`, on the state that this class is about to take over."""
-        self._is_checked = False
-        self.check()
+    def problem(self) -> str:
+        """Try `migrate` on a copy of the state, unless that is known to be wrong; return why it fails, or ""."""
+        assert self._sessions.typed is not None
+        if not self._needs_trial() or self._sessions.typed.release.is_lost:
+            return ""
+        self._is_tried = True
+        copy = self._copy()
+        copy.advance()
+        return migration_problem(copy.replica) if _is_usable(copy) else ""
+
+    def _needs_trial(self) -> bool:
+        typed = self._sessions.typed
+        assert typed is not None
+        # The code in force must start, or it could not hand its state over.
+        is_exempt = (typed.release.code and not typed.release.is_foreign) or typed.schema.accepts_any
+        return not is_exempt and _is_ahead(self._sessions)
 
     def allows(self, clock: Clock, commands: Sequence[bytes], now: int) -> bool | None:
         """Whether the leader may raise the version, by proposing these commands at once; None if it cannot say yet."""
