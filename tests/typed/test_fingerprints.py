@@ -15,7 +15,7 @@ pytestmark = pytest.mark.contract("T5")
 
 SHOP = """
 import argparse, collections, contextlib, datetime, decimal, enum, fractions, functools, ipaddress, logging, operator
-import os, pathlib, re, string, struct, threading, time, types, typing, uuid, zoneinfo
+import os, pathlib, re, string, struct, sys, threading, time, types, typing, uuid, zoneinfo
 from dataclasses import dataclass, field
 import pydantic
 from quorate import Machine, command, query
@@ -39,6 +39,8 @@ class Shop(Machine):
     @query
     def get(self, key: str) -> int: return self.orders[key].net() + self.shown()
 """
+
+VALIDATED = "class X(pydantic.BaseModel):\n a: int\n b: int\n @pydantic.{}\n def check(cls, value): return value"
 
 # Each defines X, with both sides of an edit in «before¦after».
 CONSTANTS = [
@@ -82,6 +84,15 @@ CONSTANTS = [
     "class C(pydantic.BaseModel): a: int\nX = C(a=«1¦2»)",
     "class X(pydantic.BaseModel): a: int = pydantic.Field(le=«1¦2»)",
     "class X(pydantic.BaseModel): a: typing.Annotated[int, pydantic.AfterValidator(lambda a: «1¦2»)]",
+    VALIDATED.format("field_validator(«'a'¦'a', 'b'»)"),
+    VALIDATED.format("field_validator('a', mode='«before¦after»')"),
+    "@pydantic.dataclasses.dataclass(config={'str_to_lower': «True¦False»})\nclass X: a: str",
+    "@dataclass\nclass X: a: int = field(metadata={'weight': «1¦2»})",
+    "@contextlib.contextmanager\ndef digits(n): yield\n@digits(«1¦2»)\ndef X(): pass",
+    "X = {'a': «1¦2»}.values()",
+    "X = collections.deque(maxlen=«1¦2»)",
+    "class Rule: pass\nclass A(Rule): pass\nclass B(A): fee = «1¦2»\nX = lambda: Rule.__subclasses__()",
+    "class X:\n @classmethod\n def all(cls): return cls.__subclasses__()\nclass A(X): fee = «1¦2»",
     "class C: pass\nX = C()\nX.a = «1¦2»\nX.itself = X",
     "class C(str): pass\nX = C('«a¦b»')",
     "class X:\n @property\n def a(self): return «1¦2»",
@@ -160,6 +171,12 @@ def test_edit_changes_only_the_codes_that_reach_it(load, old, new, changed):
 def test_command_that_uses_reflection_reaches_every_method(load):
     source = SHOP.format("", "getattr(self, 'sho' + str(cents))()")
     assert code_of(load(source)) != code_of(load(source.replace("15", "0")))
+
+
+@pytest.mark.parametrize("namespace", ["globals()", "vars(sys.modules[__name__])"])
+def test_command_that_looks_a_function_up_by_name_reaches_its_whole_module(load, namespace):
+    before, after = (SHOP.format(f"def fee_1(): return {fee}", f"{namespace}[f'fee_{{cents}}']()") for fee in (1, 2))
+    assert code_of(load(before)) != code_of(load(after))
 
 
 def test_import_inside_a_function_counts_without_being_run(load, tmp_path, monkeypatch):

@@ -541,7 +541,8 @@ class Rollout:
             self._warnings += 1
             logger.warning(
                 "for {} minutes, {} has had other code than the release in force on {}; finish the deploy, or roll it "
-                "back. If there is none, a constant that commands use differs between the hosts",
+                "back. If there is none, a constant that commands use differs between the processes: it may come "
+                "from the environment, or be made from a set that needs sorting",
                 (now - self._mixed_ms) // 60_000,
                 name,
                 ", ".join(id for id, _, _ in plan.others),

@@ -48,9 +48,10 @@ _PLAIN = re.compile(
     r"(argparse|calendar|collections|configparser|functools|json|pydantic|statistics|string|textwrap)\b"
 )
 _CODE = (type, FunctionType, BuiltinFunctionType, ModuleType, property, classmethod, staticmethod)
-_WRAPPED = ("fget", "fset", "fdel", "__func__", "__wrapped__", "func", "args", "keywords")
+_WRAPPED = ("fget", "fset", "fdel", "__func__", "__wrapped__", "func", "args", "keywords", "kwds")
+_VIEWS = (type({}.keys()), type({}.values()), type({}.items()))
 _BOOKKEEPING = frozenset(("_abc_impl", "_value2member_map_", "_typed", "_attributes_set"))
-_DECLARATIONS = frozenset(("__match_args__", "__pydantic_fields__", "__private_attributes__"))
+_DECLARATIONS = frozenset(("__match_args__", "__pydantic_config__", "__pydantic_fields__", "__private_attributes__"))
 
 
 class Step(NamedTuple):
@@ -167,6 +168,8 @@ def _function(function: FunctionType, is_dependency: bool) -> Iterator[Any]:
     bodies = [steps_of(each) for each in nested(code)]
     caches = {name for steps in bodies for name in _caches(steps)}
     yield from (each for each in _public(vars(function)) if each[0] not in caches)
+    if not is_dependency:
+        yield from _reflected(function)
     for steps in bodies:
         for at, (operation, name) in enumerate(steps):
             if operation == "IMPORT_NAME" and not is_dependency:
@@ -179,8 +182,27 @@ def _function(function: FunctionType, is_dependency: bool) -> Iterator[Any]:
                     value = _narrowed(scope[name], path)
                     if not is_dependency or scope is cells or any(_is_fixed(each, value) for each in (name, *path)):
                         yield from (name, value)
-                elif name in ("globals", "eval") and not is_dependency:
-                    yield from _public(function.__globals__)
+
+
+def _reflected(function: FunctionType) -> Iterator[Any]:
+    """Yield what a function may find without naming it: the rest of its module, or the subclasses of a class."""
+    code = function.__code__
+    scope = function.__globals__
+    names = {name for each in nested(code) for name in each.co_names}
+    loaded = {step.operand for each in nested(code) for step in steps_of(each) if step.operation == "LOAD_GLOBAL"}
+    if loaded & ({"globals", "eval"} - scope.keys()) or ("__name__" in loaded and "modules" in names):
+        yield from _public(scope)
+    if "__subclasses__" in names:
+        owner = code.co_qualname.partition(".")[0]
+        for name in sorted({owner, *loaded} & scope.keys()):
+            yield from _subclasses(scope[name])
+
+
+def _subclasses(value: Any) -> Iterator[type]:
+    if issubclass(type(value), type) and _is_users(str(value.__module__)):
+        for each in type.__subclasses__(value):
+            yield each
+            yield from _subclasses(each)
 
 
 def _caches(steps: Sequence[Step]) -> Iterator[str]:
@@ -255,8 +277,18 @@ def _class(cls: type, is_dependency: bool) -> Iterator[Any]:
     if _is_users(str(cls.__module__)):
         yield from (type(cls), cls.__bases__)
         yield from (each for each in attributes_of(cls) if not is_dependency or _is_fixed(*each))
+        yield from _options(cls)
     else:
         yield cls.__module__.partition(".")[0]
+
+
+def _options(cls: type) -> Iterator[Any]:
+    """Yield the arguments of `field` and of pydantic's decorators. The tables that hold them differ in each process."""
+    for name, field in vars(cls).get("__dataclass_fields__", {}).items():
+        yield from (name, field.metadata)
+    if (decorators := vars(cls).get("__pydantic_decorators__")) is not None:
+        for table in _state(decorators).values():
+            yield from ((name, each.info) for name, each in table.items())
 
 
 def _instance(value: Any) -> Iterator[Any]:
@@ -269,8 +301,10 @@ def _instance(value: Any) -> Iterator[Any]:
         for pair in list(value.items()):
             yield from pair
         yield getattr(value, "default_factory", None) if hasattr(cls, "default_factory") else None
-    elif issubclass(cls, list | tuple | deque):
+    elif issubclass(cls, (list, tuple, *_VIEWS)):
         yield from list(value)
+    elif issubclass(cls, deque):
+        yield from (value.maxlen, *value)
     elif cls is re.Pattern:
         yield from (value.pattern, value.flags)
     elif cls is Struct:
@@ -281,7 +315,7 @@ def _instance(value: Any) -> Iterator[Any]:
         yield str(value)
     elif cls is datetime and 1970 < value.year < 3000 and is_clock_reading(value.timestamp()):
         return
-    elif cls in (property, classmethod, staticmethod) or cls.__module__ == "functools":
+    elif cls in (property, classmethod, staticmethod) or cls.__module__ in ("contextlib", "functools"):
         yield from (getattr(value, name, None) for name in _WRAPPED)
     elif not issubclass(cls, set | frozenset) and _is_native_value(cls):
         with suppress(Exception):
