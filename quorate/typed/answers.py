@@ -7,6 +7,8 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
+from quorate.raft.machines.kv import INVALID, KeyValue, Result
+
 from .annotations import Kinds, annotations_of
 from .containers import Natural
 from .encoding import VALUE_2, Encoding, Misfit
@@ -22,6 +24,9 @@ RAISED = "raised"  # a detail of `UNFIT`, not a code: 0.1.0 clients read unknown
 
 FAILED = pack_refusal(UNFIT, "it raised an exception and may have had partial effect", RAISED)
 """The answer to a command that raised. It omits the exception, which may differ between Python versions."""
+
+REJECTED_BY_STORE = KeyValue().encode_result(Result(INVALID, None, ""))
+"""How the answer begins until a cluster has added its first machine. No machine's answer begins like this."""
 
 
 def refused(refusal: Refused, encoding: Encoding) -> bytes:

@@ -11,8 +11,9 @@ from quorate.actors.runtime.loop import run
 from quorate.client.store.calls import KeyValueCalls
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from quorate.raft.errors import InvalidConfig
-from quorate.raft.machines.kv import INVALID, KeyValue, Result
+from quorate.raft.machines.kv import KeyValue, Result
 
+from .answers import REJECTED_BY_STORE
 from .errors import NeedsVersion, UnknownCommand
 
 if TYPE_CHECKING:
@@ -26,8 +27,6 @@ R = TypeVar("R")
 Send = Callable[[bytes, Any], Awaitable[Any]]  # takes a request and a timeout
 
 TIMEOUT_S = 5.0  # the default timeout of all client calls
-
-_REJECTED_BY_STORE = KeyValue().encode_result(Result(INVALID, None, ""))  # no machine's answer begins like this
 
 
 class _Options(NamedTuple):
@@ -142,7 +141,7 @@ class _RealMethod(_Method):
 
     def _decode(self, result: Any) -> Any:
         if type(result) is bytes:
-            if result[:2] == _REJECTED_BY_STORE:  # the cluster has not added its first machine yet
+            if result[:2] == REJECTED_BY_STORE:
                 raise NeedsVersion(self._declared.place, 1, 1)
             return self._declared.answer(result)
         if isinstance(result, Result):  # the key-value store has rejected the request as malformed

@@ -12,10 +12,10 @@ from quorate.actors.client.deadline import Deadline
 from quorate.raft.driver.requests import LINEARIZABLE, STALE
 from quorate.transport_zmq.errors import NotAnswerable, WrongMachine
 
-from .answers import REFUSED
+from .answers import REFUSED, REJECTED_BY_STORE
 from .description import DESCRIBE, FORMAT
 from .encoding import LEVEL, Misfit, UnknownValue
-from .errors import Refused, UnknownCommand, WrongArgument
+from .errors import NeedsVersion, Refused, UnknownCommand, WrongArgument
 from .json_values import JsonTypes
 from .packing import Refusal, pack, unpack, unpacker
 from .requests import error_of, head_of, without_result
@@ -102,6 +102,8 @@ class DescribedMachine:
         `error_name` returns its name.
         """
         call = self.calls[name]
+        if answer[:2] == REJECTED_BY_STORE:
+            raise NeedsVersion(f"{self.name}.{name}", 1, 1)
         try:
             plain = unpack(answer)
             if type(plain) is not Refusal:

@@ -3,8 +3,11 @@
 from contextlib import ExitStack, suppress
 
 import pytest
+from click.testing import CliRunner
 
 from quorate import Client, KeyValue, Member, Queue
+from quorate.cli.commands import call
+from quorate.cli.commands.asking import REFUSED
 from quorate.errors import NeedsVersion
 from tests.member.members import QUICK, Flags, T, free_peers, ready
 from tests.support.waiting import until
@@ -63,3 +66,26 @@ def test_rolling_deploy_keeps_the_store_and_its_clients(tmp_path):
         count = len(ticks)
         until(lambda: len(ticks) > count)
     assert len(set(ticks)) == max(ticks) - min(ticks) + 1
+
+
+@pytest.mark.contract("C12")
+def test_json_call_before_the_machine_is_added_is_refused(tmp_path):
+    addresses = free_peers(3)
+    endpoint = addresses.pop("n3")
+
+    def member(name, machine, **settings):
+        settings |= {"peers": addresses, "wait_ready": False, **QUICK}
+        return Member(machine, name=name, data_dir=tmp_path / name, **settings)
+
+    with member("n2", None) as other:
+        with member("n1", None) as first:
+            ready(first, other)
+            first.put("key", "value", T)
+        with member("n1", Flags, client_listen=endpoint) as first:
+            ready(first)
+            ended = CliRunner().invoke(
+                call.command, ["set", "dark", "true", "--endpoints", endpoint, "--timeout", str(T)]
+            )
+
+    assert ended.exit_code == REFUSED
+    assert "as soon as every member has it" in ended.output
