@@ -381,13 +381,19 @@ class GeventActor(Actor):
                 item.reply_to.set_exception((ActorDeadError, error, None))
 
 
+def _is_internal(cls: type) -> bool:
+    """Whether a class is one of our private errors, which the manual knows by the name of its base."""
+    return cls.__name__.startswith("_") and cls.__module__.startswith("quorate.")
+
+
 def describe(error: BaseException | None, *, with_text: bool = True) -> str:
     """Describe an exception in one line: type, message, notes and source location.
 
     If the exception passed through user code, those frames are listed, innermost first, and library frames are omitted.
     The message and notes may quote user data; `with_text=False` leaves them out.
     """
-    text = f"{type(error).__name__}: {text_of(error)}" if with_text else type(error).__name__
+    name = next(cls.__name__ for cls in type(error).__mro__ if not _is_internal(cls))
+    text = f"{name}: {text_of(error)}" if with_text else name
     traceback = None if error is None else error.__traceback__
     if traceback is None:
         return text

@@ -3,6 +3,7 @@
 import pytest
 
 from quorate import SchemaDiffers
+from quorate.actors.runtime.gevent_actor import describe
 from quorate.raft.errors import ReadFailed
 from tests.typed.rollouts import SHOP, new_shop
 
@@ -45,8 +46,10 @@ def test_rollback_works_once_the_value_is_gone(shop):
 
 
 def test_rollback_is_refused_while_the_value_is_there(shop):
-    with pytest.raises(SchemaDiffers, match="until no such value is left"):
+    with pytest.raises(SchemaDiffers, match="until no such value is left") as refusal:
         shop.deploy(SHOP, "n2")
+
+    assert describe(refusal.value).startswith("SchemaDiffers: ")
 
 
 def test_outdated_field_is_not_adopted_when_the_code_in_force_is_gone():
