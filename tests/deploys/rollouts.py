@@ -5,7 +5,7 @@ from functools import partial
 from quorate import MemberFailed, QuorateError, UnknownCommand
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import ReplayDiffers
-from quorate.raft.changes import LEARNER, Change
+from quorate.raft.changes import LEARNER, VOTER, Change
 from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import StorageFailed
 from quorate.runtime.options import AUTO
@@ -220,6 +220,7 @@ class Releases(Workload):
         for site in sites:
             self.service.expect("M20", self._why_not_seated)
             self._stop(site.workers, CLEAN if stop == RELOADED else stop)
+            self._troubles.demoted.discard(site.host.id)
             site.lose_disk()
             site.join = AUTO
             self._onlooker.note_lost_disk(site)
@@ -230,10 +231,18 @@ class Releases(Workload):
     def _why_not_seated(self):
         if reasons := self.why_unsettled():
             return reasons
+        self._promote_demoted()
         disks = {site.host.id: site.host.disk.incarnation for site in self._replicas}
         logs = [site.host.node.log for site in self._replicas]
         committed = [log.configurations.at(log.commit_index) for log in logs]
         return [each for each in committed if each.outgoing or each.learners or each.incarnations != disks]
+
+    def _promote_demoted(self):
+        """A member that joins becomes a voter by itself, but one that an operator has demoted does not."""
+        leader = self.service.cluster.leader()
+        if leader is not None:
+            for id in sorted(self._troubles.demoted.intersection(leader.node.configuration.learners)):
+                leader.change([Change(id, VOTER)], lambda *_: None)
 
     def _all_at_once(self, sites, stop):
         release = self._edit(self._current)

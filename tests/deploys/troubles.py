@@ -27,11 +27,13 @@ class Troubles:
     Attributes:
         count: how many have struck.
         until_s: when the last of them ends.
+        demoted: the members whose seats the operator has moved to a learner.
     """
 
     def __init__(self, service, on_jump):
         self.count = 0
         self.until_s = 0.0
+        self.demoted = set()
         self._service = service
         self._on_jump = on_jump
         self._traps = {}  # by moment: the random source of its fault
@@ -134,6 +136,7 @@ class Troubles:
             leader.transfer(id, lambda *_: None)
         elif leader is not None:
             for learner in set(leader.node.configuration.learners) - {id}:
+                self.demoted.add(id)
                 leader.change([Change(learner, VOTER), Change(id, LEARNER)], lambda *_: None)
 
     def _later(self, seconds, action):
