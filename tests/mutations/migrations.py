@@ -10,6 +10,6 @@ def _in_trial(name: str, before: str, after: str) -> Mutation:
 
 
 MIGRATIONS = (
-    _in_trial("member starts although its migrate fails", "raise SchemaDiffers(typed.name, [problem])", "pass"),
+    _in_trial("member starts although its migrate fails", "migration_problem(copy.replica) if", "str() if"),
     _in_trial("leader tries migrate without its unapplied entries", "copy.collect(node.log.last_index)", "pass"),
 )
