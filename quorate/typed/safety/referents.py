@@ -49,7 +49,7 @@ _PLAIN = re.compile(
 )
 _CODE = (type, FunctionType, BuiltinFunctionType, ModuleType, property, classmethod, staticmethod)
 _WRAPPED = ("fget", "fset", "fdel", "__func__", "__wrapped__", "func", "args", "keywords", "kwds")
-_VIEWS = (type({}.keys()), type({}.values()), type({}.items()))
+_VIEWS: tuple[type, ...] = (type({}.keys()), type({}.values()), type({}.items()))
 _BOOKKEEPING = frozenset(("_abc_impl", "_value2member_map_", "_typed", "_attributes_set"))
 _DECLARATIONS = frozenset(("__match_args__", "__pydantic_config__", "__pydantic_fields__", "__private_attributes__"))
 
