@@ -70,6 +70,17 @@ def test_used_command_can_be_rolled_back_once_no_call_of_it_is_replayed(bank, cr
 
 
 @pytest.mark.contract("T4", "T5")
+def test_refused_replay_names_the_dropped_part_that_a_call_has_used(no_idle_snapshots):
+    with new_bank(1) as bank:
+        bank.start(ADDITIONS["argument"])
+        bank.call("deposit", 1, "rent")
+        bank.stop(crashes=True)
+
+        with pytest.raises(QuorateError, match="the class lacks the argument note"):
+            bank.start(BANK.replace("(Machine)", "(Machine, drops=['deposit.note'])"))
+
+
+@pytest.mark.contract("T4", "T5")
 def test_field_that_holds_data_cannot_be_rolled_back(bank):
     owned = ADDITIONS["field"].replace("return self.total\n", "self.owner += '!'\n        return self.total\n")
     bank.start(owned)

@@ -217,7 +217,7 @@ class ReplayCheck(MachineWrapper):
         term, checksum = self._expected.pop(entry.index, (0, 0))
         if latest is not None and not self._release.is_certain:
             if term == entry.term and checksum != latest[1]:
-                self._contradict(entry.index, f"the result of {latest[0] or 'a call that the class rejects'}")
+                self._contradict(entry.index, self._what_differs(entry.index, latest[0]))
             self.evidence.add_replayed([(entry.index, entry.term, latest[1])])
             return False
         if latest is not None and term == entry.term:
@@ -226,7 +226,7 @@ class ReplayCheck(MachineWrapper):
             if self._is_unrepeatable(latest[0], checksum, latest[1]):
                 self._warn_of_unrepeatable(latest[0])
                 return False
-            self._contradict(entry.index, f"the result of {skipped or latest[0] or 'a call that the class rejects'}")
+            self._contradict(entry.index, self._what_differs(entry.index, skipped or latest[0]))
         if skipped and entry.index <= self._stored_index and not (self._has_skipped or SKIPPED in self._accepted):
             self._saw_skipped = True
             logger.error(
@@ -238,6 +238,11 @@ class ReplayCheck(MachineWrapper):
                 skipped,
             )
         return True
+
+    def _what_differs(self, index: int, command: str) -> str:
+        """Describe a result that contradicts its note. The replica may know which part its class lacks for the call."""
+        known_index, what = self._release.contradiction or (0, "")
+        return what if known_index == index else f"the result of {command or 'a call that the class rejects'}"
 
     @property
     def _has_skipped(self) -> bool:
