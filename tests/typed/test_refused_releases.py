@@ -3,6 +3,7 @@
 import pytest
 
 from quorate import SchemaDiffers
+from quorate.raft.messages import TimeoutNow
 from tests.support.logs import captured_log
 from tests.typed.rollouts import DEARER, SHOP, new_shop
 
@@ -66,6 +67,19 @@ def test_member_that_has_objected_takes_over_once_the_data_allows_it(shop):
     shop.deploy(FRAGILE, "n1")
 
     shop.cluster.run_until(lambda: [shop.machine(id).total for id in ALL] == [10_000 // 90] * 3)
+
+
+def test_leader_that_objects_keeps_trying_to_hand_over(shop):
+    cluster = shop.cluster
+    shop.deploy(FRAGILE, "n3")
+    shop.call("tip", 100)
+    handovers = cluster.drop(TimeoutNow, sender="n3")
+    cluster.expect_success(cluster.transfer("n3"))
+    cluster.run(10 * cluster.election_timeout_ms)
+
+    cluster.release(handovers)
+
+    assert shop.call("pay", 100) == 270
 
 
 def test_revert_of_a_field_that_has_got_data_meanwhile_stops_no_member_that_was_ready(shop):

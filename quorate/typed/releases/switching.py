@@ -174,6 +174,11 @@ class Switching:
     def _own(self) -> Report:
         return self.reports[self._node.id]
 
+    @property
+    def _must_take_over(self) -> bool:
+        """Whether this leader has given up transferring its leadership. One that cannot take the state never does."""
+        return self._transfers >= MAX_TRANSFERS and not self._own.objection
+
     def _forget_absent(self, now: int) -> None:
         replicas = [self._node.id, *other_replicas(self._node)]
         since_ms = now - self._lifetime_ms
@@ -184,7 +189,7 @@ class Switching:
         """Return the replicas that could lead from now on."""
         may_lead = self._node.configuration.may_lead
         able = {id: each for id, each in self.reports.items() if may_lead(id) and not each.is_leaving}
-        if self._transfers >= MAX_TRANSFERS and self._node.transfer is None and self._node.id in able:
+        if self._must_take_over and self._node.transfer is None and self._node.id in able:
             return {self._node.id: self._own}
         return able
 
@@ -359,7 +364,7 @@ class Switching:
         if not is_durable and not (is_hopeless and not self._holders()):
             return "a quorum to save the state"
         fence.switch_index = self._propose(fenced[takers[0]].switch, now)
-        if self._transfers >= MAX_TRANSFERS:
+        if self._must_take_over:
             self._retry_ms = now + FORCED_PAUSE * self._timeout_ms
         return "its entry to commit"
 
@@ -388,7 +393,7 @@ class Switching:
 
     def _transfer(self, member: str | None, now: int) -> None:
         self._mark_index = 0
-        if member is not None and self._transfers < MAX_TRANSFERS:
+        if member is not None and not self._must_take_over:
             with suppress(TransferRefused):
                 self.leader.transfers.begin(0, member, now)
                 self._transfers += 1
