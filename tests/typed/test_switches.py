@@ -299,6 +299,22 @@ def test_code_that_agrees_on_the_log_takes_over_from_a_dead_holder_with_a_warnin
     assert sum(line.startswith(WINDOW) for line in lines) == 1
 
 
+def test_holder_that_returns_just_as_the_leader_gives_up_keeps_its_entries(pair):
+    cluster = pair.cluster
+    pair.deploy(DEARER, "n2")
+    pair.call("tip", 100)
+    cluster.kill("n1")
+    cluster.run_until(lambda: cluster.leader() == "n2")
+    log = cluster.node("n2").log
+    cluster.run(100)
+    before_fence = log.last_index
+    cluster.run_until(lambda: log.last_index > before_fence)
+
+    cluster.restart("n1")
+
+    assert pair.call("pay", 100) == 270
+
+
 def test_result_that_only_the_dead_holder_has_computed_is_not_contradicted(pair):
     pair.deploy(DEARER, "n2")
     assert pair.call("pay", 100) == 180

@@ -33,6 +33,7 @@ FENCE_TIMEOUT = 3  # doubles after each fence that has timed out, so that a larg
 MAX_FENCE_STEP = 20  # the most that it grows by at once
 FORCED_PAUSE = 60  # before the majority's code is tried again, after none of its holders could lead
 
+LAST_CALL_HEARTBEATS = 2  # for which a fence waits for every replica, even if its grace period is over
 MAX_TRANSFERS = 3  # of the leadership, before a leader that is no holder takes the state over itself
 FENCE_STALLS = 20  # saving, sending and restoring a state take several times as long as capturing it
 MARK_MS = 1000
@@ -44,9 +45,10 @@ Reports = dict[str, Report]
 
 @dataclass
 class Fence:
-    """A switch in progress, and the indexes of its entries."""
+    """A switch in progress, and the indexes of its entries. Its timeout counts from `since_ms`."""
 
     mark_index: int
+    began_ms: int
     since_ms: int
     seal_index: int = 0
     switch_index: int = 0
@@ -80,6 +82,7 @@ class Switching:
         self.reports: Reports = {}
         self._node = leader.node
         self._timeout_ms: int = leader.node.config.election_timeout_ms
+        self._last_call_ms: int = LAST_CALL_HEARTBEATS * leader.node.config.heartbeat_interval_ms
         self._release = release
         self._machine = machine
         self._diverged = diverged
@@ -213,6 +216,8 @@ class Switching:
     def _awaited(self, has_answered: Callable[[Report], bool], now: int) -> list[str]:
         """Return the replicas that are still worth waiting for."""
         is_risky = any(each.at_fence and each.at_fence.has_disagreed for each in self.reports.values())
+        # A replica that has returned in time learns of the leader only from its next heartbeat.
+        is_last_call = self.fence is not None and now - self.fence.began_ms < self._last_call_ms
         awaited = []
         for id in [self._node.id, *other_replicas(self._node)]:
             if id in self.reports and has_answered(self.reports[id]):
@@ -220,7 +225,7 @@ class Switching:
             is_heard = self.leader.hears(id, now)
             is_restoring = is_heard and id != self._node.id and self.leader.progress[id].restoring is not None
             grace = REPLAYING_GRACE if is_heard or is_risky else ABSENT_GRACE
-            if is_restoring or now - self._served_ms < grace * self._timeout_ms:
+            if is_restoring or is_last_call or now - self._served_ms < grace * self._timeout_ms:
                 awaited.append(id)
         return awaited
 
@@ -261,7 +266,7 @@ class Switching:
         if fence is None:
             self._mark_index = 0
             if index := self._standing_mark() or self._propose(encode(Mark()), now):
-                self.fence = Fence(index, now)
+                self.fence = Fence(index, now, now)
                 self._has_fenced = True
             return "the replicas to reach its fence"
         fenced = {id: each for id, each in self.reports.items() if each.fence_index == fence.mark_index}
