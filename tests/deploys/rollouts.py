@@ -371,8 +371,9 @@ class Releases(Workload):
     def _corrupt(self):
         """Change one replica's state behind its back. It must return to that of the majority, without stopping."""
         self.service.settle()
-        if not all(site.host.actor.behaviour.snapshots.is_short() for site in self._replicas):
-            return  # after a slow restore, M16 promises no comparison unless results differ
+        leader = self.service.cluster.leader()
+        if leader is not None and not leader.actor.behaviour.snapshots.is_short():
+            return  # after a slow restore, it compares no states unless results differ (M16)
         self._has_corrupted = True
         host = self._rng.pick(self._replicas).host
         self.service.log(f"the state of {host.id} is corrupted")
