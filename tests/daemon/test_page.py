@@ -9,7 +9,7 @@ from quorate import Machine, command
 from quorate.client.client import Client
 from quorate.raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
 from tests.browser.browsers import browser, prefer, resize
-from tests.support.daemon_cluster import trio
+from tests.support.daemon_cluster import hand_over, trio
 from tests.support.daemons import Daemon, bootstrapper, free_ports, leader_of
 from tests.support.rollout import Rollout
 from tests.support.waiting import until
@@ -229,7 +229,7 @@ def test_page_shows_a_rollout_with_its_labels_as_text(tmp_path, closing, pages):
 
     page.until("#release", "In force: <b>v1</b> (code ", "n3 has other code: <i>v2</i> (code ", "A switch waits for")
     assert page.elements("#release")[0].is_displayed()
-    page.until("#verdict", "All is well")
+    until(lambda: page.elements("#verdict.well"))  # its words depend on who leads
     later = """
         const { cluster } = window.quorate;
         const release = { ...cluster.release, mixed_s: 900 };
@@ -258,8 +258,7 @@ def test_diverged_replicas_turn_the_page_red(tmp_path, closing, pages, faces, le
         closing(daemon).start(options=("--machine", f"{__name__}:Dice"), environment={"FACE": face})
     until(lambda: all(daemon.is_ready for daemon in three))
     endpoints = [daemon.client_address for daemon in three]
-    if leader_of(three) is not three[0]:
-        closing(Client(endpoints, machine=Dice)).cluster.transfer_leadership("n1", timeout=T)
+    hand_over(closing(Client(endpoints, machine=Dice)), three, three[0])
     leader, follower = pages(three[0]), pages(three[1])
     leader.until("#verdict", "All is well")
 
