@@ -119,6 +119,18 @@ def test_migrate_runs_on_a_copy_of_the_data(check, data, value, problem):
     assert problem in output
 
 
+def test_migrate_that_was_not_tried_gets_a_warning(check, data):
+    migrate = "\n    def migrate(self, before):\n        self.total += 1\n"
+    check(BANK, "--write")
+
+    code, output = check(BANK + migrate, data)
+    assert code == 0
+    assert "warning: migrate never runs" in output
+    assert "warning: migrate was not tried" in check(SECOND + migrate)[1]
+    assert "migrate" not in check(SECOND + migrate, data, "--write")[1]
+    assert "migrate" not in check(SECOND + migrate)[1]
+
+
 DEFAULTS = f"""{BANK}
     rate: float = 2.0
     large: int = 2**60 + 1

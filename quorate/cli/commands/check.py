@@ -22,7 +22,7 @@ from quorate.raft.errors import MachineDiffers
 from quorate.typed.machine import Machine
 from quorate.typed.safety import schema_file
 from quorate.typed.safety.compatibility import Compatibility
-from quorate.typed.safety.migration import migration_problem
+from quorate.typed.safety.migration import NEVER_RUNS, migration_problem
 from quorate.typed.safety.schema import Schema, label
 
 from .offline import FILE, UNUSABLE, end, exit_on_error, imported_machine
@@ -69,6 +69,11 @@ def command(machine: object, data: Path | None, file: Path | None, write: bool) 
         recorded = _read(machine, path) if is_recorded else None
     findings = list(_compare(machine, *recorded)) if recorded else []
     findings += _replay(machine, data) if data else []
+    if machine.migrate is not Machine.migrate:
+        if machine.version == 1:
+            findings.append(("warning", NEVER_RUNS))
+        elif recorded and recorded[1].version < machine.version and not data:
+            findings.append(("warning", "migrate was not tried; add a backup or a stopped member's directory as DATA"))
     for kind, text in dict.fromkeys(findings):
         click.echo(one_line(f"{kind}: {text}"))
     if any(kind == "problem" for kind, _ in findings):

@@ -34,6 +34,8 @@ RETRY_PAUSE = 10  # election timeouts after a failed trial; a command may have c
 RETRY_RATIO = 20  # a trial slows the leader down, so it waits this many times as long on top of that
 STEP_MS = 20  # of copying, between other work
 
+NEVER_RUNS = "migrate never runs, because the class is at version 1; set version = 2 to convert the state"
+
 
 def migration_problem(copy: SessionMachine) -> str:
     """Move a disposable replica to its class's version; return why that fails, or ""."""
@@ -104,6 +106,9 @@ class Migration:
         self._retry_ms: int | None = None
         self._has_stalled = False
         self._allowed = (0, 0)  # the term and the last index of the entries that the last trial has allowed
+        assert sessions.typed is not None
+        if sessions.typed.migrates and sessions.version.newest == 1:
+            logger.warning("{}: {}", sessions.version.name, NEVER_RUNS)
 
     @property
     def is_unchecked(self) -> bool:
