@@ -119,6 +119,20 @@ def test_late_failure_is_reported_once_and_the_cluster_keeps_serving(failed, err
     assert LINE in error
 
 
+def test_status_shows_a_late_failure_until_the_version_rises(failed):
+    def waits():
+        hosts = map(failed.service.cluster.host, ALL)
+        return {host.replay.release_status()["waits_for"] for host in hosts} - {None}
+
+    failed.service.run(1)
+    (shown,) = waits()
+    assert shown.startswith("migrate to succeed")
+
+    failed.call("forget")
+    expect(failed, 2, 1005)
+    assert not waits()
+
+
 def test_version_rises_after_a_pause_once_the_data_is_corrected(failed):
     failed.call("forget")
     failed.service.run(RETRY_PAUSE / 2 * failed.service.cluster.host("n1").node.config.election_timeout_ms / 1000)

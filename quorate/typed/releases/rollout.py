@@ -185,11 +185,19 @@ class Rollout:
             "own_label": self._guard.label,
             "provisional": not release.is_certain,
             "others": {id: {"code": code.hex(), "label": label or None} for id, code, label in plan.others},
-            "waits_for": plan.waits_for if plan.others else None,
+            "waits_for": self._waits_for(plan),
             "mixed_s": 0.0 if mixed_ms is None else (self._node.now - mixed_ms) / 1000,
             "switches": release.switches,
             "transfers": self._fetch.completed,
         }
+
+    def _waits_for(self, plan: Plan) -> str | None:
+        if plan.others:
+            return plan.waits_for
+        if self._guard.migration.has_failed:
+            # The error may quote the state, and the status needs no key.
+            return f"migrate to succeed; the log of {self._node.id} has its error"
+        return None
 
     # Messages
 

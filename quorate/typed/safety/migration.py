@@ -111,6 +111,11 @@ class Migration:
             logger.warning("{}: {}", sessions.version.name, NEVER_RUNS)
 
     @property
+    def has_failed(self) -> bool:
+        """Whether this member leads, and keeps the version in force because its last trial has failed."""
+        return bool(self._problem) and self._node.leading is not None and _is_ahead(self._sessions)
+
+    @property
     def is_unchecked(self) -> bool:
         """Whether `check` may yet refuse the class."""
         return not self._is_checked and _is_ahead(self._sessions)
