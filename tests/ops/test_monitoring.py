@@ -64,7 +64,7 @@ def test_each_alert_fires_on_its_fault_and_resolves(watched):
     seen = set()
 
     def fire(*alerts):
-        until(lambda: all_fire(alerts), f"do they fire: {alerts}")
+        until(lambda: all_fire(alerts), lambda: f"do they fire: {set(alerts) - prometheus.firing().keys()}")
 
     def all_fire(alerts):
         firing = prometheus.firing()

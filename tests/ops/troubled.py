@@ -115,8 +115,12 @@ class TroubledCluster:
 
     @contextmanager
     def held_up(self, id):
-        """A member gets no processor most of the time."""
+        """A busy member gets no processor most of the time. An idle loop would count the pauses as waiting."""
         member = self._member(id)
+
+        def keep_busy():
+            while True:
+                gevent.get_hub().threadpool.apply(member.ask, ["/metrics"])
 
         def hold_up():
             while True:
@@ -126,7 +130,7 @@ class TroubledCluster:
                 gevent.sleep(FREE_S)
 
         try:
-            with _meanwhile(hold_up):
+            with _meanwhile(keep_busy), _meanwhile(hold_up):
                 yield
         finally:
             member.signal(signal.SIGCONT)
