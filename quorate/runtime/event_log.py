@@ -64,6 +64,7 @@ class EventLog:
         self._directory = directory
         self._problem = problem
         self._missed_levels: dict[str, int] = {}  # the feature level that was in force before each late member joined
+        self._stuck: set[str] = set()  # the followers that this leader has warned of
         self._members = ""  # the membership, as last logged
         self._logged_campaign_events: set[object] = set()  # campaign events logged since the last known leader
         self.set_level(level)
@@ -89,6 +90,23 @@ class EventLog:
         if severity == "INFO" and not self._is_worth_logging(event):
             severity = "DEBUG"
         logger.bind(event=kind.__name__, **extra).log(severity, "{}", text)
+        self._follow_late_members(event)
+
+    def _follow_late_members(self, event: object) -> None:
+        """Record which level each late member has missed, and warn again if that outdates the advice."""
+        match event:
+            case FollowerHealth(stuck=True):
+                self._stuck.add(event.follower)
+            case FollowerHealth():
+                self._stuck.discard(event.follower)
+            case RoleChanged():
+                self._stuck.clear()
+            case ConfigurationChanged(configuration=known):
+                for id in known.members:
+                    if not known.has_joined(id) and self._missed_levels.get(id) != known.feature_level:
+                        self._missed_levels[id] = known.feature_level
+                        if id in self._stuck:
+                            self.observe(FollowerHealth(event.node, id, True))
 
     def _for_operators(self, event: object) -> tuple[str, str] | None:
         """Return the severity and description of an event that matters to operators; None for any other event."""
@@ -132,8 +150,6 @@ class EventLog:
         """Return whether an event is worth logging at INFO; a leaderless member campaigns repeatedly."""
         match event:
             case ConfigurationChanged():
-                known = event.configuration
-                self._missed_levels |= {id: known.feature_level for id in known.members if not known.has_joined(id)}
                 earlier, self._members = self._members, _shown(event.configuration)
                 return self._members != earlier  # skip changes to member details only, as at bootstrap
             case RestoreProgress():

@@ -1,5 +1,6 @@
 """What a daemon logs when an operator may have to act."""
 
+import re
 import signal
 import time
 
@@ -79,6 +80,23 @@ def test_late_member_is_advised_to_upgrade_until_it_acknowledges_an_entry(logged
     log.observe(FollowerHealth("n1", "n3", True))
 
     assert ["so upgrade it" in line for line in logged[-2:]] == [False, not has_acknowledged]
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "levels"),
+    [([], ["5", "7"]), ([FollowerHealth("n1", "n3", False)], ["5"]), ([RoleChanged("n1", 2, "follower", "n2")], ["5"])],
+    ids=["still stuck", "makes progress", "other leader"],
+)
+def test_advice_to_a_late_member_is_corrected_when_the_level_rises(logged, meanwhile, levels):
+    def at_level(level):
+        known = Configuration(("n1", "n2", "n3"), cluster=7, feature_level=level, incarnations={"n1": 1, "n2": 1})
+        return ConfigurationChanged("n1", level, known)
+
+    log = EventLog("info")
+    for event in (at_level(5), FollowerHealth("n1", "n3", True), at_level(5), *meanwhile, at_level(7)):
+        log.observe(event)
+
+    assert re.findall(r"supports feature level (\d)", "".join(logged)) == levels
 
 
 def test_leaderless_member_logs_its_campaigns_once(logged):
