@@ -86,7 +86,6 @@ def test_a_stale_query_needs_no_majority():
         assert stock.options(consistency="stale").free() == 10
 
 
-@pytest.mark.contract("T2")
 @pytest.mark.parametrize(("declared", "warnings"), [(1, 1), (2, 0)])
 def test_migrate_at_version_1_gets_a_warning(logged, declared, warnings):
     class Tickets(Machine):
@@ -100,6 +99,7 @@ def test_migrate_at_version_1_gets_a_warning(logged, declared, warnings):
     assert sum("migrate never runs" in str(line) for line in logged) == warnings
 
 
+@pytest.mark.contract("T2")
 def test_failed_commands_are_logged_counted_and_trigger_one_snapshot(logged):
     metrics = Metrics()
     with LocalCluster(1, machine=Faulty, metrics=metrics) as cluster:
