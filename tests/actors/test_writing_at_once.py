@@ -5,11 +5,13 @@ import os
 import random
 import threading
 import time
+from types import SimpleNamespace
 
 import gevent
 import pytest
 
 from quorate.actors.storage.directory import (
+    ALONE_S,
     MAX_QUICK_WRITES,
     QUICK_S,
     QUICK_WRITES,
@@ -22,13 +24,19 @@ from quorate.actors.storage.space import SMALL_BYTES
 from quorate.raft.driver.actor import Persisted, StorageBroke
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.ready import Write
-from tests.support.waiting import until
+from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.real_time  # its disks take their time in threads
 
+SLOW_S = (ALONE_S + STALL_S) / 2  # too slow for an inline write, but no stall
+DAY_US = 86_400_000_000
+
 
 class Member:
-    """A storage, and what a node would know of it."""
+    """A storage, and what a node would know of it.
+
+    The storage times its writes by a clock that only `takes_s` advances, because a real sync may stall at any moment.
+    """
 
     def __init__(self, folder, monkeypatch, may_wait=True, policy=ALWAYS):
         self.takes_s = 0.0  # how long a sync takes
@@ -37,20 +45,22 @@ class Member:
         self.durable = set()
         self.broke = []
         self._number = self.last = 0
+        self._now_s = 0.0
         sync = os.fdatasync
 
         def fdatasync(file):
+            self._now_s += self.takes_s
             time.sleep(self.takes_s)
             if self.error is not None:
                 raise OSError(self.error, os.strerror(self.error))
             sync(file)
 
         monkeypatch.setattr(os, "fdatasync", fdatasync)
-        # The machine that runs this may be slow; what is slow here is what says so.
-        monkeypatch.setattr("quorate.actors.storage.directory.QUICK_S", 0.3)
-        monkeypatch.setattr("quorate.actors.storage.directory.ALONE_S", 0.5)
-        monkeypatch.setattr("quorate.actors.storage.directory.STALL_S", 1.0)
+        monkeypatch.setattr("quorate.actors.storage.directory.time", SimpleNamespace(perf_counter=lambda: self._now_s))
         monkeypatch.setattr("quorate.actors.storage.directory.AVERAGED_WRITES", 1)  # so that one slow write is enough
+        # These periodic jobs occupy the disk thread, and no write is inline while it is busy.
+        monkeypatch.setattr("quorate.actors.storage.directory.CHECK_US", DAY_US)
+        monkeypatch.setattr("quorate.actors.storage.batches.IDLE_US", DAY_US)
         self.storage = DirectoryStorage(folder, "n1", policy=policy, may_wait=may_wait)
         self.storage.load()
         self.storage.open(self)
@@ -198,7 +208,7 @@ def test_inline_writes_leave_all_syncs_to_the_disk_thread(tmp_path, monkeypatch,
 
 
 def test_slow_disk_never_blocks_the_loop(member, monkeypatch):
-    member.takes_s = 0.51
+    member.takes_s = SLOW_S
     write_returned = threading.Event()
     sync, waits = os.fdatasync, []
 
@@ -207,21 +217,20 @@ def test_slow_disk_never_blocks_the_loop(member, monkeypatch):
         sync(file)
 
     monkeypatch.setattr(os, "fdatasync", sync_once_write_has_returned)
-    for _ in range(3):
+    for _ in range(2 * QUICK_WRITES):
         write_returned.clear()
         member.write()
         write_returned.set()
         member.settle()
-    assert set(waits) == {True}, "write() waited for a sync"
+        assert set(waits) == {True}, "write() waited for a sync"
     assert not any(member.at_once)
 
 
 def test_single_entry_write_tolerates_higher_inline_latency(member):
     member.warm_up()
-    member.takes_s = 0.31
+    member.takes_s = (QUICK_S + ALONE_S) / 2
     member.write()
     member.write(entries=2)
-    member.takes_s = 0.0
     member.settle()
     member.write()
 
@@ -231,7 +240,7 @@ def test_single_entry_write_tolerates_higher_inline_latency(member):
 
 def test_one_slow_inline_write_moves_writes_back_to_the_disk_thread(member):
     member.warm_up()
-    member.takes_s = 0.51
+    member.takes_s = SLOW_S
     member.write()
     assert member.at_once[-1], "nobody could know"
     member.takes_s = 0.0
@@ -250,13 +259,15 @@ def test_threaded_and_inline_writes_stay_in_order(member, seed):
     member.warm_up()
     for _ in range(300):
         if chance.random() < 0.03:
-            member.takes_s = chance.choice((0.0, 0.0, 0.501))
+            member.takes_s = chance.choice((0.0, 0.0, SLOW_S))
             # As if the disk had become quick at any moment, whatever is under way.
             member.storage._latency_alone = DiskLatency(alone=True)
             member.storage._latency_alone._quick_writes = chance.choice((0, QUICK_WRITES))
         member.write()
         if chance.random() < 0.4:
             gevent.sleep(chance.choice((0, 0, 0.001)))
+        if chance.random() < 0.1:
+            member.settle()  # or a stalled disk would get every write in its queue
     member.takes_s = 0.0
     member.settle()
 
@@ -267,7 +278,7 @@ def test_threaded_and_inline_writes_stay_in_order(member, seed):
 def test_inline_write_does_not_overtake_a_queued_write(member):
     member.write()
     member.write()
-    time.sleep(0.1)
+    until(lambda: member.storage._worker._finished, sleep=time.sleep)  # without a turn of the loop
     # The loop may hear of the first one before it begins the batch of the second.
     member.storage._worker._report()
     assert member.durable == {1}
@@ -284,6 +295,8 @@ def test_inline_write_does_not_overtake_a_queued_write(member):
 def test_next_batch_is_submitted_before_the_node_handles_a_completion(tmp_path, monkeypatch):
     happened = []
     member = Member(tmp_path / "data", monkeypatch, may_wait=False)
+    member.write()  # stores the term too; each later batch takes one sync
+    member.settle()
     batches = member.storage._batches
     flush, tidy = batches.flush, batches._maintain
     monkeypatch.setattr(batches, "flush", lambda: (happened.append("flush"), flush()))
@@ -292,18 +305,28 @@ def test_next_batch_is_submitted_before_the_node_handles_a_completion(tmp_path, 
     def tell(message):
         if isinstance(message, Persisted):
             member.durable.add(message.number)
-            if member.durable == {1}:
+            if message.number == 2:
                 # As a mailbox does, which has its actor take a turn soon.
                 gevent.get_hub().loop.run_callback(happened.append, "turn")
 
     member.tell = tell
-    member.takes_s = 0.02
-    for _ in range(3):
-        member.write()  # one for the thread, one that is ready for it, one that waits
-        gevent.sleep(0.001)
+    permits = threading.Semaphore(0)
+    sync = os.fdatasync
+
+    def sync_when_permitted(file):
+        assert permits.acquire(timeout=T)
+        sync(file)
+
+    monkeypatch.setattr(os, "fdatasync", sync_when_permitted)
+    member.write()  # for the thread
+    member.write()  # queued behind it
+    until(lambda: not batches.waiting)
+    member.write()  # waits for the next batch
     del happened[:]
+    permits.release()
+    until(lambda: "tidy" in happened)
+    permits.release(2)
     member.settle()
-    gevent.sleep(0)
 
     assert happened[:3] == ["flush", "turn", "tidy"]
     member.storage.release()
