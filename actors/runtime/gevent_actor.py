@@ -228,6 +228,7 @@ class GeventActor(Actor):
     actor_inbox: GeventInbox
     _greenlet: gevent.Greenlet[[], None] | None = None
     _until_s = math.inf  # deadline of the current batch
+    _has_crashed = False
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         """Create the actor; `start` or `spawn` starts it."""
@@ -278,8 +279,9 @@ class GeventActor(Actor):
     def crash(self) -> None:
         """Stop at once, as in a power failure: handle no more messages, and call neither `on_stop` nor `on_failure`.
 
-        May be called from any greenlet, more than once. In the actor's own greenlet it does not return.
+        May be called from any greenlet, more than once. A handler that calls it runs on until it returns or waits.
         """
+        self._has_crashed = True
         self._actor_loop_teardown()
         if self._greenlet is not None:
             self._greenlet.kill(block=False)
@@ -331,7 +333,8 @@ class GeventActor(Actor):
                     break
                 else:
                     self._take(item)
-            self.on_drained()  # also runs before stopping, for the messages already handled
+            if not self._has_crashed:
+                self.on_drained()  # also runs before stopping, for the messages already handled
         except Exception:
             self._handle_failure(*sys.exc_info())
         if stop is not None:

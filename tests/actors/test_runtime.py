@@ -1,3 +1,4 @@
+import math
 import queue
 import time
 
@@ -6,7 +7,14 @@ import pykka
 import pytest
 
 from quorate.actors.runtime import gevent_actor
-from quorate.actors.runtime.gevent_actor import MAX_TURN_MESSAGES, GeventActor, GeventFuture, GeventInbox, describe
+from quorate.actors.runtime.gevent_actor import (
+    MAX_TURN_MESSAGES,
+    MAX_TURN_S,
+    GeventActor,
+    GeventFuture,
+    GeventInbox,
+    describe,
+)
 from tests.support.work import Work
 
 pytestmark = pytest.mark.real_time  # some of its actors block the thread
@@ -36,6 +44,12 @@ class Recorder(GeventActor):
 
     def on_undelivered(self, message):
         self.happened.append(f"undelivered: {message}")
+
+
+@pytest.fixture(autouse=True)
+def no_time_budget(monkeypatch):
+    """Keep a busy machine from splitting a batch."""
+    monkeypatch.setattr(gevent_actor, "MAX_TURN_S", math.inf)
 
 
 @pytest.fixture
@@ -174,8 +188,7 @@ def test_idle_actor_runs_no_batch(actor):
     assert actor.happened == []
 
 
-def test_batch_is_bounded_and_then_yields(actor, monkeypatch):
-    monkeypatch.setattr(gevent_actor, "MAX_TURN_S", 60.0)  # the messages end the turn, on a busy machine too
+def test_batch_is_bounded_and_then_yields(actor):
     seen = []
     actor.actor_ref.tell(lambda: gevent.spawn(lambda: seen.extend(actor.happened)))
     for number in range(MAX_TURN_MESSAGES):
@@ -326,6 +339,13 @@ def test_an_actor_can_crash_itself(actor):
     assert actor.happened == [actor.crash, "undelivered: never handled"]
 
 
+def test_actor_that_crashes_itself_in_its_last_message_does_not_finish_the_batch(actor):
+    actor.actor_ref.tell(actor.crash)
+
+    end(actor)
+    assert actor.happened == [actor.crash]
+
+
 def test_error_description_includes_the_source_location():
     try:
         raise ValueError("broken")
@@ -346,7 +366,8 @@ def test_waiting_actor_does_no_work(actor):
     assert work.python_calls < 20, "an idle actor neither spins nor polls"
 
 
-def test_batch_respects_its_time_budget_under_any_backlog(actor):
+def test_batch_respects_its_time_budget_under_any_backlog(actor, monkeypatch):
+    monkeypatch.setattr(gevent_actor, "MAX_TURN_S", MAX_TURN_S)
     for _ in range(20):
         actor.actor_ref.tell(lambda: time.sleep(0.01))
     ran = []
