@@ -17,9 +17,17 @@ from quorate.actors.runtime.native_threads import MAX_WAIT_S
 from .errors import AlreadyHeld
 
 
+class _Identity:
+    """Stands for a greenlet. Unlike a plain `object`, it can be weakly referenced."""
+
+
 def this_thread() -> object:
-    """Return an object that identifies the calling thread or greenlet. Unlike a thread id, it is never reused."""
-    return getcurrent()
+    """Return an object that identifies the calling thread or greenlet. Unlike a thread id, it is never reused.
+
+    It is not the greenlet itself, which a traceback would keep. When a thread ends, greenlet frees its main greenlet if
+    it cannot find the last referrer, and it overlooks one that is being collected. That crashes the interpreter.
+    """
+    return vars(getcurrent()).setdefault("_quorate_identity", _Identity())
 
 
 def this_task() -> object:

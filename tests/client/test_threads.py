@@ -2,11 +2,12 @@
 
 import gc
 import threading
+import weakref
 
 import gevent
 import pytest
 
-from quorate import Client, ClientClosed, InvalidAddress
+from quorate import AlreadyHeld, Client, ClientClosed, InvalidAddress
 from quorate.actors.errors import Unavailable
 from quorate.actors.runtime import background
 from quorate.actors.runtime.gevent_actor import GeventFuture
@@ -61,6 +62,19 @@ def test_threads_that_share_a_lock_wait_for_each_other(client):
     adding = [gevent.spawn(thread, add) for thread in (in_a_thread, directly, in_a_thread, in_a_thread)]
     gevent.joinall(adding, T, raise_error=True)
     assert client.get("sum", T) == b"4"
+
+
+def test_traceback_through_a_lock_does_not_keep_the_greenlet_of_a_finished_thread(client):
+    """Such a reference can crash the interpreter; `this_thread` says how."""
+
+    def acquire_twice():
+        with Lock(client, "lock", ttl=60) as lock:
+            return weakref.ref(gevent.getcurrent()), directly(lock.acquire)
+
+    greenlet, error = in_a_thread(acquire_twice)
+
+    assert isinstance(error, AlreadyHeld)
+    until(lambda: greenlet() is None, "is the greenlet freed")
 
 
 def test_timeout_of_zero_takes_what_is_free(client):
