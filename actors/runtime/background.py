@@ -18,7 +18,7 @@ from contextvars import copy_context
 from functools import partial
 from itertools import groupby
 from operator import itemgetter
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol, Self, TypeVar
 
 import gevent
 from gevent import get_hub, monkey
@@ -160,6 +160,11 @@ class Work(GeventFuture[Any]):
     _is_abandoned = False
     _thread: _Thread | None = None
     _alarms: list[_Alarm] | None = None  # one for each waiting caller; most calls of a pipeline have none
+
+    def __new__(cls, *arguments: Any, **options: Any) -> Self:
+        work = object.__new__(cls)
+        vars(work)  # `prepare_for_threads`, inlined because every call comes this way
+        return work
 
     @property
     def starter(self) -> Callable[[Sequence[Any]], None]:

@@ -3,6 +3,7 @@
 from typing import Any
 
 from .loop import Loop
+from .native_threads import prepare_for_threads
 
 
 class _Gevent:
@@ -18,3 +19,4 @@ class _Gevent:
 
 
 GEVENT: Loop = _Gevent()  # type: ignore[assignment]
+prepare_for_threads(GEVENT)

@@ -8,6 +8,7 @@ from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, ParamSpec, Self, TypeVar
 
 from quorate.actors.runtime.loop import run
+from quorate.actors.runtime.native_threads import prepare_for_threads
 from quorate.client.store.calls import KeyValueCalls
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from quorate.raft.errors import InvalidConfig
@@ -65,6 +66,7 @@ class _Calls:
     def __init__(
         self, machine: type[Replicated], client: Any, is_own: bool = False, options: _Options | None = None
     ) -> None:
+        prepare_for_threads(self)
         self._machine = machine
         self._client = client
         self._is_own = is_own

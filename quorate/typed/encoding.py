@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Protocol
 
 from quorate.actors.runtime.forks import lockless_property
+from quorate.actors.runtime.native_threads import prepare_for_threads
 from quorate.raft.errors import PortableError
 
 from .type_names import canonical
@@ -182,6 +183,9 @@ class Encoding:
     carried: CarriedFields | None = None
     choices: dict[object, object] | None = None
     depth: int = 0
+
+    def __post_init__(self) -> None:
+        prepare_for_threads(self)
 
     @lockless_property
     def is_bounded(self) -> bool:

@@ -9,6 +9,8 @@ from contextlib import suppress
 from functools import cache, cached_property, lru_cache, partial
 from typing import Any, ClassVar, Final, get_origin
 
+from quorate.actors.runtime.native_threads import prepare_for_threads
+
 from .annotations import Kinds, annotations_of, check_constants, check_unique
 from .containers import Mapping
 from .declarations import mark_of
@@ -57,6 +59,7 @@ class Specification:
     def __init__(
         self, cls: type, version: int, reserved: frozenset[str], settings: frozenset[str], annotations: Any = None
     ) -> None:
+        prepare_for_threads(self)
         self.machine: Any = cls
         annotations = annotations or _annotations(cls)
         self._arguments = version, reserved, settings, annotations

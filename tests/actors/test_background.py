@@ -33,6 +33,37 @@ print(background.call(lambda: go.wait(1000) and thread()) != thread())
 background.spawn(lambda: gevent.sleep(1000))  # does not keep the process from ending
 """
 
+# The collector interrupts each step of a call in turn, and a finalizer lets the background thread run meanwhile.
+COLLECTING = """
+import gc, itertools, sys, time
+from quorate.actors.runtime import background
+
+class Garbage:
+    def __init__(self):
+        self.cycle = self
+        self.dicts = [{} for _ in range(200)]  # empties the free list, whose dicts start no collection
+
+    def __del__(self):
+        time.sleep(0.005)
+
+def collect_at_the_chosen_step(frame, event, argument):
+    if next(steps) == chosen:
+        Garbage()
+        gc.enable()
+
+background.call(int)
+gc.freeze()
+gc.set_threshold(1)
+for chosen in range(100):
+    gc.disable()
+    steps = itertools.count()
+    sys.setprofile(collect_at_the_chosen_step)
+    assert background.call(lambda: chosen) == chosen
+    sys.setprofile(None)
+    gc.collect()
+assert next(steps) < chosen, "some steps were never chosen"
+"""
+
 
 @pytest.fixture
 def interruptible():
@@ -160,3 +191,9 @@ background.call(int)
 """
     ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
     assert (ended.stdout, ended.stderr, ended.returncode) == ("done\n", "", 0)
+
+
+def test_call_survives_a_garbage_collection_at_any_step():
+    # In development mode, Python overwrites freed memory, so that using it crashes.
+    ended = subprocess.run([sys.executable, "-X", "dev", "-c", COLLECTING], capture_output=True, text=True)
+    assert (ended.stderr, ended.returncode) == ("", 0)

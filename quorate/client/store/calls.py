@@ -15,6 +15,7 @@ from quorate.actors.client.deadline import Deadline
 from quorate.actors.client.stale_read import StaleRead
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import Loop, run
+from quorate.actors.runtime.native_threads import prepare_for_threads
 from quorate.client.dispatch import DispatchedWaiter, Dispatcher
 from quorate.client.links import Links
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
@@ -47,6 +48,7 @@ class KeyValueCalls:
     """The blocking calls that `Client`, `Member` and `LocalCluster` share."""
 
     def __init__(self, dispatcher: Dispatcher[Links]) -> None:
+        prepare_for_threads(self)
         self._async = AsyncKeyValueCalls(dispatcher, GEVENT)
 
     # Single keys
@@ -433,6 +435,7 @@ class AsyncKeyValueCalls:
     """
 
     def __init__(self, dispatcher: Dispatcher[Links], loop: Loop) -> None:
+        prepare_for_threads(self)
         self._dispatcher = dispatcher
         self.loop = loop
 

@@ -20,6 +20,7 @@ from typing import Any
 
 from quorate.actors.errors import SAVE_FIRST, SchemaDiffers
 from quorate.actors.runtime.forks import lockless_property
+from quorate.actors.runtime.native_threads import prepare_for_threads
 
 from ..encoding import Unacceptable
 from ..kinds import Kind
@@ -61,6 +62,7 @@ class SchemaInForce:
     """
 
     def __init__(self, own: Specification) -> None:
+        prepare_for_threads(self)
         self.schema: Schema | None = None
         self.generation = 0
         self.unused: dict[Key, list[str]] = {}
