@@ -73,7 +73,7 @@ def new_queue() -> Any:
 
 
 def prepare_for_threads(instance: object) -> None:
-    """Create an object's `__dict__` before threads share it, and use `vars` or a `cached_property` on it.
+    """Create an object's `__dict__` before the threads that share it use `vars` or a `cached_property` on it.
 
     Python 3.11 creates that dict on first use. The allocation can start a garbage collection, whose finalizers let
     other threads run. If one of them creates the dict too, both dicts own the same memory, and the interpreter crashes.
