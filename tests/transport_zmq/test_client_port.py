@@ -52,6 +52,7 @@ from quorate.transport_zmq.wire.client_codec import (
     REQUESTS,
     STATUS,
     TRANSFER,
+    UNWATCH,
     WATCH,
     Request,
     RowPacker,
@@ -579,6 +580,18 @@ def test_reusing_an_in_flight_request_id_is_rejected(tmp_path, closing):
 
 
 # The end
+
+
+@pytest.mark.parametrize("kind", [LEAVE, UNWATCH], ids=["leave", "unwatch"])
+def test_draining_port_does_not_wait_for_a_request_that_gets_no_answer(plain_nodes, closing, monkeypatch, kind):
+    port = leading(plain_nodes).port
+    monkeypatch.setattr(port._sweep_alarm, "set", lambda: None)
+    statistics = port._network.statistics
+    before = statistics.client_requests
+    closing(RawClient(port.address)).ask((kind, 7))
+    until(lambda: statistics.client_requests > before, timeout=5)
+
+    assert port.drain(5)
 
 
 def test_draining_port_answers_in_flight_requests_and_redirects_new_requests(plain_nodes, closing, monkeypatch):

@@ -422,6 +422,8 @@ class ClientPort:
         finally:
             self._put(messages)  # these requests already count as pending
             self._sweep_alarm.set()
+            if caller.idle:
+                self._flush_later(caller)  # `drain` would wait for the sweep, since some requests get no answer
 
     def _groups(self, requests: list[Request]) -> Iterable[tuple[int, Iterable[Request]]]:
         """Group consecutive requests by `_batchable_kind`. A pipeline's frame of commands is checked in bulk."""
@@ -715,6 +717,10 @@ class ClientPort:
         if caller.answer(answers) or is_last:
             # Flush early: either the batch is full, or no other answer could be added to it.
             caller.flush(self._cluster, self._now_s())
+        self._flush_later(caller)
+
+    def _flush_later(self, caller: Caller) -> None:
+        """Send a client's answers after this loop iteration, and forget it if it is idle by then."""
         self._answered[caller] = None
         if self._flush_soon is None:
             self._flush_soon = self._network.loop.call_soon(self._flush)
