@@ -175,6 +175,11 @@ class NodeActor(GeventActor, NodeView):
         self._node.role.deadline = self._clock.now_ms()
         self._tick()
 
+    @property
+    def is_typed(self) -> bool:
+        """Whether the node has the state of a typed machine."""
+        return isinstance(self._raft, TypedActor)
+
     def hand_over_code(self) -> bool:
         """Announce a stop to the other replicas of a typed machine; return whether to wait for a switch of code."""
         return isinstance(self._raft, TypedActor) and self._raft.hand_over_code()

@@ -27,6 +27,10 @@ from .node import NodeActor
 
 SNAPSHOT_POLL_S = 0.005
 
+# In shares of the time for a stop, counted from its start:
+SWITCH_SHARE = 1 / 2  # until when the last holder of the code in force waits for a switch
+HANDOVER_SHARE = 2 / 3  # until when a member of a typed machine hands over; the rest is for its last snapshot
+
 Reply = Callable[[Exception | None, Any], None]
 Request = Callable[[Reply], object]  # builds a request message, given the callback for its reply
 
@@ -198,15 +202,24 @@ class Supervisor:
         self._on_down(self.id)
 
 
-async def hand_over(loop: Tasks, supervisor: Supervisor, deadline: Deadline) -> None:
-    """Transfer leadership away from a node, so that stopping it does not leave the cluster leaderless.
+async def hand_over(loop: Tasks, supervisor: Supervisor, deadline: Deadline) -> float:
+    """Pass on what the cluster would miss once this node stops: the state of the code in force, and the leadership.
 
-    Returns once the node is not the leader, no other member can lead, or the deadline has passed. The last holder of
-    a typed machine's code in force first passes its state on, in up to half of the time.
+    Returns:
+        The seconds that are left for pending requests, before the last snapshot must begin.
     """
-    reserved_s = deadline.left_s / 2
-    while supervisor._actor is not None and supervisor._actor.hand_over_code() and deadline.left_s > reserved_s:
+    switch = Deadline(deadline.left_s * SWITCH_SHARE)
+    # A state that is saved now may need a snapshot too, since commands go on during the handover.
+    is_typed = supervisor._actor is not None and supervisor._actor.is_typed
+    handover = Deadline(deadline.left_s * HANDOVER_SHARE) if is_typed else deadline
+    while supervisor._actor is not None and supervisor._actor.hand_over_code() and switch.left_s:
         await loop.sleep(SNAPSHOT_POLL_S)
+    await _transfer_leadership(loop, supervisor, handover)
+    return handover.left_s
+
+
+async def _transfer_leadership(loop: Tasks, supervisor: Supervisor, deadline: Deadline) -> None:
+    """Return once the node is not the leader, no other member can lead, or the deadline has passed."""
     pause = Pause(deadline, SOON_S)
     while True:
         node = supervisor.status().raft

@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from .http_port.server import HttpServer
 
 READY_POLL_S = 0.05  # how often a member that is not ready checks again
-HANDOVER_SHARE = 2 / 3  # of the time for a stop; the rest is kept for the last snapshot
 
 
 @dataclass(eq=False, repr=False, kw_only=True)
@@ -91,10 +90,8 @@ class MemberRuntime:
         deadline = Deadline(timeout_s)
         self.state.ending = "it is shutting down"
         self.history.note(ENDING)
-        # If the other members have stopped already, the transfer and the requests use all the time that they get.
-        handover = Deadline(timeout_s * HANDOVER_SHARE) if self.node.needs_last_snapshot else deadline
-        await hand_over(self.loop, self.supervisor, handover)
-        all_answered = await self.clients.drained(handover.left_s)
+        left_s = await hand_over(self.loop, self.supervisor, deadline)
+        all_answered = await self.clients.drained(left_s)
         remedy = "" if self.settings.is_temporary else "raise stop-timeout-ms"
         await take_last_snapshots(self.loop, [self.supervisor], deadline, remedy)
         if self.actor is not None:

@@ -4,12 +4,19 @@ from itertools import permutations
 
 import pytest
 
-from quorate import Machine, command
+from quorate import LocalCluster, Machine, command
+from quorate.actors.client.deadline import Deadline
 from quorate.raft.driver.idle_snapshots import MIN_REST_MS
 from quorate.raft.errors import NotLeader
-from quorate.raft.messages import AppendAccepted
+from quorate.raft.features import FEATURE_LEVEL
+from quorate.raft.follower import Follower
+from quorate.raft.messages import AppendAccepted, TimeoutNow
+from quorate.transport_sim.workloads.ledger import Ledger
 from tests.deploys.releases import Releases
+from tests.support.logs import captured_log
 from tests.support.scenario import Scenario
+from tests.support.waiting import until
+from tests.workers.scripts import result, scripted, start, until_ready
 
 pytestmark = pytest.mark.contract("T5")
 
@@ -132,3 +139,52 @@ def test_stopping_leader_refuses_commands_until_the_stop_is_cancelled(cluster):
     cluster.expect_error(send(cluster), NotLeader)
     cluster.host("n1").cancel_stop()
     write(cluster)
+
+
+def add(worker):
+    call = Tally._typed.calls["add"].encode((), {})
+    result(worker, worker.process.core.propose(Ledger(str(worker)).new_command(call), Deadline(10)))
+
+
+@pytest.mark.usefixtures("no_idle_snapshots")
+def test_idle_leader_saves_what_it_acknowledges_while_its_transfers_fail():
+    with scripted(2, machine=Tally) as service:
+        workers = [start(site, Tally) for site in service.sites.values()]
+        until_ready(service)
+        leader, follower = sorted(workers, key=lambda each: each.site.host.node.leading is None)
+        service.network.filter = lambda sender, receiver, message: not isinstance(message, TimeoutNow)
+
+        leader.close()
+        add(follower)
+        index = follower.site.host.node.log.applied_index
+        service.expect("H2", lambda: leader.is_alive)
+
+        assert leader.site.host.snapshot_index >= index
+
+
+@pytest.mark.system
+@pytest.mark.usefixtures("no_idle_snapshots")
+def test_local_cluster_keeps_time_for_the_last_snapshot_of_a_leader(tmp_path, monkeypatch):
+    with LocalCluster(3, machine=Tally, directory=tmp_path) as cluster, captured_log() as lines:
+        until(lambda: {status.raft.feature_level for status in cluster.status()} == {FEATURE_LEVEL})
+        Tally.on(cluster).add(timeout=30)
+        monkeypatch.setattr(Follower, "on_timeout_now", lambda *_: None)
+
+        cluster.stop(cluster.wait_for_leader(), timeout=9)
+
+    assert not [line for line in lines if "stops without a snapshot" in line]
+
+
+def test_sole_member_ends_its_session_and_stops_at_once():
+    with scripted(1, machine=Tally) as service:
+        site = service.sites["n1"]
+        worker = start(site, Tally)
+        until_ready(service)
+        add(worker)
+
+        worker.close()
+        service.expect("H2", lambda: worker.is_alive and "it has not stopped", 0.2)
+
+        start(site, Tally)
+        until_ready(service)
+        assert site.runtime.supervisor.status().sessions == 0
