@@ -349,7 +349,9 @@ class Releases(Workload):
             if worker.is_alive:
                 {CLEAN: worker.close, KILLED: worker.kill, POWER_LOSS: worker.site.lose_power}[how]()
         self.service.run(0)
-        seconds = 0.9 * STOP_TIMEOUT_MS / 1000 if self._is_calm else 30
+        # No step of a calm stop runs into its timeout, unless it waits for a slow restore.
+        share = 0.9 if self.service.plan.slow_restores else 0.4
+        seconds = share * STOP_TIMEOUT_MS / 1000 if self._is_calm else 30
         self.service.expect("H2", lambda: [f"{each} has not stopped" for each in workers if each.is_alive], seconds)
 
     def _complete(self, release):

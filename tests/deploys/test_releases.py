@@ -78,6 +78,7 @@ BUGS = {
     "a replay may contradict the checksums": (Switching, "_best_replay", lambda self, states: min(states)),
     "a replay does not wait for a holder": (Switching, "_awaited", lambda *_: []),
     "a holder that stops leaves no state": (TypedActor, "take_last_snapshot", lambda self: False),
+    "a holder that stops waits in vain": (TypedActor, "hand_over_code", lambda self: True),
     "a changed query goes to the code in force": (ReleaseInForce, "is_own_query", lambda *_: False),
     "a replica that differs stops": (Healing, "begin", lambda *_: False),
     "a replica that differs keeps its state": (ReleaseInForce, "diverge", lambda *_: None),
