@@ -594,6 +594,21 @@ def test_draining_port_does_not_wait_for_a_request_that_gets_no_answer(plain_nod
     assert port.drain(5)
 
 
+def test_port_forgets_only_the_idle_one_of_two_callers_on_a_connection(plain_nodes):
+    port = leading(plain_nodes).port
+
+    def serve(kind, argument):
+        frame = frame_of(REQUESTS, 0, [RowPacker().pack(Request(kind, 1, 60_000, argument))])
+        port.serve("connection", "n1", frame, lambda *_: "")
+
+    serve(UNWATCH, 7)
+    port._sweep()
+    serve(*WATCH_K)
+    port._flush()
+
+    assert port.load()["clients"] == 1
+
+
 def test_draining_port_answers_in_flight_requests_and_redirects_new_requests(plain_nodes, closing, monkeypatch):
     client = closing(client_of(plain_nodes))
     load = closing(Load(client))

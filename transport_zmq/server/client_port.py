@@ -745,8 +745,8 @@ class ClientPort:
         """Schedule a retry for a client that is not reading, or forget an idle client."""
         if caller.queued_bytes:
             self._unread.add(caller)
-        elif caller.idle:
-            self._callers.pop(caller.connection, None)
+        elif caller.idle and self._callers.get(caller.connection) is caller:  # its connection may have a newer one
+            del self._callers[caller.connection]
 
     def _cut(self, caller: Caller, why: str) -> None:
         """Close the connection of a client that is not reading its responses."""
