@@ -272,7 +272,8 @@ class LocalCluster(KeyValueCalls):
     def stop(self, node: str | int, timeout: float = 5.0) -> None:
         """Stop a member gracefully, keeping its storage. Raises `NotRunning` if it is already down.
 
-        A leader first tries to transfer leadership, for up to `timeout` seconds, and then stops in any case.
+        A leader first tries to transfer leadership, and a typed machine with a directory takes a snapshot. After
+        `timeout` seconds, the member stops in any case.
         """
         run(self._dispatcher.call(lambda core, deadline: core.links.stop(node, deadline), timeout))
 

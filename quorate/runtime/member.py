@@ -75,14 +75,14 @@ class MemberRuntime:
         """Hand over leadership and stop the node within `stop_timeout_ms`, unless it has failed."""
         timeout_s = self.settings.stop_timeout_ms / 1000
         if self.failure is None and not await self.end(timeout_s):
-            logger.warning("some requests were not answered within {:g} s", timeout_s)
+            logger.warning("some requests were not answered in time to stop within {:g} s", timeout_s)
 
     async def end(self, timeout_s: float) -> bool:
         """Transfer leadership, answer pending requests, and stop the node; the ports stay open.
 
         Args:
-            timeout_s: seconds allowed for the transfer and the pending requests, 0 or more; the node is stopped in any
-                case.
+            timeout_s: seconds allowed for the transfer, the pending requests and a typed machine's last snapshot, 0 or
+                more; the node is stopped in any case.
 
         Returns:
             Whether all requests were answered.

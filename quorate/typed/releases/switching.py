@@ -324,7 +324,8 @@ class Switching:
         if fence.seal_index and seal.replayed_by:
             logger.warning(
                 "no member has the code of {} that was in force for entries {} to {}, so other code has replayed them; "
-                "an effect that no recorded result or digest shows may have changed. Close members before a deploy",
+                "an effect that no recorded result or digest shows may have changed. Close members before a deploy, "
+                "so that this affects only calls that got no answer",
                 self._machine,
                 seal.base_index + 1,
                 seal.mark_index,
