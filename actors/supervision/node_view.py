@@ -38,10 +38,12 @@ class NodeView:
         """Update `has_replayed`. Call this after each batch, until it is true."""
         node, log = self._node, self._node.log
         index = log.readable_index
+        if self._replay is not None and self._replay.typed.release.is_contradicted:
+            # A replay that is known to be wrong does not count, but a fetched state does. Under load, the batch that
+            # restores one may already contradict it.
+            index = min(index, self._replay.typed.release.base_index)
         if not index or node.snapshots.restoring is not None:
             return
-        if self._replay is not None and self._replay.typed.release.is_contradicted:
-            return  # local reads must not begin with a state that is known to be wrong
         self._applied_ms = self._applied_ms or node.now
         if self._stored is None:  # it may be replacing a lost disk, so it has to catch up with the leader
             is_added = log.configurations.at(index).has(node.id, self.incarnation)

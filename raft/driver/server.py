@@ -228,6 +228,12 @@ class TypedActor(SharingActor):
             if self._blocking_queries is not None:
                 self._blocking_queries.settle(True)
 
+    def _on_machine_restored(self, message, now: int) -> None:
+        super()._on_machine_restored(message, now)
+        assert self._log_timer is not None
+        # The trials of this release must become due now, before the next entry can contradict the state.
+        self._log_timer.deadline(now)
+
     def on_drained(self) -> None:
         """End the batch."""
         if self._reads.parked:

@@ -24,6 +24,12 @@ CLOSED = f"""from quorate import Refused
     def enter(self) -> None:
         raise Refused("closed")
 """
+MIGRATING = """
+    version = 2
+
+    def migrate(self, before):
+        self.total *= 100
+"""
 DOUBLED = """
     @query
     def doubled(self) -> int:
@@ -254,6 +260,33 @@ def test_changed_query_waits_for_a_slow_transfer_instead_of_asking_the_old_code(
         _, answer = result(worker, core.read(calls["revenue"].encode((), {}), Deadline(10), LINEARIZABLE))
 
         assert calls["revenue"].answer(answer) == 180
+
+
+@pytest.mark.parametrize("restore_ms", [0, 1530], ids=["small", "large"])
+@pytest.mark.parametrize("source", [DEARER, DEARER + MIGRATING], ids=["edit", "migration"])
+def test_canary_gets_ready_although_every_state_that_it_fetches_is_contradicted_at_once(source, restore_ms):
+    old = compiled(SHOP)
+    call = old._typed.calls["pay"].encode((100,), {})
+    ledger = Ledger("payments")
+    with scripted(3, machine=old) as service:
+        workers = [start(site, old) for site in service.sites.values()]
+        until_ready(service)
+        leader, _, replaced = sorted(workers, key=lambda each: each.site.host.node.leading is None)
+
+        async def keep_paying():
+            while True:
+                await leader.process.core.propose(ledger.new_command(call), Deadline(10))
+                await leader.loop.sleep(0.02)
+
+        leader.loop.spawn(keep_paying)
+        service.run(0.2)
+        replaced.kill()
+        service.run(0.1)
+        replaced.site.host.restoring_us = 1000 * restore_ms
+        canary = start(replaced.site, compiled(source))
+
+        service.expect("T5", canary.process.why_not_ready, 8)
+        assert canary.site.host.replay.release_status()["transfers"] == 1
 
 
 def test_status_stops_counting_when_the_rollout_ends(shop):
