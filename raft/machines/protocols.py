@@ -248,6 +248,9 @@ class ReplicatedRelease(Protocol):
     wants_digest: Callable[[int], bool]
 
     @property
+    def own_code(self) -> bytes: ...
+
+    @property
     def contradiction(self) -> tuple[int, str] | None: ...
 
     @property

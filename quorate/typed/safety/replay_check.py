@@ -237,7 +237,7 @@ class ReplayCheck(MachineWrapper):
                 entry.index,
                 skipped,
             )
-        return True
+        return self._release.is_certain
 
     def _what_differs(self, index: int, command: str) -> str:
         """Describe a result that contradicts its note. The replica may know which part its class lacks for the call."""
@@ -299,7 +299,8 @@ class ReplayCheck(MachineWrapper):
     def _contradict(self, index: int, what: str) -> None:
         if not what:
             return
-        if not self._release.is_certain and self.rollout is not None and other_replicas(self._node):
+        is_provisional = not self._release.is_certain or self._precedes_other_code()
+        if is_provisional and self.rollout is not None and other_replicas(self._node):
             self._release.contradict(index, what)
             return
         if not self.accepts_results:
@@ -307,6 +308,13 @@ class ReplayCheck(MachineWrapper):
         if what not in self._contradicted:
             self._contradicted.add(what)
             logger.error("replaying entry {} changes {} in {}; accept-changes allows it", index, what, self.typed.name)
+
+    def _precedes_other_code(self) -> bool:
+        """Whether the replay has yet to reach the first switch, which names other code than this class."""
+        if self._release.code or self.accepts_results:
+            return False
+        codes = [each.code for _, each in backwards(self._node.log) if isinstance(each, Switch)]
+        return bool(codes) and codes[-1] != self._release.own_code
 
     def is_verified(self) -> bool:
         """Whether the class has replayed the stored log, and so has passed every note and every schema in it."""
@@ -478,6 +486,8 @@ class ReplayCheck(MachineWrapper):
         """Return when to write the notes, or to save the state on trial, which shows early if a snapshot would fail."""
         node = self._node
         if self._is_replaying and self.is_verified():
+            if self._release.contradiction is not None and not self._release.code:  # the first switch was truncated
+                raise ReplayDiffers(self.typed.name, *self._release.contradiction)
             self.migration.check()
             self._is_replaying, self._expected = False, {}
             self._second = None
