@@ -40,6 +40,7 @@ class LogTimer:
         if self._amends:
             machine.follow_levels(self._level_at)
         self._duties = duties
+        self._deadlines = [duty.deadline for duty in duties]  # looked up once, since every batch calls them all
 
     def settle(self, now: int) -> None:
         """Propose the command that is due, unless it was proposed already."""
@@ -70,8 +71,8 @@ class LogTimer:
         Must be called at the end of each batch.
         """
         deadline = None if self._node.leading is None else self._due_ms(now)
-        for duty in self._duties:
-            due_ms = duty.deadline(now)
+        for deadline_of in self._deadlines:
+            due_ms = deadline_of(now)
             if due_ms is not None and (deadline is None or due_ms < deadline):
                 deadline = due_ms
         self._deadline = deadline

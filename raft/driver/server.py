@@ -124,6 +124,9 @@ class SharingActor(RaftActor):
 class TypedActor(SharingActor):
     """The actor of a typed machine, which must be wrapped in a `quorate.typed.safety.replay_check.ReplayCheck`."""
 
+    # CPython is slower at every attribute and method of an object whose dict has 30 keys or more.
+    __slots__ = ("_checksums", "_in_force", "_rollout", "_source", "_wall_clock", "idle_snapshots", "last_snapshot")
+
     def __init__(self, lock, node: Node, *ports, snapshots: SnapshotScheduler, duties, **features) -> None:
         # A member without a typed machine loads none of these.
         from ..members.machine_addition import MachineAddition
@@ -266,7 +269,7 @@ def server_actor(
     if hasattr(machine, "version"):
         limits = () if sessions is None else (sessions.max_version, _may_raise(machine, clock))
         duties.append(MachineVersions(node, machine.version, *limits))
-    if sessions is not None:
+    if sessions is not None and sessions.typed.migrates:
         duties.append(machine.migration)
     if getattr(machine, "setup", None) is not None:
         duties.append(MachineSetup(node, machine.setup))

@@ -84,6 +84,9 @@ class FirstMachine(SnapshotSessionMachine):
 
     side: SideStore
 
+    # CPython is slower at every attribute and method of an object whose dict has 30 keys or more.
+    __slots__ = ("_expects_store", "_has_store_data", "_store_only_index", "_undo", "origin", "store_only")
+
     def __init__(
         self, machine: "SnapshotMachine", limits: SessionLimits, wanted: "SessionLimits | None", side: SideStore
     ) -> None:

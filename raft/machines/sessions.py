@@ -473,9 +473,7 @@ class SnapshotSessionMachine(SessionMachine):
         self._snapshots = machine
         if Capabilities(machine).is_comparable:
             self.state = StateDigest(self.snapshot)
-        typed = self.typed
-        if typed is not None:
-            self.state.failures = lambda: typed.failures
+        self.state.typed = self.typed
 
     def snapshot(self) -> "Iterable[bytes]":
         """Serialize the current state for `restore`, as an iterable of bytes."""

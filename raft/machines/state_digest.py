@@ -16,6 +16,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
+    from .protocols import TypedMachine
+
 EVERY_ENTRIES = 100_000
 EVERY_MS = 60_000
 EVERY_BYTES = 1 << 23  # the comparison interval is scaled by the state's size in these units
@@ -41,7 +43,7 @@ class StateDigest:
         size_factor: stretches the comparison interval for a large state, to keep the cost per command fixed.
         is_cheap: returns whether a snapshot is quick to take. A slow one would stall all members at the same time.
         is_outdated: returns whether the comparison at a given entry and log time is too old to be worth computing.
-        failures: returns how many exceptions the machine has caught.
+        typed: the machine, if it is typed. Each exception that it catches calls for a comparison.
         suspect_index: set if the state needs a comparison after this entry, for instance because it was restored.
         is_urgent: whether that comparison is worth a slow snapshot, because results have differed.
         wants_snapshot: whether a snapshot is needed so that the next start does not replay the entries applied so far.
@@ -57,7 +59,7 @@ class StateDigest:
         self.every_ms = EVERY_MS
         self.is_cheap: Callable[[], bool] = _always
         self.is_outdated: Callable[[int, int], bool] = lambda index, stamp_ms: False
-        self.failures: Callable[[], int] | None = None
+        self.typed: TypedMachine | None = None
         self.suspect_index: int | None = None
         self.is_urgent = False
         self.wants_snapshot = False

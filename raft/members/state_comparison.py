@@ -80,8 +80,8 @@ class StateComparison:
         state = self._state
         if state.is_running:
             return now
-        if state.failures is not None and state.failures() != self._failures:
-            self._failures = state.failures()
+        if state.typed is not None and state.typed.failures != self._failures:
+            self._failures = state.typed.failures
             state.wants_snapshot = True
             state.suspect()
         due_ms = self._comparison_ms(now) if self._outcome is None else self._retry_ms

@@ -89,6 +89,7 @@ class Log:
         self.synced = (0, 0)
         self._incarnation = incarnation
         self._segment_bytes = segment_bytes
+        self._kept_back_bytes = min(_MAX_KEPT_BACK_BYTES, segment_bytes // 4)
         self._written = 0  # the checksum of the last record written
         self._parts = []  # type: ignore[var-annotated]
         self._count = 0
@@ -151,7 +152,7 @@ class Log:
         held back for records that need no reservation: sync marks, and a new leader's first entries.
         """
         free = self._segment_bytes - HEADER_BYTES if self.has_spare else self.size - self.offset
-        free -= min(_MAX_KEPT_BACK_BYTES, self._segment_bytes // 4)
+        free -= self._kept_back_bytes
         return max(free, 0) * OVERHEAD_BYTES // (RECORD_BYTES + BATCH_BYTES)
 
     # Buffering records

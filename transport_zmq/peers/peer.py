@@ -5,7 +5,6 @@ from __future__ import annotations
 import secrets
 from collections.abc import Callable
 from dataclasses import dataclass
-from operator import methodcaller
 
 from quorate.actors.log import logger
 from quorate.raft.messages import Message, SnapshotChunk
@@ -183,7 +182,11 @@ class Peer:
                     self.name,
                     self._limits.frame_bytes,
                 )
-            elif not sum(map(methodcaller("send", frame), channels)):
+                continue
+            has_route = False
+            for channel in channels:
+                has_route |= channel.send(frame)
+            if not has_route:
                 statistics.dropped[NO_PEER] += 1
         statistics.messages_sent += len(messages)
 

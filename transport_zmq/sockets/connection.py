@@ -22,6 +22,8 @@ from .network import Network
 from .watchdog import Watchdog, unanswered_ms
 from .watcher import NOBLOCK, UNBOUNDED, Watcher
 
+_send = zmq.backend.Socket.send  # `zmq.Socket.send` wraps this in Python, only for the sake of draft sockets
+
 ZEROMQ_FRAMES = 16  # frames that ZeroMQ may queue for a connection
 RECONNECT_MS = 100
 MAX_RECONNECT_MS = 2000  # the reconnect backoff doubles up to this
@@ -174,7 +176,7 @@ class Connection:
     def _sent(self, frame: bytes) -> bool:
         try:
             # Copying is faster than zero-copy, which needs a pyzmq thread to report when the bytes can be freed.
-            self._socket.send(frame, NOBLOCK, copy=True)
+            _send(self._socket, frame, NOBLOCK)
         except zmq.Again:
             return False
         self._statistics.frames_sent += 1
