@@ -332,6 +332,26 @@ def test_code_that_agrees_on_the_log_takes_over_from_a_dead_holder_with_a_warnin
     assert sum(line.startswith(WINDOW) for line in lines) == 1
 
 
+def test_replay_after_clean_stops_changes_only_calls_that_got_no_answer(shop):
+    cluster = shop.cluster
+    shop.call("tip", 100)
+    cluster.run(100)
+    cluster.cut(("n2", "n1"), ("n3", "n1"))
+    unanswered = cluster.propose(payload=shop.machine("n1")._typed.calls["tip"].encode((100,), {}))
+    cluster.run(50)
+    cluster.run_until(lambda: not [id for id in ALL if cluster.host(id).take_last_snapshot()])
+    cluster.kill(*ALL)
+    cluster.heal()
+
+    with captured_log() as lines:
+        shop.deploy(DEARER, *ALL)
+
+    assert not unanswered.succeeded
+    assert shop.query("n1", "revenue") == 180 + 88
+    [warning] = [line for line in lines if line.startswith(WINDOW)]
+    assert "only calls that got no answer" in warning
+
+
 def test_holder_that_returns_just_as_the_leader_gives_up_keeps_its_entries(pair):
     cluster = pair.cluster
     pair.deploy(DEARER, "n2")
