@@ -39,8 +39,8 @@ class NodeView:
         node, log = self._node, self._node.log
         index = log.readable_index
         if self._replay is not None and self._replay.typed.release.is_contradicted:
-            # A replay that is known to be wrong does not count, but a fetched state does. Under load, the batch that
-            # restores one may already contradict it.
+            # Only entries up to the last certain state count. Under load, the batch that restores a fetched state may
+            # already contradict it.
             index = min(index, self._replay.typed.release.base_index)
         if not index or node.snapshots.restoring is not None:
             return

@@ -80,6 +80,7 @@ def notes():
         recorded=((4, 1, 5),),
         replayed=((4, 1, 6),),
         accepts_loss=True,
+        min_base_index=2,
     )
     report = reports.Report(code=NEW, label="v2", is_leaving=False, fence_index=7, at_fence=at_fence, switch=b"switch")
     flags = sorted(name for name, value in report._asdict().items() if value is False)

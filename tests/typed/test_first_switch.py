@@ -12,9 +12,11 @@ from tests.typed.rollouts import DEARER, SHOP, Shop, compiled
 
 pytestmark = [pytest.mark.contract("T5"), pytest.mark.usefixtures("no_idle_snapshots")]
 
+DEAREST = SHOP.replace("FEE = 10", "FEE = 15")
+
 
 @pytest.fixture
-def shop():
+def shop(request):
     """A cluster that has taken 90 cents, and whose leader n1 is about to log the first switch."""
     releases = Releases(compiled(SHOP))
     with Scenario(5, machine=releases) as cluster:
@@ -23,6 +25,7 @@ def shop():
             patch.setattr(Rollout, "_owes_description", lambda self: False)
             cluster.elect("n1")
             cluster.run(2000)
+            cluster.kill(*getattr(request, "param", ()))
             assert shop.call("pay", 100) == 90
             cluster.run(500)
         cluster.host("n5").failing_snapshots = 1.0
@@ -54,3 +57,24 @@ def test_member_is_refused_if_the_switch_is_lost(shop, monkeypatch):
 
     with pytest.raises(ReplayDiffers, match="start the previous release"):
         cluster.run(10_000)
+
+
+@pytest.mark.parametrize("shop", [["n4"]], indirect=True, ids=["n4 is down"])
+@pytest.mark.parametrize("code", [DEARER, DEAREST], ids=["the same edit", "another edit"])
+def test_member_without_notes_does_not_overrule_those_that_have_them(shop, code):
+    cluster = shop.cluster
+    holders = ("n1", "n2", "n3", "n5")
+    for id in holders:
+        cluster.fail_snapshots(id)
+    shop.wait_ready(*holders)
+    cluster.kill(*holders)
+    for id in holders:
+        cluster.fail_snapshots(id, 0)
+
+    shop.start(DEARER, *holders)
+    shop.start(code, "n4")
+
+    cluster.run_until(lambda: "start the previous release" in shop.why_not_ready("n2"))
+    shop.deploy(SHOP, "n1")
+    shop.wait_ready(*holders, "n4")
+    assert shop.query("n2", "revenue") == 90

@@ -92,6 +92,8 @@ class ReleaseInForce:
         is_certain: whether the state is the one that the log defines.
         is_authoritative: whether it is, and this class is the code in force, so that it may answer commands.
         base_index: the last entry up to which a provisional state was certain.
+        min_base_index: the first switch, if a record from before it contradicts this class; else 0. Replicas do not
+            report their results for those entries, so nothing could check another replay of them.
         ran_index: the last entry at which other code has run, since the last restore.
         is_lost: whether a provisional state needs a transfer, because a check has failed or was not possible.
         contradiction: the latest check that has failed.
@@ -199,6 +201,7 @@ class ReleaseInForce:
         self.is_certain = True
         self.is_authoritative = not self.is_foreign
         self.base_index = 0
+        self.min_base_index = 0
         self.is_lost = False
         self.contradiction = None
         self._unconfirmed = ""  # how the state differs from an adopted replay, which a later seal may still overrule
@@ -258,5 +261,7 @@ class ReleaseInForce:
         self.has_disagreed &= self.is_foreign
         if is_first and self.is_foreign:
             self.ran(index)  # this class has made the initial state, or applied the earlier entries
+        if is_first and self.is_contradicted:
+            self.min_base_index = index
         if self._unconfirmed:
             self.contradict(index, self._unconfirmed)

@@ -374,6 +374,7 @@ class Rollout:
             recorded=latest(evidence.recorded),
             replayed=latest(evidence.replayed),
             accepts_loss=self._guard.accepts_results,
+            min_base_index=release.min_base_index,
         )
         return report._replace(at_fence=at_fence)
 

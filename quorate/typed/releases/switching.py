@@ -344,6 +344,9 @@ class Switching:
             for theirs in states.values():
                 found += contradictions(theirs.recorded, states[id].replayed)
             found = [each for each in found if each.at_index > base_index]
+            for theirs in states.values():
+                if theirs.contradiction is not None and base_index < theirs.min_base_index:
+                    found.append(Contradiction(*theirs.contradiction))
             if not found or any(each.accepts_loss for each in states.values()):
                 return id
         error = ReplayDiffers(self._machine, *found[0])
