@@ -302,11 +302,9 @@ def test_status_explains_why_no_queried_member_is_leader(nodes):
 
 
 def test_status_names_members_whose_client_address_is_not_known_yet(shell, nodes, monkeypatch):
-    leader = leading(nodes)
-    ask = Client.status
-    monkeypatch.setattr(
-        Client, "status", lambda *some, **more: [one for one in ask(*some, **more) if one.node["id"] == leader.id]
-    )
+    with Client(endpoints_of(nodes)) as client:
+        answers = until(lambda: [one for one in client.status() if one.node["role"] == "leader"])
+    monkeypatch.setattr(Client, "status", lambda *some, **more: answers)
 
     told = shell("status", "--cluster", env={"COLUMNS": "200"}).splitlines()
 
