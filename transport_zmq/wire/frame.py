@@ -28,6 +28,7 @@ from .versions import CLIENT_ADDRESSES, OLDEST, SENT_FROM
 
 MAGIC = b"QUOR"
 PEER = 1  # the kind of frame that carries Raft messages
+KNOCK = b"quorate guest 1"  # a whole frame without a header, since a guest has no id and may not know the member's
 
 _HEAD = struct.Struct(">4sBBQQHHH")
 _LENGTHS = struct.Struct(">HHH")
