@@ -182,7 +182,7 @@ def _build(
     node.signals.role.add(forwarding.follow_role)
 
     parts = Parts(settings, ports.loop, node, supervisor, forwarding, addresses.problem, site.keys.why_not_bootstrap)
-    membership = Membership(parts, ports.directory.file, lambda: ports.wall.wall_ms() / 1000)
+    membership = Membership(parts, ports)
     state = State(settings, site.network, peers, node, supervisor, addresses, membership.joining)
 
     streams = Streams(clients.status)

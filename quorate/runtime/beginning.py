@@ -47,7 +47,7 @@ def _first_configuration(settings: Settings, stored: Identity | None) -> Configu
         return None  # unsynced writes may be lost, so it cannot resume as an initial member (contract D6)
     if stored is not None:
         return Configuration.decode(stored.first) if stored.first else None
-    if settings.join is True or (settings.join == AUTO and settings.peers):
+    if settings.join is True or (settings.join == AUTO and (settings.peers or settings.discover)):
         return None
     if not settings.peers:
         raise MissingSetting(

@@ -153,6 +153,14 @@ def optional_reachable(text: str) -> str | None:
     return None if optional_address(text) is None else reachable(text)
 
 
+def optional_service(text: str) -> Address | None:
+    """Parse the name and the port of a service; None for "off"."""
+    try:
+        return None if text.lower() == OFF else address(reachable(text))
+    except Unreadable:
+        raise Unreadable(f"a DNS name and the replicas' peer port, for example web:7101, or {OFF}", text) from None
+
+
 def optional_collector(text: str) -> str | None:
     """Parse a trace collector's URL; None for "off". Credentials are rejected, because settings are not secret."""
     if text.lower() == OFF:
@@ -325,6 +333,22 @@ OPTIONS = (
         "moved find each other.",
     ),
     Option(
+        "discover",
+        optional_service,
+        OFF,
+        "NAME:PORT",
+        "DNS name that resolves to the addresses of all replicas, and their peer port; replaces --peers, and needs "
+        "--replicas. With it, --name, --data-dir, --listen and --advertise have defaults that suit a container.",
+    ),
+    Option(
+        "replicas",
+        integer(0, MAX_MEMBERS // 2),
+        "0",
+        "N",
+        "Number of voters that the cluster keeps, usually 3. Further members are learners, which take the seats of "
+        "voters that stop or stay absent. With 0, every member that joins becomes a voter.",
+    ),
+    Option(
         "witnesses",
         ids,
         "",
@@ -354,7 +378,7 @@ OPTIONS = (
         "0",
         "MS",
         "As the leader, remove a voter that has been absent for this long, once another has joined in its place; "
-        "0 for never.",
+        "0 for never or, with --replicas, for five election timeouts.",
     ),
     Option(
         "advertise",

@@ -7,7 +7,7 @@ do that.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
@@ -31,6 +31,8 @@ from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.wire.calls import Part
 from quorate.transport_zmq.wire.frame import Header
 from quorate.transport_zmq.wire.reports import Report
+
+from .this_host import SystemResolver
 
 if TYPE_CHECKING:
     from quorate.actors.metrics.registry import Histogram
@@ -155,6 +157,9 @@ class Peers(Transport, Protocol):
     def send_report(self, member: str, address: str, report: Report) -> None:
         return None
 
+    def survey(self, questions: Mapping[str, Report]) -> None:
+        return None
+
     # What the connections show
 
     @property
@@ -200,6 +205,16 @@ class Connect(Protocol):
     ) -> Peers: ...
 
 
+class Resolver(Protocol):
+    """The name service and the routes of a host."""
+
+    async def look_up(self, name: str) -> list[str]:
+        """Return a name's IP addresses; empty if the lookup fails."""
+
+    def source_for(self, host: str) -> str:
+        """Return the IP address from which this host reaches another; empty if there is no route."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Ports:
     """The environment of a member. It holds nothing open, so a member can be assembled from it again and again.
@@ -226,3 +241,4 @@ class Ports:
     new_spare: Callable[[], SessionMachine] | None = None
     watch_loop: Callable[[], LoopWatch] | None = None
     observer: Observer | None = None
+    resolver: Resolver = field(default_factory=SystemResolver)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -18,7 +19,7 @@ from quorate.transport_zmq.errors import InvalidSecret
 from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.sockets.address import BOARD, Address, is_board
 
-from . import settings_file
+from . import settings_file, this_host
 from .advice import for_auto, for_embedded
 from .errors import ConflictingSettings, InvalidSecretSetting, InvalidSetting, MissingSetting, variable
 from .options import AUTO, BY_NAME, OPTIONS, Option, Unreadable, as_keywords
@@ -69,6 +70,8 @@ class Settings:
     client_listen: Address | None
     http: Address | None
     peers: dict[str, str]
+    discover: Address | None
+    replicas: int
     witnesses: tuple[str, ...]
     witness: bool
     join: bool | str
@@ -115,6 +118,7 @@ class Settings:
     files: frozenset[Path]  # files named in the settings, which are allowed in the data directory
     defaulted: frozenset[str] = field(default=frozenset(), compare=False)  # the options that nothing has set
     is_embedded: bool = False  # whether the member runs inside a host program
+    is_guest: bool = False  # whether this process only uses the cluster, and is no replica
     is_dev: bool = False  # whether it is in dev mode, without a peer port and with small log segments
     is_temporary: bool = False  # whether its data is deleted when it stops
     machine_class: Callable[[], Any] | None = None  # passed by a host program; takes precedence over `machine`
@@ -159,7 +163,7 @@ def gather(flags: Mapping[str, str], environment: Mapping[str, str]) -> dict[str
     file = with_home(flags.get("config") or environment.get(FILE_VARIABLE, ""))
     in_file = settings_file.read(Path(file)) if file else {}
     given = {option.name: _given(option, flags, environment, in_file, file) for option in OPTIONS}
-    return given | _given_secret(flags, environment)
+    return given | _implied(given) | _given_secret(flags, environment)
 
 
 def settle(given: Mapping[str, Given]) -> Settings:
@@ -195,6 +199,22 @@ def _given(
     if option.name in in_file:
         return Given(in_file[option.name], IN_FILE + file)
     return Given(option.default, NOWHERE if option.default is None else DEFAULT)
+
+
+def _implied(given: Mapping[str, Given]) -> dict[str, Given]:
+    """Return the defaults that `replicas` and `discover` bring, for the options that are not set."""
+    implied = {}
+    with suppress(InvalidSetting):  # `settle` reports it
+        if _value(BY_NAME["replicas"], given["replicas"]):
+            implied["join"] = Given(AUTO, "default with replicas")
+        service = _value(BY_NAME["discover"], given["discover"])
+        if service is not None:
+            source = "default with discover"
+            directory = _value(BY_NAME["data-dir"], given["data-dir"]) or this_host.data_directory(service)
+            implied["data-dir"] = Given(str(directory), source)
+            implied["name"] = Given(this_host.member_name(directory), source)
+            implied["listen"] = Given(str(Address(this_host.all_interfaces(), service.port)), source)
+    return {name: each for name, each in implied.items() if given[name].source in (DEFAULT, NOWHERE)}
 
 
 def _given_secret(flags: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, Given]:
@@ -243,6 +263,7 @@ def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
         problem = f"{has} is set ({given[has].source}), but {lacks} is not; set both, see quorate keys --help"
         raise ConflictingSettings((has, lacks), problem)
     _check_boards(values, given)
+    _check_replicas(values, given, has_secret)
     peers = values["peers"]
     if peers and values["name"] not in peers and not (values["join"] == AUTO and values["advertise"]):
         bound = f"a list that includes this member, as {values['name']}=HOST:PORT"
@@ -272,6 +293,28 @@ def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
         except InvalidConfig:
             bound = f"at most half of the members in peers ({given['peers'].source}), and no others"
             raise InvalidSetting("witnesses", given["witnesses"].text, bound, given["witnesses"].source) from None
+
+
+def _check_replicas(values: Mapping[str, Any], given: Mapping[str, Given], has_secret: bool) -> None:
+    """Check the settings of replicas that come and go."""
+
+    def conflict(one: str, other: str, remedy: str) -> ConflictingSettings:
+        problem = f"{one} ({given[one].source}) does not work with {other} ({given[other].source}); {remedy}"
+        return ConflictingSettings((one, other), problem)
+
+    if values["discover"] is not None:
+        if not values["replicas"]:
+            raise MissingSetting("replicas", "the number of voters, usually 3, without which discover cannot bootstrap")
+        if values["peers"]:
+            raise conflict("discover", "peers", "keep one")
+        if values["key_file"] is not None and not has_secret:
+            raise conflict("discover", "key-file", "give all replicas one secret, in QUORATE_SECRET")
+    if values["replicas"]:
+        if values["join"] != AUTO:
+            raise conflict("replicas", "join", "unset the latter, since replicas join by themselves")
+        for name in ("witness", "witnesses"):
+            if values[name]:
+                raise conflict("replicas", name, "keep one, since any replica may have to take any seat")
 
 
 def _check_boards(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:

@@ -4,7 +4,7 @@ import pytest
 
 from quorate.raft.membership import Configuration
 from quorate.transport_zmq.refusal import MALFORMED, Refusal
-from quorate.transport_zmq.wire.reports import REPORT, UNKNOWN_AGE_MS, Report, report_in
+from quorate.transport_zmq.wire.reports import REPORT, UNKNOWN_AGE_MS, Report, Standing, report_in
 
 pytestmark = pytest.mark.contract("M18", "M19")
 
@@ -16,6 +16,10 @@ NUMBERS = bytes(17)  # flags, nonce and age
     ("report", "head", "rest"),
     [
         (Report(None, is_question=True, nonce=5), "01 0000000000000005 0000000000000000 0000", b""),
+        (Report(None, standing=Standing.STOPPING), "04 0000000000000000 0000000000000000 0000", b""),
+        (Report(None, standing=Standing.WANTS_SEAT), "08 0000000000000000 0000000000000000 0000", b""),
+        (Report(None, standing=Standing.KEEPS_SEATS), "10 0000000000000000 0000000000000000 0000", b""),
+        (Report(None, standing=Standing.SETTLED), "20 0000000000000000 0000000000000000 0000", b""),
         (Report(None, age_ms=UNKNOWN_AGE_MS), "00 0000000000000000 ffffffffffffffff 0000", b""),
         (
             Report(CONFIGURATION, True, 258, "é"),
@@ -32,7 +36,7 @@ def test_format_is_stable(report, head, rest):
 
 
 def test_unknown_flags_are_ignored():
-    assert report_in(memoryview(b"\xfc" + bytes(18))) == Report(None)
+    assert report_in(memoryview(b"\xc0" + bytes(18))) == Report(None)
 
 
 @pytest.mark.parametrize(

@@ -130,6 +130,7 @@ class PeerTransport:
         self._peers: dict[str, Peer | Board] = {}
         # Nodes that share a member's id: another incarnation that needs a reply, or this member at its new address.
         self._namesakes: dict[str, Peer] = {}
+        self._surveyed = Peer(reports.ANYONE, network, limits, lambda _: None)
 
     @property
     def address(self) -> str:
@@ -300,6 +301,14 @@ class PeerTransport:
             header = Header(reports.REPORT, *self.signature(), self.member, member, self.book.own)
             peer.greet(header.encode() + report.encode())
 
+    def survey(self, questions: Mapping[str, reports.Report]) -> None:
+        """Send a question to whoever is at each address, once connected. The links stay open until the next survey."""
+        self._surveyed.set_addresses(list(questions))
+        header = Header(reports.REPORT, *self.signature(), self.member, reports.ANYONE, self.book.own)
+        for address, link in self._surveyed.links.items():
+            if link.channel.connected:
+                link.channel.send(header.encode() + questions[address].encode())
+
     def keys_changed(self) -> None:
         """Close connections to and from peers whose keys were removed. Call after reloading the key files."""
         if self._listener is not None:
@@ -312,7 +321,7 @@ class PeerTransport:
                     self._peers.pop(name).close()
                     self._peer(name)
             self._relink()
-        for peer in (*self._peers.values(), *self._namesakes.values()):
+        for peer in (*self._peers.values(), *self._namesakes.values(), self._surveyed):
             peer.reconsider()
 
     def close(self) -> None:
@@ -326,6 +335,7 @@ class PeerTransport:
         for peer in self._peers.values():
             peer.close()
         self._forget_namesakes()
+        self._surveyed.close()
         self._peers.clear()
         self.elsewhere.clear()
         if self._listener is not None:
@@ -510,7 +520,8 @@ class PeerTransport:
         known = self._known.get(header.sender)
         if known is None or known[0] is not header or header.cluster != self._cluster:
             self._known.pop(header.sender, None)
-            header.check(header.kind if header.kind in self._handlers else PEER, self.member, 0)
+            if (header.kind, header.receiver) != (reports.REPORT, reports.ANYONE):
+                header.check(header.kind if header.kind in self._handlers else PEER, self.member, 0)
         if grant is not None and grant is not ANY_MEMBER and grant.name != header.sender:
             raise Refusal(SENDER, f"{grant.name} claims to be {header.sender}")
         if self._boards is not None and self._boards.get(header.sender) is not None:

@@ -1,9 +1,9 @@
 """Reports, in which a member says which cluster it belongs to (contract M18, M19).
 
-They are the only frames that cross from one cluster to another, and may be lost. Members send them only before they
-have joined, and when two clusters meet; a release before 0.3 refuses them. The body is big-endian:
+They are the only frames that cross from one cluster to another, and may be lost. Members send them to find a cluster,
+to agree on seats (M22), and when two clusters meet; a release before 0.3 refuses them. The body is big-endian:
 
-    flags          1 byte    1: the sender wants a report in return; 2: its cluster has a leader
+    flags          1 byte    1: the sender wants a report in return; 2: its cluster has a leader; and `Standing`
     nonce          8 bytes   chosen by the member that asks, and repeated in the answer
     age            8 bytes   for how many milliseconds the sender has known its cluster
     length         2 bytes   of the reason
@@ -14,6 +14,7 @@ have joined, and when two clusters meet; a release before 0.3 refuses them. The 
 from __future__ import annotations
 
 import struct
+from enum import Flag
 from typing import NamedTuple
 
 from quorate.raft.changes import is_plain
@@ -22,10 +23,22 @@ from quorate.raft.membership import Configuration
 from quorate.transport_zmq.refusal import MALFORMED, Refusal
 
 REPORT = 9  # frame kind
+ANYONE = "any member"  # the receiver of a question to an address; no setting allows this id
 UNKNOWN_AGE_MS = (1 << 64) - 1  # the cluster was restored, or the sender got it from an earlier release
 
 _HEAD = struct.Struct(">BQQH")
 _QUESTION, _LIVE = 1, 2
+
+
+class Standing(Flag):
+    """What a member says about seats. Release 0.3 sends none of these, and ignores them."""
+
+    NONE = 0
+    STOPPING = 4
+    WANTS_SEAT = 8  # it is a learner that has caught up
+    KEEPS_SEATS = 16  # it has `replicas`
+    SETTLED = 32  # it leads, hears the receiver, and has no change of the membership to make
+    ALL = STOPPING | WANTS_SEAT | KEEPS_SEATS | SETTLED
 
 
 class Report(NamedTuple):
@@ -37,9 +50,11 @@ class Report(NamedTuple):
     reason: str = ""
     is_question: bool = False
     nonce: int = 0
+    standing: Standing = Standing.NONE
 
     def encode(self) -> bytes:
-        flags, reason = _QUESTION * self.is_question | _LIVE * self.is_live, self.reason.encode()
+        flags = _QUESTION * self.is_question | _LIVE * self.is_live | self.standing.value
+        reason = self.reason.encode()
         configuration = b"" if self.configuration is None else self.configuration.encode()
         return _HEAD.pack(flags, self.nonce, self.age_ms, len(reason)) + reason + configuration
 
@@ -55,4 +70,5 @@ def report_in(body: memoryview) -> Report:
         raise Refusal(MALFORMED, "a report of a member's cluster") from None
     if not is_plain(reason):
         raise Refusal(MALFORMED, "a report with control characters")
-    return Report(configuration, bool(flags & _LIVE), age_ms, reason, bool(flags & _QUESTION), nonce)
+    standing = Standing(flags & Standing.ALL.value)
+    return Report(configuration, bool(flags & _LIVE), age_ms, reason, bool(flags & _QUESTION), nonce, standing)

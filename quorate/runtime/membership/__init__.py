@@ -6,10 +6,8 @@ have been replaced. They use only the member's loop and ports, so the simulator 
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from quorate.actors.storage.ownership import JOINING, ORIGIN
-from quorate.actors.storage.small_file import SmallFile
+from quorate.runtime.ports import Ports
 from quorate.transport_zmq.wire.frame import Header
 from quorate.transport_zmq.wire.reports import Report
 
@@ -31,9 +29,10 @@ class Membership:
         tasks: the coroutine functions to run on the member's loop until the member stops.
     """
 
-    def __init__(self, parts: Parts, file: Callable[[str], SmallFile], wall_s: Callable[[], float]) -> None:
+    def __init__(self, parts: Parts, ports: Ports) -> None:
+        file = ports.directory.file
         self._parts = parts
-        self._origin = Origin(parts, file(ORIGIN), wall_s)
+        self._origin = Origin(parts, file(ORIGIN), lambda: ports.wall.wall_ms() / 1000)
         self._census = Census(parts, self._origin)
         self.joining = Joining(parts, self._census, file(JOINING))
         self._yielding = Yielding(parts, self._census, self._origin)
