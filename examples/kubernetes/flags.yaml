@@ -33,7 +33,7 @@ spec: # no `replicas`: use `kubectl scale`, so that applying this again never st
       containers:
         - name: flags
           image: registry.example/flags:1
-          command: [python3, -m, uvicorn, "service:app", --host=0.0.0.0, --port=8000, --timeout-graceful-shutdown=10]
+          command: [python3, -m, uvicorn, "service:app", --host=, --port=8000, --timeout-graceful-shutdown=10]
           env:
             - name: QUORATE_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -43,9 +43,9 @@ spec: # no `replicas`: use `kubectl scale`, so that applying this again never st
             - {name: QUORATE_ADVERTISE, value: "$(QUORATE_NAME).flags-members:7101"}
             - {name: QUORATE_DATA_DIR, value: /var/lib/quorate/member}
             - {name: QUORATE_SECRET_FILE, value: /run/quorate/secret}
-            - {name: QUORATE_LISTEN, value: "0.0.0.0:7101"}
-            - {name: QUORATE_CLIENT_LISTEN, value: "0.0.0.0:7201"} # for the command line
-            - {name: QUORATE_HTTP, value: "0.0.0.0:7301"} # for probes and metrics
+            - {name: QUORATE_LISTEN, value: "[::]:7101"}
+            - {name: QUORATE_CLIENT_LISTEN, value: "[::]:7201"} # for the command line
+            - {name: QUORATE_HTTP, value: "[::]:7301"} # for probes and metrics
             - {name: QUORATE_HTTP_HOSTS, value: $(QUORATE_NAME).flags-members}
           ports:
             - {name: web, containerPort: 8000}

@@ -16,7 +16,6 @@ import ssl
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from types import FrameType
 from typing import NamedTuple, NoReturn
@@ -30,7 +29,7 @@ from quorate.runtime.keys import WatchedFile
 from quorate.transport_zmq.errors import KeyFileError
 from quorate.transport_zmq.security.keys import read_secret
 from quorate.transport_zmq.sockets.address import Address, look_up
-from quorate.transport_zmq.sockets.binding import open_one
+from quorate.transport_zmq.sockets.binding import listen_tcp
 
 from .admission import Admission, OriginGuard
 from .app import create_app
@@ -170,7 +169,7 @@ class _Server(uvicorn.Server):
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         settings = self._settings
-        self._socket = open_one(settings.listen, look_up, partial(_listen, settings.listen.port))
+        self._socket = listen_tcp(settings.listen, look_up, BACKLOG, socket.socket)
         self._accepting = asyncio.create_task(self._listener.accept(self._socket))
         if settings.certificate is not None:
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._reload, settings.certificate)
@@ -221,16 +220,3 @@ class _Server(uvicorn.Server):
             logger.error("keeping the previous certificate: {}", error)
         else:
             logger.info("reloaded the certificate")
-
-
-def _listen(port: int, host: str) -> socket.socket:
-    listening = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
-    try:
-        listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        listening.bind((host, port))
-        listening.listen(BACKLOG)
-    except OSError:
-        listening.close()
-        raise
-    listening.setblocking(False)
-    return listening

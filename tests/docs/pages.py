@@ -31,7 +31,7 @@ RUN = ("sh", "python", "js", "ts", "toml", "ini", "text")
 FENCE = re.compile(r"^```([\w-]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 NAMED = re.compile(r"(?:#|//) ([\w-]+\.(?:py|toml|mts))\n")
 SUFFIXES = {"python": "py", "js": "mjs"}
-PLACE = re.compile(r"(?:127\.0\.0\.1|0\.0\.0\.0|db(\d)\.example):(7[123]0|740(?!0))(\d|\$)")
+PLACE = re.compile(r"(?:127\.0\.0\.1|0\.0\.0\.0|\[::\]|db(\d)\.example):(7[123]0|740(?!0))(\d|\$)")
 WEB_PORT = re.compile(r"(?:(?<=127\.0\.0\.1:)|(?<=--port ))800(?=\d|\$)")  # of a service that embeds a member
 MAY_FAIL = re.compile(r"^(.*\S) +# exit code (\d+)", re.MULTILINE)
 SERVER = re.compile(r"quorate (serve|gateway)")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import socket
 from collections.abc import Callable
 from typing import TypeVar
 
@@ -15,9 +17,13 @@ T = TypeVar("T")
 def hosts_of(address: Address, resolve: Resolve) -> list[str]:
     """Return the IP addresses to bind for an address, IPv4 first.
 
+    `[::]` stands for all interfaces, so it works in a kernel without IPv6 too.
+
     Raises:
         CannotListen: the host name does not resolve.
     """
+    if address.host == "::" and not _has_ipv6():
+        return ["0.0.0.0"]
     hosts = [address.host] if address.is_literal else resolve(address.host)
     if not hosts:
         raise CannotListen.on_name(str(address), address.host)
@@ -37,3 +43,35 @@ def open_one(address: Address, resolve: Resolve, open: Callable[[str], T]) -> T:
         except OSError as error:
             problems.append(error)
     raise CannotListen(str(address), problems[0].strerror or str(problems[0])) from problems[0]
+
+
+def listen_tcp(address: Address, resolve: Resolve, backlog: int, new: Callable[[int], socket.socket]) -> socket.socket:
+    """Return a non-blocking listening socket, which `new` creates for an address family.
+
+    Raises:
+        CannotListen: the port is in use, or the address is not local.
+    """
+
+    def listen(host: str) -> socket.socket:
+        listening = new(socket.AF_INET6 if ":" in host else socket.AF_INET)
+        try:
+            listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if host == "::":  # accept IPv4 whatever the system's default, as ZeroMQ's ports do
+                listening.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+            listening.bind((host, address.port))
+            listening.listen(backlog)
+        except OSError:
+            listening.close()
+            raise
+        listening.setblocking(False)
+        return listening
+
+    return open_one(address, resolve, listen)
+
+
+def _has_ipv6() -> bool:
+    try:
+        socket.socket(socket.AF_INET6).close()
+    except OSError as error:
+        return error.errno != errno.EAFNOSUPPORT
+    return True

@@ -8,8 +8,10 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, closing, contextmanager
-from socket import AF_INET, AF_INET6, gethostname, socket
+from socket import gethostname, socket
 from typing import Any
+
+import gevent.socket
 
 from quorate.actors.log import logger
 from quorate.actors.text import one_line
@@ -18,7 +20,7 @@ from quorate.runtime.settings import Settings
 from quorate.runtime.state import State
 from quorate.transport_zmq.refusal import HOST, PAGE
 from quorate.transport_zmq.sockets.address import Address, is_board, resolve
-from quorate.transport_zmq.sockets.binding import open_one
+from quorate.transport_zmq.sockets.binding import listen_tcp
 from quorate.transport_zmq.sockets.inheritance import Port, withhold
 from quorate.transport_zmq.statistics import Statistics
 
@@ -60,12 +62,7 @@ def bind(address: Address) -> Iterator[socket]:
     Raises:
         CannotListen: the port is in use, or the address does not belong to this machine.
     """
-
-    def listener(host: str) -> socket:
-        bound: socket = Server.get_listener((host, address.port), family=AF_INET6 if ":" in host else AF_INET)
-        return bound
-
-    with closing(open_one(address, resolve, listener)) as bound:
+    with closing(listen_tcp(address, resolve, Server.backlog, gevent.socket.socket)) as bound:
         withhold(bound, Port(*bound.getsockname()[:2]))
         try:
             yield bound

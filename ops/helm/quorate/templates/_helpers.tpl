@@ -86,7 +86,7 @@ labels:
 
 {{- /* The members' settings file */}}
 {{- define "quorate.settings" -}}
-{{- $all := dict "listen" "0.0.0.0:7101" "client-listen" "0.0.0.0:7201" "http" "0.0.0.0:7301" "http-hosts" (include "quorate.name" .) }}
+{{- $all := dict "listen" "[::]:7101" "client-listen" "[::]:7201" "http" "[::]:7301" "http-hosts" (include "quorate.name" .) }}
 {{- if not .Values.encryption.enabled }}{{ $_ := set $all "insecure-bind" true }}{{ end }}
 {{- range $name, $value := .Values.settings }}{{ $_ := set $all $name $value }}{{ end }}
 {{- range $name, $value := $all }}{{ $name }} = {{ include "quorate.text" $value | toJson }}

@@ -35,7 +35,7 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - gateway
-            - --listen=0.0.0.0:7401
+            - --listen=[::]:7401
             - --tls-cert=/run/tls/tls.crt
             - --tls-key=/run/tls/tls.key
             - --require-token # so it needs no credentials of its own
