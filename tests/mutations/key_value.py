@@ -87,7 +87,7 @@ KEY_VALUE = (
     ),
     _in_store("watch is not woken by a restore", "kv", "replaced.wake_all()", "pass"),
     _in_store("watch stops collecting at a reset", "kv_watchers", "self._at >= history.next", "False", WATCHERS),
-    _in_store("watch skips the changes in a snapshot", "kv_watchers", "self._at >= history.next", "True"),
+    _in_store("watch skips the changes in a snapshot", "kv_watchers", "self._at >= history.next", "True", WATCHERS),
     _in_store(
         "summary omits changes", "kv_summary", "if newest >= revision:", "if newest >= revision and not is_prefix:"
     ),
