@@ -1,4 +1,4 @@
-"""One cluster for the whole test run, and a namespace for each release.
+"""One cluster for all these tests, and a namespace for each release.
 
 To use a cluster that is already running, see `python -m tests.kubernetes`.
 """
@@ -21,7 +21,7 @@ from tests.support.daemons import CHECKOUT
 NAMESPACES = pytest.StashKey[list]()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def kubernetes(tmp_path_factory):
     """A cluster of three nodes that have our image."""
     require()
@@ -32,13 +32,13 @@ def kubernetes(tmp_path_factory):
             yield cluster
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def tag(kubernetes, tmp_path_factory):
     """The tag of the image with this checkout's code, which a cluster that was already running gets as a layer."""
     return _add_code(kubernetes, tmp_path_factory.mktemp("code")) if os.environ.get(RUNNING) else "latest"
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def app_tag(kubernetes, tmp_path_factory):
     """The tag of an image with this checkout's code and the FastAPI example."""
     return _add_code(kubernetes, tmp_path_factory.mktemp("app"), CHECKOUT / "examples" / "web" / "service.py")
@@ -52,7 +52,7 @@ def _add_code(kubernetes, folder, *modules):
     return tag
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def new_namespace(kubernetes, tmp_path_factory):
     """A function that creates a namespace, which lasts as long as the fixture or test whose `request` it is given."""
 
