@@ -64,7 +64,8 @@ nightly: test-extended bench-memory ## Run test-extended, bench-memory and fresh
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers queues
 	$(BIN)/python -m tests.workloads 1000 $$(($(NIGHTLY_SEEDS) / 10)) workers calls jobs leases schedules queues deploys lives
 	QUORATE_FUZZ_SECONDS=60 $(BIN)/python -m pytest tests/typed/test_examples_fuzzed.py
-	QUORATE_EXAMPLES=20 $(BIN)/python -m pytest tests/raft/test_state_machine.py tests/transport_sim/test_any_schedule.py
+	QUORATE_EXAMPLES=20 $(BIN)/python -m pytest tests/raft/test_state_machine.py
+	QUORATE_EXAMPLES=60 $(BIN)/python -m pytest tests/transport_sim/test_any_schedule.py
 	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 5
 	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 3
 	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 7 --seconds 5

@@ -60,6 +60,10 @@ SCENARIOS = (
     Scenario(2, ("bench",), ("bench/",)),
     Scenario(5, ("transport_sim/test_many_seeds.py",)),
     Scenario(3, ("deploys",)),
+    Scenario(6, ("upgrade",)),
+    Scenario(6, ("lives", "workers")),
+    Scenario(6, ("transport_sim",), keywords="test_scenarios or test_simulation or test_storage_faults"),
+    Scenario(4, ("cluster", "micropython", "packaging", "member/test_guest.py")),
 )
 
 

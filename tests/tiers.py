@@ -5,19 +5,20 @@ Every test is in exactly one tier, the slowest one that these rules give it:
 1. its folder or file, by `PATHS`; a path that is not listed is fast;
 2. a marker: `system`, `long` or `extended`;
 3. a fixture that starts MicroPython or a browser makes it a system test, and so does the marker `real_time`;
-4. in a sweep, a test with a parameter `seed`, only its first seed is fast; the next two are long, the rest extended.
+4. in a sweep, a test with a parameter `seed`, all seeds but the first are extended;
+5. so are the `FURTHER_VARIANTS` of slow scenarios.
 
 Without `--tier`, pytest runs every test that it is given.
 """
 
 import os
+import re
 from pathlib import Path
 
 import pytest
 
 TESTS = Path(__file__).resolve().parent
 TIERS = FAST, SYSTEM, LONG, EXTENDED = "fast", "system", "long", "extended"
-SEEDS_IN_CI = 3
 PLANTED_BUGS = TESTS / "mutations" / "test_mutations.py"
 SYSTEM_FIXTURES = {"micropython", "any_micropython", "browser"}
 # The kernel schedules all containers as one group, so these tests starve each other if they run at the same time.
@@ -51,6 +52,7 @@ PATHS = {
     # Infrastructure, faults on real processes, and planted bugs.
     "kubernetes": LONG,
     "containers/test_image.py": LONG,
+    "containers/test_networks.py": LONG,
     "terraform": LONG,
     "faults/test_faults.py": LONG,
     "faults/test_prefork.py": LONG,
@@ -105,6 +107,24 @@ PATHS = {
     "transport_zmq/test_secret.py": FAST,
 }
 
+# Patterns of test names. CI keeps at least one variant of each test, and one for each release that the test covers.
+FURTHER_VARIANTS = {
+    "cluster/test_faults.py": r"\[(3-usual|5-many) snapshots",
+    "firmware/test_digest.py": r"\[(five|leases|witness|members)\]",
+    "member/test_guest.py": r"many_tasks.*\[leader\]",
+    "micro/test_storm.py": r"\[(amd64-3|i386-4)\]",
+    "micropython/test_digest.py": r"\[(amd64|webassembly)-(five|leases|witness|members)\]",
+    "packaging/test_wheel_and_sdist.py": r"(simulation_runs|beside_own_modules|finds_the_plugin).*\[(sdist|git)\]",
+    "transport_sim/test_scenarios_progress.py": r"(one_faulty_member|slow_disks_delay).*\[5-",
+    "transport_sim/test_simulation.py": r"any_number_of_nodes.*\[[5-8]\]",
+    "upgrade/test_membership.py": r"\[n1 and n3\]",
+    "upgrade/test_moving.py": r"\[two upgraded\]",
+    "upgrade/test_side_store.py": r"\[(released-without|previous-with snapshots)\]",
+    "upgrade/test_store.py": r"\[(released-snapshots|previous-log only)\]",
+    "upgrade/test_typed.py": r"no_command_is_lost.*-without\]|directories_open.*-with snapshots\]",
+    "upgrade/test_who_is_who.py": r"\[(n3|n1 and n3)\]",
+}
+
 
 def listed_path(file):
     """Return the most specific entry of `PATHS` that covers a file, or None."""
@@ -123,16 +143,19 @@ def group_of(file):
 def tiers_of(items):
     """Yield the tier of each collected test."""
     paths = {file: PATHS.get(listed_path(file), FAST) for file in {item.path for item in items}}
-    sweeps = {}
+    first_seeds = {}
     for item in items:
         tiers = [paths[item.path], *(marker.name for marker in item.iter_markers() if marker.name in TIERS)]
         if SYSTEM_FIXTURES.intersection(item.fixturenames) or item.get_closest_marker("real_time"):
             tiers.append(SYSTEM)
         parameters = item.callspec.params if hasattr(item, "callspec") else {}
         if "seed" in parameters:
-            seeds = sweeps.setdefault((item.parent, item.originalname), {})
-            if position := seeds.setdefault(parameters["seed"], len(seeds)):
-                tiers.append(LONG if position < SEEDS_IN_CI else EXTENDED)
+            first_seed = first_seeds.setdefault((item.parent, item.originalname), parameters["seed"])
+            if parameters["seed"] != first_seed:
+                tiers.append(EXTENDED)
+        variants = FURTHER_VARIANTS.get(item.nodeid.partition("::")[0].removeprefix("tests/"))
+        if variants and re.search(variants, item.name):
+            tiers.append(EXTENDED)
         yield max(tiers, key=TIERS.index)
 
 

@@ -1,5 +1,8 @@
 """Random edits and deploys keep what was acknowledged, and the cases notice a bug in each of the guards."""
 
+import re
+from itertools import product
+
 import pytest
 
 from quorate import Simulation
@@ -7,8 +10,8 @@ from quorate.typed.hooks import Hooks
 from quorate.typed.safety.compatibility import Compatibility
 from quorate.typed.safety.in_force import SchemaInForce
 from quorate.typed.specification import Specification
-from tests.deploys.deploys import Deploys
-from tests.support.seeds import first_find
+from tests.deploys.deploys import ROLLS, Deploys
+from tests.support.seeds import first_find, reach_all
 from tests.workloads import seen_in
 
 pytestmark = pytest.mark.contract("T4", "T5", "M16")
@@ -28,22 +31,26 @@ def test_other_numbers_of_members(nodes):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("count", [150, pytest.param(len(SEEDS), marks=pytest.mark.extended)])
-def test_cases_hold_and_reach_every_kind_of_deploy(count):
-    seen = seen_in(SEEDS[:count], Deploys)
+@pytest.mark.recorded_seed
+def test_cases_hold_and_reach_every_kind_of_deploy():
+    ways = [*product(("clean", "killed", "power loss"), ("1 together", "3 together", "rolling"))]
+    ways += product(("reloaded",), ("1 together", "rolling"))
+    wanted = {
+        *(f"safe, {stop}, {how}: accepted" for stop, how in ways),
+        *(f"undeclared, {stop}, {how}: refused" for stop, how in ways),
+        *(f"divergence in {subject}, {has} a majority" for subject in ROLLS for has in ("with", "without")),
+        *("behaviour, killed: refused", "rollback", "retire", "drop", "widen", "change_default", "NeedsVersion"),
+    }
 
-    for stop in ("clean", "killed", "power loss"):
-        for how in ("1 together", "3 together", "rolling"):
-            assert seen[f"safe, {stop}, {how}: accepted"]
-            assert seen[f"undeclared, {stop}, {how}: refused"]
-    for how in ("1 together", "rolling"):
-        assert seen[f"safe, reloaded, {how}: accepted"]
-        assert seen[f"undeclared, reloaded, {how}: refused"]
-    assert any(seen[f"behaviour, killed, {how}: refused"] for how in ("1 together", "3 together", "rolling"))
-    assert seen["rollback"]
-    assert all(seen[edit] for edit in ("retire", "drop", "widen", "change_default"))
-    assert seen["NeedsVersion"]
-    assert sum(what.startswith("divergence") for what in seen) == 6
+    def events_of(seed):
+        return {re.sub(r"(?<=^behaviour, killed), [^:]+", "", event) for event in seen_in([seed], Deploys)}
+
+    reach_all(wanted, events_of, SEEDS, record="every deploy")
+
+
+@pytest.mark.extended
+def test_further_cases():
+    assert seen_in(SEEDS, Deploys)
 
 
 BUGS = {

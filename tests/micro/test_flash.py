@@ -120,14 +120,14 @@ class PowerCuts(micro.files.Files):
 
 
 @pytest.mark.contract("D5")
-@pytest.mark.parametrize("seed", [SEED, 18])
-def test_power_loss_at_any_sync_of_a_real_directory_loses_no_data(tmp_path, monkeypatch, seed):
+@pytest.mark.parametrize("story", [SEED, 18])
+def test_power_loss_at_any_sync_of_a_real_directory_loses_no_data(tmp_path, monkeypatch, story):
     monkeypatch.setattr(micro.flash, "Files", PowerCuts)
     monkeypatch.setattr(micro.files, "_fsync", None)  # what it would do is simulated
     life = Life(str(tmp_path / "raft"))
     monkeypatch.setattr(PowerCuts, "life", life)
 
-    life.live(acts(seed, STEPS))
+    life.live(acts(story, STEPS))
 
     assert life.checked > 200
 

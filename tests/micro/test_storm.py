@@ -28,13 +28,13 @@ def history(interpreter, seed, folder):
 
 
 @pytest.mark.contract("C3", "S1", "S4", "S5")
-@pytest.mark.parametrize("seed", SEEDS)
-def test_board_history_is_linearizable(micropython, seed, tmp_path):  # noqa: F811
-    operations = history(micropython.argv, seed, tmp_path)
+@pytest.mark.parametrize("story", SEEDS)
+def test_board_history_is_linearizable(micropython, story, tmp_path):  # noqa: F811
+    operations = history(micropython.argv, story, tmp_path)
 
     assert len([operation for operation in operations if operation.end is not None]) > 100
     verdict = check(operations, KV)
-    assert verdict.linearizable, f"seed {seed}: {verdict.explanation or verdict.undecided}"
+    assert verdict.linearizable, f"seed {story}: {verdict.explanation or verdict.undecided}"
 
 
 if __name__ == "__main__":

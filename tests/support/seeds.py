@@ -24,10 +24,39 @@ def first_seed(finds, seeds=SEEDS, record=None):
     recorded = [records[record]] if record in records else []
     for seed in chain(recorded, (seed for seed in seeds if seed not in recorded)):
         if finds(seed):
-            if record and os.environ.get("QUORATE_RECORD"):
-                RECORDS.write_text(json.dumps(records | {record: seed}, indent=1, sort_keys=True) + "\n")
+            _save(record, seed)
             return seed
     raise AssertionError(f"no seed in {seeds} finds what the test looks for")
+
+
+def reach_all(wanted, seen_in, seeds, record):
+    """Run seeds until each of the wanted events has happened, first those that sufficed the last time.
+
+    Args:
+        seen_in: runs a seed, which must pass, and returns its events.
+        record: as for `first_seed`.
+    """
+    recorded = json.loads(RECORDS.read_text()).get(record, [])
+    wanted = set(wanted)
+    reached_by = {}
+    for seed in dict.fromkeys(chain(recorded, seeds)):
+        reached_by[seed] = wanted.intersection(seen_in(seed))
+        never = wanted.difference(*reached_by.values())
+        if not never:
+            break
+    assert not never, f"never reached, and so never tested: {sorted(never)}"
+
+    for seed in list(reached_by):
+        others = [events for other, events in reached_by.items() if other != seed]
+        if not wanted.difference(*others):
+            del reached_by[seed]
+    _save(record, sorted(reached_by))
+
+
+def _save(record, found):
+    if record and os.environ.get("QUORATE_RECORD"):
+        records = json.loads(RECORDS.read_text())
+        RECORDS.write_text(json.dumps(records | {record: found}, indent=1, sort_keys=True) + "\n")
 
 
 def first_run(simulate, reached, seeds=SEEDS, record=None):

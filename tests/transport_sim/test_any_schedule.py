@@ -159,7 +159,7 @@ class AnySchedule(RuleBasedStateMachine):
 
 TestAnySchedule = pytest.mark.long(AnySchedule.TestCase)
 TestAnySchedule.settings = settings(
-    max_examples=75 * int(os.environ.get("QUORATE_EXAMPLES", "1")),
+    max_examples=25 * int(os.environ.get("QUORATE_EXAMPLES", "1")),
     stateful_step_count=40,
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],

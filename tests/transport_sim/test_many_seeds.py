@@ -9,9 +9,10 @@ from quorate import Simulation
 from quorate.transport_sim.checks.situations import SITUATIONS
 from quorate.transport_sim.faults.kinds import KINDS
 from quorate.transport_sim.soaking.runner import Plan, run_seeds
+from tests.support.seeds import reach_all
 
 PLAN = Plan(nodes=5, faults=tuple(KINDS), seconds=8)
-FIRST_SEEDS = 60  # three for each focus
+FIRST_SEEDS = 20  # one for each focus
 SEEDS = int(os.environ.get("QUORATE_SEEDS", "200"))
 
 
@@ -23,14 +24,12 @@ def situations_of(seeds, jobs=1):
 
 
 @pytest.mark.background
+@pytest.mark.recorded_seed
 @pytest.mark.contract("S1", "S2", "S3", "S4", "S5", "S6", "S7", "S8", "E1", "E2", "E5", "E6", "R1", "R2", "R3", "R9")
 def test_seeds_pass_under_all_faults_and_reach_every_situation():
-    never = set(SITUATIONS) - situations_of(range(FIRST_SEEDS))
-    for seed in range(FIRST_SEEDS, SEEDS):
-        if never:
-            never -= situations_of([seed])
+    rare = set(SITUATIONS) - situations_of(range(FIRST_SEEDS))
 
-    assert never == set(), "a situation that is never reached is never tested: the faults or the workload are too tame"
+    reach_all(rare, lambda seed: situations_of([seed]), range(FIRST_SEEDS, SEEDS), record="every situation")
 
 
 @pytest.mark.extended

@@ -99,15 +99,15 @@ def crash_during(change, seed, events):
 @pytest.mark.contract("M1")
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.long
-def test_next_leader_completes_a_change_after_a_crash_at_any_point(change):
-    for seed in (1, 2):
-        runs = []
-        while not runs or not runs[-1][0]:
-            runs.append(crash_during(change, seed, len(runs) + 1))
-            assert len(runs) < 400
+@pytest.mark.parametrize("seed", [1, 2])
+def test_next_leader_completes_a_change_after_a_crash_at_any_point(change, seed):
+    runs = []
+    while not runs or not runs[-1][0]:
+        runs.append(crash_during(change, seed, len(runs) + 1))
+        assert len(runs) < 400
 
-        assert any(joint_was_committed for _, joint_was_committed, _ in runs)
-        assert {entered for _, _, entered in runs} == {True, False}
+    assert any(joint_was_committed for _, joint_was_committed, _ in runs)
+    assert {entered for _, _, entered in runs} == {True, False}
 
 
 # M2: one change at a time, and only by a leader that knows what is committed

@@ -233,12 +233,13 @@ def is_blocked(seed):
 
 @pytest.mark.contract("M8")
 @pytest.mark.long
-def test_witness_modes_prevent_a_fast_witness_from_blocking_elections(monkeypatch):
-    seeds = range(100)
+@pytest.mark.parametrize("runs", [30, pytest.param(100, marks=pytest.mark.extended)])
+def test_witness_modes_prevent_a_fast_witness_from_blocking_elections(runs, monkeypatch):
+    seeds = range(runs)
     with_modes = sum(is_blocked(seed) for seed in seeds)
     monkeypatch.setattr(WitnessMode, "limit", lambda self: self._leader.node.log.last_index)
     monkeypatch.setattr(Step, "require", lambda *_: None)  # the rules would notice first
     without = sum(is_blocked(seed) for seed in seeds)
 
     assert with_modes == 0
-    assert without > 90
+    assert without > 0.9 * runs

@@ -42,14 +42,13 @@ def test_any_single_kind_of_fault_is_survived(kind):
 
 
 @pytest.mark.long
-def test_fault_free_run_has_exactly_one_election():
-    elections = []
-    for seed in range(5):
-        result = Simulation(seed, faults=(), seconds=5).run()
-        assert result.violation is None
-        assert not result.faults
-        elections.append(result.elections)
-    assert elections == [1] * 5
+@pytest.mark.parametrize("seed", range(5))
+def test_fault_free_run_has_exactly_one_election(seed):
+    result = Simulation(seed, faults=(), seconds=5).run()
+
+    assert result.violation is None
+    assert not result.faults
+    assert result.elections == 1
 
 
 @pytest.mark.long

@@ -103,7 +103,8 @@ def test_recovery_ends_message_loss_that_keeps_a_member_from_catching_up(monkeyp
 
 @pytest.mark.contract("M6")
 @pytest.mark.long
-def test_members_with_corrupt_disks_are_replaced():
+@pytest.mark.parametrize("count", [3, pytest.param(9, marks=pytest.mark.extended)])
+def test_members_with_corrupt_disks_are_replaced(count):
     replaced = back = 0
     for seed in range(60):
         simulation = Simulation(seed, 3, ("crash", "bit-rot"), 15, climate="hostile", sync="always", storage="model")
@@ -121,7 +122,7 @@ def test_members_with_corrupt_disks_are_replaced():
         assert result.faults["lost-disk"] <= len(began)
         replaced += result.faults["lost-disk"]
         back += sum(began)
-        if replaced > 8 and 1 < back < replaced:
+        if replaced >= count and 1 < back < replaced:
             return
     raise AssertionError(f"{replaced} replaced, {back} of them before they were removed")
 
