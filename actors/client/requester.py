@@ -77,6 +77,10 @@ class LeaderTracker(ABC):
         """Return the id of the member that reads and blocking queries try first, or None."""
         return self.leader()
 
+    def obstacle(self) -> str:
+        """Return what keeps a request that has timed out from leaving this host, with the remedy, or ""."""
+        return ""
+
     async def wait(self, seen: int, timeout: float) -> bool:
         """Wait up to `timeout` seconds for `version` to differ from `seen`, and return whether it does."""
         if self.version == seen:
@@ -164,6 +168,8 @@ class Requester:
                     raise deadline.in_doubt from None  # the refusal says nothing about earlier attempts
                 raise
             if not deadline.left_s:
+                if deadline.in_doubt is not None and (obstacle := self.leadership.obstacle()):
+                    raise OutcomeUnknown(obstacle)
                 raise deadline.in_doubt or self._unavailable("no leader accepted the request", deadline, answers)
 
     async def read(
@@ -249,7 +255,7 @@ class Requester:
             member: answer.state if isinstance(answer, NodeStopped) else str(answer)
             for member, answer in answers.items()
         }
-        advice = self._advice(answers)
+        advice = self.leadership.obstacle() or self._advice(answers)
         return Unavailable(what, deadline.timeout_s, attempts, *([] if advice is None else [advice]))
 
     def _advice(self, answers: dict[str, Exception]) -> str | None:

@@ -7,6 +7,8 @@ deletes only files that members write, and the directory itself only if it is th
 from __future__ import annotations
 
 import os
+import re
+import shutil
 from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
@@ -26,6 +28,7 @@ CRASH = "crash.json"
 
 JOINING = "joining"  # how far a member has got with adding itself to a cluster
 SOCKET = "socket"  # at which other processes attach to an embedded member
+PROCESSES = "processes"  # the folder in which they are listed
 ORIGIN = "origin"  # since when a member has known its cluster
 
 _REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH, JOINING, ORIGIN)  # written as NAME.new first
@@ -34,6 +37,7 @@ _AUXILIARY_FILES = _WRITTEN_IN_PLACE + tuple(name + end for name in _REPLACED fo
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
 _FIRST_BYTES = b"QUORATE"  # the prefix of every member file, unless it is empty or all zeros
 _MAX_NAME_BYTES = 255
+_OF_PROCESSES = re.compile(r"owner|\d+\.[a-z]+\.\d+(\.[0-9a-f]+){3,}")
 
 
 class DirectoryInTheWay(StorageError):
@@ -156,6 +160,8 @@ def clear(directory: Path) -> None:
         (directory / LOCK).unlink()
         if (directory / SOCKET).is_socket():
             (directory / SOCKET).unlink()
+        if _lists_processes(directory / PROCESSES):
+            shutil.rmtree(directory / PROCESSES, ignore_errors=True)
     finally:
         disk.close()
     with suppress(OSError):  # the directory holds other files, or is a symlink
@@ -180,10 +186,16 @@ def _is_ours(name: str) -> bool:
     return files.is_ours(name) or name in _AUXILIARY_FILES
 
 
+def _lists_processes(folder: Path) -> bool:
+    if folder.name != PROCESSES or not folder.is_dir():
+        return False
+    return all(_OF_PROCESSES.fullmatch(file.name) for file in folder.iterdir())
+
+
 def _is_creation_leftover(file: Path) -> bool:
     """Whether a crash during the creation of a data directory may have left this file."""
     if not file.is_file() or not _is_ours(file.name):
-        return file.name == SOCKET and file.is_socket()
+        return (file.name == SOCKET and file.is_socket()) or _lists_processes(file)
     if file.name == notes_file.FILE:
         return notes_file.holds_notes(file)
     with file.open("rb") as opened:

@@ -39,6 +39,8 @@ from .leadership import BaseJobs
 from .sharing.owner import IDLE_POLL_S as IDLE_POLL_S  # it was here in 0.2
 from .sharing.process import Process
 from .sharing.protocol import Rendezvous
+from .sharing.roster import RELOADER_VARIABLES as RELOADER_VARIABLES  # it was here in 0.3
+from .sharing.roster import is_child_of_reloader
 from .sharing.unix import UnixRendezvous
 
 RESOLVE_POLL_S = 0.25
@@ -48,8 +50,6 @@ EXIT_JOBS_S = 1.0  # how long the interpreter's exit waits for jobs
 EXIT_S = 2.0  # how long it then waits for the handover; contract H2 limits the sum
 EXIT_FLUSH_S = 0.5  # the part of that which is kept for syncing and releasing the files
 ATTACH_POLL_S = 0.005
-# Django's and Flask's reloaders set these in the child that serves. Its parent has the jobs' code from before any edit.
-RELOADER_VARIABLES = ("RUN_MAIN", "WERKZEUG_RUN_MAIN")
 
 # What a forked child has inherited. Garbage collection would run its cleanup, on a member that the parent still uses.
 _abandoned: list[object] = []
@@ -220,6 +220,8 @@ class Lifecycle:
         self._is_cancelled = True
         if not self.is_here:
             self._is_open = False
+            if self.process is not None:
+                self.process.rendezvous.roster.withdraw()  # the fork has entered this child
 
     def start(self, is_implicit: bool = False) -> None:
         """Run the member, or begin to attach to the process that does."""
@@ -245,7 +247,7 @@ class Lifecycle:
                 launcher,
                 rendezvous,
                 has_caught_up=has_caught_up,
-                is_preferred=_is_child_of_reloader(),
+                is_preferred=is_child_of_reloader(),
             )
             self._changes.open(process)
             if not is_implicit:  # otherwise an error becomes the member's failure
@@ -373,7 +375,3 @@ class Lifecycle:
         if process.owner is not None:
             process.owner.check()
         return process.why_not_ready()
-
-
-def _is_child_of_reloader() -> bool:
-    return any(os.environ.get(name) == "true" for name in RELOADER_VARIABLES)

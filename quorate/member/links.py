@@ -34,6 +34,8 @@ from .errors import MemberClosed
 if TYPE_CHECKING:
     from quorate.actors.supervision.supervisor import Request
 
+    from .sharing.delays import Delays
+
 POLL_S = 0.1  # how often a refused request is retried while the leader stays the same, but may have become reachable
 
 _FOR_LEADER = (Propose, ChangeMembership, TransferLeadership)
@@ -58,12 +60,15 @@ class MemberLinks(RemoteLinks):
     Attributes:
         is_closing: whether new calls are refused, while those already queued are still sent.
         has_failed: whether `failure` returns an error.
+        delays, silence: what holds the process up on its host, if it shares the member; see `State.silence`.
     """
 
     def __init__(self, forwarding: MemberConnections, machine: Any, failure: Callable[[], Exception | None]) -> None:
         super().__init__(forwarding.network.loop, machine)
         self.is_closing = False
         self.has_failed = False
+        self.delays: Delays | None = None
+        self.silence: Callable[[], str] = lambda: ""
         self._failure = failure
         self._forwarding = forwarding
         self._own = forwarding.member
@@ -107,6 +112,12 @@ class MemberLinks(RemoteLinks):
 
     def leader(self) -> str | None:
         return self._actor.leader
+
+    def obstacle(self) -> str:
+        obstacle = self.silence()
+        if obstacle and self.delays is not None:
+            self.delays.watch(is_urgent=True)
+        return obstacle
 
     def first_reader(self) -> str | None:
         return self._own if self._actor.has_state else self._actor.leader
@@ -171,6 +182,8 @@ class MemberLinks(RemoteLinks):
                     if about.machine is not None:
                         return about
             if not deadline.left_s:
+                if obstacle := self.obstacle():
+                    raise Unavailable("the member was not reached", deadline.timeout_s, {}, obstacle)
                 raise Unavailable("no member with a state machine was reached", deadline.timeout_s, {})
             await self.wait(self.version, deadline.left_s)
         raise ClientClosed

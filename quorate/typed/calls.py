@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Awaitable, Callable
 from functools import partial
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, ParamSpec, Self, TypeVar
 
-from quorate.actors.runtime.loop import run
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime.loop import VIRTUAL_CLOCK, run
 from quorate.actors.runtime.native_threads import prepare_for_threads
+from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import KeyValueCalls
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
-from quorate.raft.errors import InvalidConfig
+from quorate.raft.errors import InvalidConfig, NoEffect
 from quorate.raft.machines.kv import KeyValue, Result
 
 from .answers import REJECTED_BY_STORE
 from .errors import NeedsVersion, UnknownCommand
+from .requests import OTHER_CLASS
 
 if TYPE_CHECKING:
     from .declarations import Command, Consistency
@@ -28,6 +32,7 @@ R = TypeVar("R")
 Send = Callable[[bytes, Any], Awaitable[Any]]  # takes a request and a timeout
 
 TIMEOUT_S = 5.0  # the default timeout of all client calls
+MAX_WAIT_S = 3600.0  # for new code, in a blocking query that has no timeout
 
 
 class _Options(NamedTuple):
@@ -122,6 +127,13 @@ class _AsyncStub:
         return call
 
 
+def needs_code(refusal: NoEffect) -> bool:
+    """Whether a call has failed only because the members lack the caller's code."""
+    from quorate.transport_zmq.errors import WrongMachine
+
+    return isinstance(refusal, UnknownCommand | NeedsVersion | WrongMachine) or str(refusal).endswith(OTHER_CLASS)
+
+
 class _RealMethod(_Method):
     """Base class for calls to a non-simulated cluster: coroutines that subclasses await or run synchronously."""
 
@@ -131,15 +143,39 @@ class _RealMethod(_Method):
         elif not iscoroutinefunction(client.propose):
             client = _AsyncStub(client)
         super().__init__(declared, client, options)
+        self._now_s = VIRTUAL_CLOCK.get() or time.monotonic
 
     async def _send(self, send: Send, timeout: float | None, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        """Send a call, and send it again in an older form if the members ask for that."""
+        """Send a call. If the members lack a part of it, send it in an older form, or once they have that part."""
         declared = self._declared
-        try:
-            return self._decode(await send(declared.encode(args, kwargs), timeout))
-        except (UnknownCommand, NeedsVersion) as error:
-            request = declared.older_form(args, kwargs, error)
-        return self._decode(await send(request, timeout))
+        while True:
+            sent_s = self._now_s()
+            try:
+                try:
+                    return self._decode(await send(declared.encode(args, kwargs), timeout))
+                except (UnknownCommand, NeedsVersion) as error:
+                    request = declared.older_form(args, kwargs, error)
+                return self._decode(await send(request, timeout))
+            except NoEffect as refusal:
+                if not needs_code(refusal):
+                    raise
+                timeout = await self._wait_for_code(refusal, sent_s, timeout)
+
+    async def _wait_for_code(self, refusal: Exception, sent_s: float, timeout: float | None) -> float | None:
+        """Wait until this process's code has taken its member over, and return the time left (contract H11).
+
+        Any other caller gets the refusal.
+        """
+        dispatcher = getattr(self._client, "_dispatcher", None)
+        if not isinstance(dispatcher, Dispatcher):
+            raise refusal
+        delays = getattr(dispatcher.here().core.links, "delays", None)
+        if delays is None or not delays.was_early(sent_s):
+            raise refusal
+        deadline = Deadline((self._options.timeout or MAX_WAIT_S) if timeout is None else timeout, sent_s)
+        place = self._declared.place
+        await dispatcher.call(lambda *_: delays.wait_for_code(place, refusal, deadline), deadline.left_s, True)
+        return None if timeout is None else deadline.left_s
 
     def _decode(self, result: Any) -> Any:
         if type(result) is bytes:

@@ -36,6 +36,7 @@ MAX_QUERY_VALUES = 1 << 17  # lower, because decoding time is the only limit on 
 _LEAN = replace(REQUEST_2, is_lean=True)
 _WITHOUT_ZONES = replace(REQUEST_2, has_zones=False)
 
+OTHER_CLASS = "but needs the same class as the members"  # in the error for a result that cannot be read
 OWN_ARGUMENTS = frozenset(("timeout", "consistency"))  # reserved for the client's own use
 MAX_SHAPES = 1000  # cached per machine
 MAX_NAME_LENGTH = 100  # maximum length of an unknown argument name quoted in an answer
@@ -229,7 +230,7 @@ class Declared:
         raise without_result(
             self.mark.is_command,
             problem,
-            f"the client has version {machine.version} of {machine.__name__}, but needs the same class as the members",
+            f"the client has version {machine.version} of {machine.__name__}, {OTHER_CLASS}",
         )
 
     def answer_or_none(self, data: bytes | None) -> Any:

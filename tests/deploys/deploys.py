@@ -361,13 +361,13 @@ class Deploys(Workload):
         self._run_until(lambda: not any(worker.is_alive for worker in workers))
 
     def _start(self, id, release):
-        """Start the new workers. If old ones still run, close them once they have handed over."""
+        """Start the new workers. If old ones still run, close them once the new ones have started."""
         site = self.service.sites[id]
         old = site.workers
         site.release = release
         new = site.deploy()
         if old:
-            self._wait(lambda: site.holder in new)
+            self._wait(lambda: all(worker.is_alive and worker.process.has_started for worker in new))
             self._end([worker for worker in old if worker.is_alive], CLEAN)
 
     def _wait(self, condition):

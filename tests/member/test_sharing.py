@@ -9,13 +9,6 @@ from tests.member.workers import TALLY, Worker
 from tests.support.waiting import until
 
 ADD = "member.calls.add(timeout=60)"
-WITH_NOTE = f"""{TALLY}
-    note: str = ""
-
-    @command
-    def write(self, note: str) -> None:
-        self.note = note
-"""
 # What Python 3.12 does while exit handlers run.
 WITHOUT_THREADS = f"""{TALLY}
 import _thread
@@ -124,29 +117,11 @@ def test_frozen_process_holds_nothing_up_and_then_catches_up(worker):
 
     attached.freeze()
     assert owner(f"[(member.put(str(key), bytes(50_000), 60), {ADD}) for key in range(60)][-1][1]") == 60
-    assert owner("member._lifecycle.process.owner.guests[0]._pipe.backlog_bytes") < 500_000
+    assert owner("member._lifecycle.process.owner.attached[0]._pipe.backlog_bytes") < 500_000
     attached.thaw()
 
     attached.until("member.local.total() == 60")
     until(lambda: attached.has_copy)
-
-
-@pytest.mark.contract("H11")
-def test_new_class_takes_over_and_the_old_process_keeps_serving(worker):
-    old = worker()
-    assert old(f"{ADD}, member.local.total()") == (1, 1)
-
-    new = worker(WITH_NOTE)
-
-    assert new.is_owner
-    assert new("member.calls.write('used', timeout=60)") is None
-    assert old(f"{ADD}, member.local.total(), member.local_store.get('k')") == (2, 2, None)
-
-    new.exit()  # the old class cannot run what is left, as in the parent of a reloader
-    old.until("'note' in str(member.failure)")
-    worker(WITH_NOTE)
-    old.until("member.ready")
-    assert old(ADD) == 3
 
 
 @pytest.mark.contract("H11")
@@ -162,7 +137,9 @@ def test_refused_class_does_not_disturb_the_owner(worker):
 def test_takeover_in_a_cluster_of_one_waits_for_no_election_timeout(worker):
     first, second = worker(), worker(election_timeout_ms=3_600_000)
 
-    assert (first(ADD), second.is_owner) == (1, True)
+    first.exit()
+
+    assert (second(ADD), second.is_owner) == (1, True)
 
 
 @pytest.mark.contract("H9")

@@ -183,6 +183,7 @@ class Jobs(Workload):
             return "there is no leader"
         site = self.service.sites[leader.id]
         able = [each for each in site.workers if each.jobs.is_willing and each.release == site.holder.release]
+        able = [each for each in able if not each.is_guest]
         oldest = [each for each in able if each.joined_ms == min(other.joined_ms for other in able)]
         first = [[each] if each in self._willing else [] for each in oldest]  # it may have only other workloads' jobs
         running = [each for each in self._running if each.is_alive]
@@ -190,7 +191,7 @@ class Jobs(Workload):
 
     async def _job(self, worker, lead):
         self._check_start(worker, lead.token)
-        worker.log(f"runs a job as {'the owner' if worker.site.holder is worker else 'a guest'}")
+        worker.log(f"runs a job as {'the owner' if worker.site.holder is worker else 'an attached process'}")
         worker.reach("job")
         if not self.service.is_ending and worker.rng.happens(0.1):
             raise JobFailed
@@ -202,6 +203,8 @@ class Jobs(Workload):
     def _check_start(self, worker, token):
         site = worker.site
         site.look()
+        if worker.is_guest:
+            raise InvariantError("H12", f"the guest {worker} runs a job")
         if token not in site.tenures or self._users.setdefault(token, worker) is not worker:
             raise InvariantError("H8", f"{worker} gets the token {token}, which is another's")
         for used, user in self._users.items():

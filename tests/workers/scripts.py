@@ -9,9 +9,9 @@ def scripted(members, **plan):
     return Service(RandomSource(0), Plan(members, **plan))
 
 
-def start(site, release):
+def start(site, release, **how):
     site.release = release
-    return site.start()
+    return site.start(**how)
 
 
 def until_ready(service):

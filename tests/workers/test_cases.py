@@ -21,7 +21,7 @@ def test_many_cases_pass_and_reach_every_kind_of_event():
         *(f"a worker meets a fault at: {step}" for step in TAKEOVER_STEPS),
         "a worker has a disk failure",
         *(f"a worker is refused with {part}Differs" for part in ("Schema", "Replay", "Machine")),
-        "a worker runs a job as a guest",
+        "a worker runs a job as an attached process",
         "backlogs lost",
         "disks lost at a takeover",
         "leases that survive a takeover",

@@ -49,10 +49,14 @@ def test_refused_rollback_spares_the_old_workers_with_that_code():
         site = service.sites["n1"]
         old = start(site, First)
         until_ready(service)
+        old.is_master = True
         new = start(site, Breaking)
+        service.expect("H11", lambda: site.holder is not new)
         until_ready(service)
         service.expect("M15", lambda: site.host.machine.in_force != 2 and "the version has not risen")
 
+        new.is_master = True
+        service.run(1)
         start(site, First).may_fail = True
         service.run(5)
         until_ready(service)
@@ -92,7 +96,8 @@ def test_outdated_worker_takes_over_after_a_second_and_accepts_no_changes():
     with scripted(1, machine=First) as service:
         site = service.sites["n1"]
         site.accept_changes = ("results",)
-        old, new = start(site, First), start(site, Second)
+        old = start(site, First)
+        new = start(site, Second, reloader=old)
         until_ready(service)
         assert (site.holder, site.runtime.settings.accept_changes) == (new, ("results",))
 
@@ -111,8 +116,7 @@ def test_error_in_the_launch_of_an_outdated_worker_fails_the_run(error):
 
     with scripted(1, machine=First) as service:
         site = service.sites["n1"]
-        start(site, First)
-        new = start(site, Second)
+        new = start(site, Second, reloader=start(site, First))
         until_ready(service)
         site.host.load = load
         new.kill()
@@ -140,7 +144,7 @@ def test_member_that_leaves_closes_in_all_its_workers(caller):
 
 
 @pytest.mark.contract("H11")
-def test_other_settings_take_over_until_their_process_exits():
+def test_other_settings_take_over_once_the_old_process_exits():
     with scripted(1) as service:
         site = service.sites["n1"]
         server = site.start()
@@ -150,12 +154,12 @@ def test_other_settings_take_over_until_their_process_exits():
         site.options = 1000
         command = site.start()
         until_ready(service)
-        assert (site.holder, site.runtime.settings.stop_timeout_ms) == (command, own_ms + 1000)
+        assert (site.holder, site.runtime.settings.stop_timeout_ms) == (server, own_ms)
 
-        command.close()
-        service.expect("H11", lambda: site.holder is not server and "the server has not taken over")
+        server.close()
+        service.expect("H11", lambda: site.holder is not command and "the other process has not taken over")
         until_ready(service)
-        assert site.runtime.settings.stop_timeout_ms == own_ms
+        assert site.runtime.settings.stop_timeout_ms == own_ms + 1000
 
 
 def freeze_until_thawed(worker):
@@ -203,9 +207,9 @@ def test_owner_holds_a_limited_number_of_entries_for_a_paused_restore(monkeypatc
         owner, reader = writing(service)
         reader.site.traps["restore"] = freeze_until_thawed
         service.run(3)
-        [guest] = owner.process.owner.guests
+        [attached] = owner.process.owner.attached
 
-        assert 0 < len(guest._feed._held) <= 5000 // copies.ROW_BYTES
+        assert 0 < len(attached._feed._held) <= 5000 // copies.ROW_BYTES
 
         reader._thaw()
         service.expect("H9", lambda: reader.process.attachment.readable is None and "there is no current copy")
@@ -217,8 +221,8 @@ def test_owner_releases_the_entries_of_a_worker_that_dies_while_it_restores():
         owner, reader = writing(service)
         reader.site.traps["restore"] = freeze_until_thawed
         service.run(1)
-        [guest] = owner.process.owner.guests
-        feed = weakref.ref(guest._feed)
+        [attached] = owner.process.owner.attached
+        feed = weakref.ref(attached._feed)
 
         reader.kill()
         service.run(0.1)

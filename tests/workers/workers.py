@@ -8,6 +8,7 @@ from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
 from quorate.member.errors import MemberFailed
 from quorate.member.sharing import copies
+from quorate.member.sharing.editions import HEAD_START_S
 from quorate.raft.errors import MachineDiffers, QuorateError
 from quorate.raft.machines.session_commands import plain
 from quorate.runtime.options import AUTO
@@ -101,7 +102,7 @@ class Workers(Workload):
         self._victim(self._site()).freeze()
 
     def _reload(self, site=None, release=None):
-        """Deploy or roll back code or settings. Some of the old workers stay."""
+        """Deploy or roll back code or settings. The owner may be a parent, and some old workers may stay."""
         site = site or self._site()
         rng = self._rng
         old = site.workers
@@ -109,13 +110,18 @@ class Workers(Workload):
         if self._deploys_code:
             site.release = release or rng.pick((First, Second, Third))
         site.options = rng.pick((0, 0, 1))
+        parent = rng.pick((None, None, "master", "reloader")) if owner else None
+        if parent:
+            owner.log(f"is a {parent}")
+            owner.is_master = owner.is_master or parent == "master"
+            old = [each for each in old if each is not owner]
         for _ in range(rng.between(1, 2)):
-            site.start()
+            site.start(reloader=owner if parent == "reloader" else None)
         if release in self._rewriting and owner is not None and rng.happens(0.7):
             owner.kill()  # a handover would take a snapshot, and leave nothing to replay
         self.service.pause()
         for worker in old:
-            if worker.is_alive and rng.happens(0.5):
+            if worker.is_alive and rng.happens(0.85):
                 worker.close()
 
     def _deploy_mistake(self):
@@ -204,20 +210,17 @@ class Workers(Workload):
         for worker in site.workers:
             if worker.is_frozen or not worker.is_open or worker.process.why_not_ready():
                 return f"{worker} is not ready: {worker.process.failure or worker.process.why_not_ready()}"
-        # A later worker that is gone may have rolled back to the edition of an earlier one.
-        latest = [each.edition for each in site.started[site.started.index(able[-1]) :]]
         owner = site.holder
-        if (
-            not owner
-            or self._must_refuse(owner.release)
-            or owner.edition not in latest
-            or owner.process.owner.successor
-        ):
-            return f"{owner} owns the member, although {able[-1]} is later"
+        if not owner or self._must_refuse(owner.release) or owner.process.owner.successor:
+            return f"{owner} owns the member"
+        for worker in able:
+            is_waiting = worker.edition != owner.edition and worker.holds_up(owner)
+            if is_waiting and not any(each.edition == owner.edition and each.holds_up(worker) for each in site.workers):
+                return f"{owner} owns the member, although nothing holds {worker} up"
         return None
 
     def finish(self):
-        self.service.run(self.service.timeout_s / 2)  # for a claim that is on its way
+        self.service.run(HEAD_START_S + self.service.timeout_s / 2)  # for a claim that is on its way
         self.service.settle()
         self._launches = [site.launches for site in self.service.deployed_sites]
 

@@ -29,6 +29,7 @@ class Worker(Protocol):
     rng: RandomSource
     loop: WorkerLoop
     pipes: list[SimPipe]
+    pid: int
     is_alive: bool
     is_frozen: bool
 
@@ -85,6 +86,10 @@ class SimPipe:
     @property
     def backlog_bytes(self) -> int:
         return len(self._backlog)
+
+    @property
+    def peer_pid(self) -> int:
+        return self.peer._worker.pid
 
     def open(self, receiver: Receiver) -> None:
         self._receiver = receiver

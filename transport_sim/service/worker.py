@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from typing import cast
 
@@ -12,7 +13,7 @@ from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.member.changes import Changes
 from quorate.member.lifecycle import Lifecycle, ProcessPorts
-from quorate.member.sharing.protocol import Launcher, Pipe
+from quorate.member.sharing.protocol import Edition, Launcher, Pipe, Presence, Role
 from quorate.raft.errors import QuorateError
 from quorate.raft.members.tenure import Tenure
 from quorate.runtime.member import MemberRuntime
@@ -39,7 +40,9 @@ class Site:
         release, peers, join, accept_changes: what the next worker starts with.
         options: a number that stands for its other settings.
         started: all workers that it has ever had.
+        roster, last_owner: see `SimRoster`.
         holder, runtime: the worker that has the directory's lock, and the member that it runs.
+        last_holder: the last worker that has had that lock.
         launches, power_losses: how often a worker has tried to launch the member, and the host has lost power.
         clean_runs: the values of `Host.starts` with which its member has shut down to the end, unless a freeze has
             used up the time for that.
@@ -66,7 +69,10 @@ class Site:
         self.join = service.plan.join
         self.accept_changes: tuple[str, ...] = ()
         self.started: list[Worker] = []
+        self.roster: dict[Worker, Presence] = {}
+        self.last_owner: Presence | None = None
         self.holder: Worker | None = None
+        self.last_holder: Worker | None = None
         self.runtime: MemberRuntime | None = None
         self.launches = 0
         self.power_losses = 0
@@ -86,10 +92,10 @@ class Site:
     def workers(self) -> list[Worker]:
         return [worker for worker in self.started if worker.is_alive]
 
-    def start(self) -> Worker:
+    def start(self, *, is_guest: bool = False, reloader: Worker | None = None) -> Worker:
         """Start a worker. It has tried to run the member, or to attach to it, when this returns."""
         self.service.run(0.001)  # editions are ordered by the millisecond
-        worker = Worker(self)
+        worker = Worker(self, is_guest=is_guest, reloader=reloader)
         self.started.append(worker)
         worker.start()
         self.service.run(0)
@@ -149,6 +155,8 @@ class Worker:
 
     Attributes:
         release, options: see `Site`.
+        reloader: the worker that has started it, as a reloader does.
+        is_master: whether it has turned out to be a preloading master.
         process, clock, calls: exist once `start` has succeeded.
         calls: the calls of an `AsyncMember`, including the store's. Recipes accept it as their client.
         jobs: takes leader-only jobs.
@@ -157,8 +165,12 @@ class Worker:
         may_fail: whether a step has made its member fail.
     """
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Site, *, is_guest: bool = False, reloader: Worker | None = None) -> None:
         self.site = site
+        self.pid = 100 + len(site.started)
+        self.is_guest = is_guest
+        self.reloader = reloader
+        self.is_master = False
         service = site.service
         self.service: Environment = service
         self.release = site.release
@@ -184,6 +196,7 @@ class Worker:
             remove_absent_after_ms=service.plan.remove_absent_after_ms,
             stop_timeout_ms=STOP_TIMEOUT_MS + self.options,
         )
+        settings = replace(settings, is_guest=is_guest)
         self.jobs = SimJobs(settings, self.loop)
         ports = ProcessPorts(
             of_member=lambda _: service.machines.ports(site.host, self.loop, self.release),
@@ -202,6 +215,13 @@ class Worker:
     @property
     def is_open(self) -> bool:
         return self.is_alive and not (self.is_closing or self.process.is_over or self.process.failure)
+
+    def holds_up(self, other: Worker) -> bool:
+        """Whether it would keep its edition in force against that of another worker."""
+        is_parent = self.reloader is None and (self.is_master or other.reloader is self)
+        if self.is_guest or is_parent or self.lifecycle.process is None:
+            return False
+        return self.is_open and self.process.health.may_own
 
     def log(self, what: str) -> None:
         self.service.log(f"{self} {what}")
@@ -257,6 +277,7 @@ class Worker:
     def vanish(self) -> None:
         """Do what the kernel does for a process that has ended."""
         self.is_alive = False
+        self.rendezvous.roster.withdraw()
         if self.site.holder is self:
             self.site.free()
             self.rendezvous.unlock()
@@ -307,12 +328,54 @@ class Worker:
         self.loop.thaw()
 
 
+class SimRoster:
+    """Implements `protocol.Roster`."""
+
+    def __init__(self, worker: Worker) -> None:
+        self.pid = worker.pid
+        self._edition: Edition | None = None
+        self._worker = worker
+        self._site = worker.site
+
+    def role(self, *, has_written: bool) -> Role:
+        if self._worker.reloader is not None:
+            return Role.RELOADED
+        return Role.MASTER if self._worker.is_master else Role.WORKER
+
+    def reloader_pid(self) -> int | None:
+        reloader = self._worker.reloader
+        return None if reloader is None else reloader.pid
+
+    def enter(self, edition: Edition, role: Role) -> None:
+        self._edition = edition
+        if self._worker.is_alive:
+            self._site.roster[self._worker] = Presence(self.pid, role, edition)
+
+    def has_edition_of(self, other: Worker) -> bool:
+        """Compare fingerprints, since a workload may define the same class twice."""
+        theirs = other.rendezvous.roster._edition
+        return self._edition is not None and theirs is not None and self._edition.matches(theirs)
+
+    def withdraw(self) -> None:
+        self._site.roster.pop(self._worker, None)
+
+    def present(self) -> list[Presence]:
+        return list(self._site.roster.values())
+
+    def note_owner(self, edition: Edition) -> None:
+        self._site.last_owner = Presence(self.pid, Role.WORKER, edition)
+
+    def last_owner(self) -> Presence | None:
+        return self._site.last_owner
+
+
 class SimRendezvous:
     """Implements `protocol.Rendezvous`."""
 
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
         self._site = worker.site
+        self.roster = SimRoster(worker)
         self._accept: Callable[[Pipe], object] | None = None
         self._unaccepted: deque[SimPipe] = deque()
         self._starts = 0  # of the host, when this worker took the lock
@@ -320,7 +383,9 @@ class SimRendezvous:
     def lock(self) -> bool:
         if self._site.holder is not None or not self._worker.is_alive:
             return False
+        self._check_may_own()
         self._site.holder = self._worker
+        self._site.last_holder = self._worker
         self._site.launches += 1
         self._starts = self._site.host.starts
         self._worker.log("launches the member")
@@ -364,7 +429,20 @@ class SimRendezvous:
         return near
 
     def close(self) -> None:
+        self.roster.withdraw()
         self._worker.loop.call_next(self._worker.on_over)
+
+    def _check_may_own(self) -> None:
+        worker = self._worker
+        last = self._site.last_holder
+        problem = "is a guest" if worker.is_guest else ""
+        if last is not None and not last.rendezvous.roster.has_edition_of(worker):
+            holders = [each for each in self._site.workers if each.holds_up(worker)]
+            holders = list(filter(last.rendezvous.roster.has_edition_of, holders))
+            problem = problem or (f"has another edition than {holders}" if holders else "")
+        if problem:  # raised later, since the process would take it for a refusal
+            error = InvariantError("H11", f"{worker} takes the member, although it {problem}")
+            worker.service.scheduler.next(partial(_raise, error))
 
     def _accept_next(self) -> None:
         if self._unaccepted and self._accept is not None:

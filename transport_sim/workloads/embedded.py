@@ -14,7 +14,7 @@ from quorate.member.changes import Changes
 from quorate.member.leadership import Lead
 from quorate.member.lifecycle import Lifecycle, ProcessPorts
 from quorate.member.local import LocalState, local_reads
-from quorate.member.sharing.protocol import Pipe
+from quorate.member.sharing.protocol import NoRoster, Pipe
 from quorate.raft.errors import MemberRemoved, OutcomeUnknown, RaftError, ReadFailed
 from quorate.runtime.member import MemberRuntime
 from quorate.transport_sim.cluster import Cluster
@@ -222,6 +222,8 @@ class Program:
 
 class _Alone:
     """The `Rendezvous` of a process that has its host to itself."""
+
+    roster = NoRoster()
 
     def lock(self) -> bool:
         return True

@@ -103,6 +103,7 @@ class Attachment(MemberConnections, Receiver):
         self._leaving: list[PendingResult] = []  # the calls of `leave` that await an answer, oldest first
 
         self._jobs = jobs
+        self._is_guest = settings.is_guest
         self._tenure: Tenure | None = None
         self._ran = 0  # the last token with which this process was allowed to run jobs
         self._was_candidate = False  # whether it has ever had jobs; only then does it answer reports
@@ -244,7 +245,7 @@ class Attachment(MemberConnections, Receiver):
     def _report_jobs(self) -> None:
         """Answer a report. The owner gives the jobs only to a process that keeps answering (contract H12)."""
         jobs = self._jobs
-        if jobs.is_willing or jobs.is_busy:
+        if (jobs.is_willing or jobs.is_busy) and not self._is_guest:
             self._was_candidate = True
         if self._was_candidate:
             # Until it hears that a token is done with, the owner must assume that a job is about to start with it.

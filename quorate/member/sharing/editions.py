@@ -1,8 +1,17 @@
-"""Which edition should run the member, as far as one process knows (contract H11)."""
+"""Which edition should run the member, as far as one process knows (contract H11).
+
+There is one rule: an edition stays while the roster has a process that *holds* it. All else here only orders the
+processes that the rule admits, by giving some a head start, so a paused one among those delays the rest by a second.
+"""
 
 from __future__ import annotations
 
-from .protocol import Edition
+import math
+from collections.abc import Callable
+
+from .protocol import Edition, Presence, Role, Roster
+
+HEAD_START_S = 1.0
 
 
 class Editions:
@@ -10,46 +19,105 @@ class Editions:
 
     Attributes:
         own: the edition of this process.
-        current: that of the last owner, or of the successor to which it was handing over.
-        newest: the latest that has ever been `current`.
+        holders: the ids of the processes that kept another edition in force, when this one last looked.
+        was_replaced: whether another edition has ever taken the member from this one.
     """
 
-    def __init__(self, own: Edition) -> None:
+    def __init__(self, own: Edition, roster: Roster, now_s: Callable[[], float]) -> None:
         self.own = own
-        self.current = own
-        self.newest = own
+        self.holders: list[int] = []
+        self.was_replaced = False
+        self._roster = roster
+        self._now_s = now_s
+        self._current: Edition | None = None  # that of the last owner that it has seen, or of its successor
+        self._is_handed_over = False  # whether that is a successor's
+        self._has_roster = True  # whether that owner's release enters its processes in the roster
         self._another_worked_last = False
-
-    @property
-    def is_superseded(self) -> bool:
-        """Whether the member was last meant to run with a later edition than this process's."""
-        return self.current.supersedes(self.own)
-
-    @property
-    def was_superseded(self) -> bool:
-        """Whether that has ever been so. It stays true after the member has fallen back to this process's edition."""
-        return self.newest.supersedes(self.own)
+        self._free_since_s = math.inf
 
     @property
     def is_outdated(self) -> bool:
-        """Whether a process with another edition may be able to run a member that fails in this one.
+        """Whether a process with another edition may be able to run a member that fails in this one."""
+        return self._another_worked_last or self.was_replaced
 
-        A rollback renews the edition of the old processes, so that nothing supersedes it. If the rollback is refused,
-        they are outdated all the same: the last owner that worked had another edition.
-        """
-        return self._another_worked_last or self.was_superseded
+    def is_later_than_owner(self) -> bool:
+        """Whether this process has started after the owner. A forked child has the start of its parent."""
+        last = self._roster.last_owner()
+        return last is None or self.own.since_ms >= last.edition.since_ms
 
-    def note_owner(self, running: Edition, successor: Edition | None) -> None:
+    def note_owner(self, running: Edition, successor: Edition | None = None, *, has_roster: bool = True) -> None:
         """Record the edition of an owner, and that of the process to which it is handing over, if any."""
-        self.current = successor or running
-        self.newest = max(self.newest, self.current)
-        # A later start of the same edition counts for every process that has it.
-        self.own = self.own.renewed_by(running).renewed_by(self.current)
-
-    def note_launch(self) -> None:
-        """Record that this process has become the owner."""
-        self.current = self.own
+        was_current = self._current is not None and self._current.matches(self.own)
+        self._current = successor or running
+        self._is_handed_over = successor is not None
+        self._has_roster = has_roster
+        if self._current.matches(self.own):
+            self.holders = []
+        elif was_current:
+            self.was_replaced = True
 
     def note_working(self, running: Edition) -> None:
         """Record that an owner with this edition has replayed the log."""
         self._another_worked_last = not running.matches(self.own)
+
+    def restart_wait(self) -> None:
+        """Begin any head start again, since an owner has come or gone."""
+        self._free_since_s = math.inf
+
+    def may_lock(self) -> bool:
+        """Whether to compete for a member that may have no owner."""
+        last = self._roster.last_owner()
+        gives_way = not self._has_roster  # the other processes of that release may remain
+        self.holders = []
+        if last is not None and not last.edition.matches(self.own):
+            present = self._roster.present()
+            self.holders = self._holders_of(last.edition, present)
+            gives_way = gives_way or self.was_replaced or self._has_rival(last.edition, present)
+        if self._current is not None and self._is_handed_over:
+            gives_way = not self._current.matches(self.own)
+        return self._has_turn(gives_way=gives_way)
+
+    def may_lock_as_guest(self) -> bool:
+        """Whether a guest in dev mode is alone. If it has had an owner, that one may only be restarting."""
+        return not self._roster.present() and self._has_turn(gives_way=self._current is not None)
+
+    def may_claim(self, running: Edition, owner_pid: int, role: Role) -> bool:
+        """Whether to ask an owner with another edition for the member."""
+        present = self._roster.present()
+        self.holders = self._holders_of(running, present)
+        if not self._has_roster and owner_pid != self._roster.reloader_pid():
+            self.holders = [owner_pid]
+        if role is Role.MASTER and not self._holders_of(self.own, present):
+            self.restart_wait()
+            return False  # two masters without workers would pass the member back and forth
+        return self._has_turn(gives_way=self._has_rival(running, present))
+
+    @property
+    def is_next(self) -> bool:
+        """Whether only a head start has kept this process from its turn."""
+        return self._free_since_s < math.inf
+
+    def _has_turn(self, *, gives_way: bool) -> bool:
+        if self.holders:
+            self.restart_wait()
+            return False
+        now_s = self._now_s()
+        self._free_since_s = min(self._free_since_s, now_s)
+        return not gives_way or now_s > self._free_since_s + HEAD_START_S
+
+    def _holders_of(self, edition: Edition, present: list[Presence]) -> list[int]:
+        reloader_pid = self._roster.reloader_pid()
+        pids = set()
+        for each in present:
+            # What a reloader's child spawns inherits its environment, and takes that child for a reloader.
+            is_reloader = each.pid == reloader_pid and each.role is not Role.RELOADED
+            if each.edition.matches(edition) and each.role is not Role.MASTER and not is_reloader:
+                pids.add(each.pid)
+        return sorted(pids)
+
+    def _has_rival(self, old: Edition, present: list[Presence]) -> bool:
+        """Whether a master may be about to replace a worker of the old edition, or a third edition is the latest."""
+        if any(each.role is Role.MASTER and each.edition.matches(old) for each in present):
+            return True
+        waiting = [each.edition for each in present if not each.edition.matches(old)]
+        return not max([self.own, *waiting]).matches(self.own)

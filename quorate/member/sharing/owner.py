@@ -80,6 +80,7 @@ class Owner:
         jobs: BaseJobs,
         joined_ms: int,
         *,
+        pid: int,
         is_takeover: bool,
         wake: Callable[[], object],
     ) -> None:
@@ -89,10 +90,11 @@ class Owner:
         self.edition = edition
         self.successor: Edition | None = None
         self.has_left = False
-        self.guests: list[Guest] = []
+        self.attached: list[AttachedProcess] = []
         self.readiness = Readiness(runtime.clock.now_ms(), "it is starting")
         self.tenure: Tenure | None = None
         self.runner: Candidate | None = None
+        self._pid = pid
         self._jobs = jobs
         self._wake = wake
         self._own = Candidate(joined_ms)
@@ -109,8 +111,8 @@ class Owner:
 
     def accept(self, pipe: Pipe) -> None:
         """Serve a process that has connected."""
-        if len(self.guests) < MAX_ATTACHED:
-            self.guests.append(Guest(self, pipe))
+        if len(self.attached) < MAX_ATTACHED:
+            self.attached.append(AttachedProcess(self, pipe))
             self._wake()
         else:
             pipe.send(("refused", f"{MAX_ATTACHED} other processes, which is the limit"))
@@ -119,25 +121,23 @@ class Owner:
     def check(self, waited_s: float = 0.0) -> float:
         """Bring the readiness, the jobs and the attached processes up to date; return when to do so again."""
         self.readiness = Readiness(self.runtime.clock.now_ms(), self.runtime.state.why_not_ready())
-        for guest in self.guests:
-            guest.candidate.silent_s += waited_s  # not by the clock, which would count the owner's own pauses
+        for process in self.attached:
+            process.candidate.silent_s += waited_s  # not by the clock, which would count the owner's own pauses
         self.assign_jobs()
         self.report()
         if self.readiness.why_not_ready:
             return UNREADY_POLL_S
-        if self.guests:
+        if self.attached:
             # Reports carry the tenure's expiry and the time of the last contact, which each heartbeat advances.
             return min(self.runtime.settings.heartbeat_interval_ms / 1000, IDLE_POLL_S)
         return IDLE_POLL_S
 
     def report(self) -> None:
-        for guest in self.guests:
-            guest.report()
+        for process in self.attached:
+            process.report()
 
     def hand_over(self, successor: Edition) -> None:
         """A process has claimed the member. Report that first, so that the others leave the lock to it, then stop."""
-        if not successor.supersedes(self.edition):
-            return
         if self.successor is None or successor > self.successor:  # two deploys may claim it before it has stopped
             self.successor = successor
         self.check()
@@ -152,10 +152,10 @@ class Owner:
     def close(self) -> None:
         """Tell the attached processes how the member has ended, and disconnect them."""
         self._jobs.publish(None, is_granted=False)
-        for guest in list(self.guests):
-            guest.report()
-            guest.flush()  # now, since the flush that `report` has scheduled would find the pipe closed
-            guest.closed()
+        for process in list(self.attached):
+            process.report()
+            process.flush()  # now, since the flush that `report` has scheduled would find the pipe closed
+            process.closed()
 
     def assign_jobs(self) -> None:
         """Follow the node's tenures, and give each to the longest-running process that can run jobs."""
@@ -164,12 +164,12 @@ class Owner:
         settings = self.runtime.settings
 
         # Choose among the processes that still answer (contract H12).
-        own.is_willing = jobs.is_willing
+        own.is_willing = jobs.is_willing and not settings.is_guest
         own.is_busy = jobs.is_busy
         present = [own]
-        for guest in self.guests:
-            if guest.candidate.silent_s * 1000 <= settings.election_timeout_ms:
-                present.append(guest.candidate)
+        for process in self.attached:
+            if process.candidate.silent_s * 1000 <= settings.election_timeout_ms:
+                present.append(process.candidate)
         willing = filter(attrgetter("is_willing"), present)
         chosen = min(willing, key=attrgetter("joined_ms"), default=None)
 
@@ -208,8 +208,8 @@ class Owner:
         is_busy = any(each.is_busy or each.done < each.granted for each in present if each is not chosen)
         return not is_busy and self.runtime.clock.now_ms() >= self._grants_from_ms
 
-    def view(self, candidate: Candidate) -> View:
-        """Return the report for one attached process."""
+    def view(self, candidate: Candidate, since_ms: int) -> View:
+        """Return the report for one attached process, which has started at this time."""
         node = self.node
         runtime = self.runtime
         forwarding = runtime.forwarding
@@ -217,8 +217,11 @@ class Owner:
         members = dict.fromkeys([forwarding.member, *node.configuration.members, node.leader or forwarding.member])
         routes = {id: (forwarding.route(id), forwarding.is_connected(id), forwarding.address(id)) for id in members}
         return View(
-            edition=self.edition,
-            successor=self.successor or (),
+            # A release without a roster claims the member from any edition that has started before its own.
+            edition=self.edition._replace(since_ms=since_ms + 1),
+            successor=() if self.successor is None else self.successor._replace(since_ms=since_ms + 1),
+            pid=self._pid,
+            is_guest=runtime.settings.is_guest,
             at_ms=self.readiness.at_ms,
             why_not_ready=self.readiness.why_not_ready,
             failure="" if runtime.failure is None else runtime.why_failed(),
@@ -241,7 +244,7 @@ class Owner:
         )
 
 
-class Guest(Receiver):
+class AttachedProcess(Receiver):
     """An attached process, as its owner sees it. All that it is sent leaves together, between the node's batches."""
 
     def __init__(self, owner: Owner, pipe: Pipe) -> None:
@@ -252,6 +255,7 @@ class Guest(Receiver):
         self._forwarding = owner.runtime.forwarding
         self._loop = owner.runtime.loop
         self._code = b""  # the fingerprint of its machine; empty until it has said hello
+        self._since_ms = 0
         self._streams: dict[str, int] = {}  # by member
         self._feed: Feed | None = None
         self._outbox: list[Message] = []  # results, which wait for the next `flush`
@@ -274,7 +278,7 @@ class Guest(Receiver):
         theirs = Edition(*edition)
         self._code = theirs.code
         self.candidate.joined_ms = joined_ms
-        self._owner.edition = self._owner.edition.renewed_by(theirs)
+        self._since_ms = theirs.since_ms
         self._owner.check()  # the process's start waits for its first report
 
     def on_claim(self, edition: Sequence[Any]) -> None:
@@ -338,7 +342,7 @@ class Guest(Receiver):
         self._node.signals.batch.discard(self._after_batch)
         for stream in self._streams.values():
             self._forwarding.relayed.pop(stream, None)
-        self._owner.guests.remove(self)
+        self._owner.attached.remove(self)
         self._owner.assign_jobs()  # it may have been the runner, or the one that the next runner waits for
 
     def report(self) -> None:
@@ -378,7 +382,7 @@ class Guest(Receiver):
     def _next_report(self) -> Message:
         """Return a report with the fields that have changed since the last one."""
         told = self._told
-        fields = vars(self._owner.view(self.candidate))
+        fields = vars(self._owner.view(self.candidate, self._since_ms))
         changes = {name: value for name, value in fields.items() if name not in told or told[name] != value}
         self._told = fields
         self._is_report_due = False

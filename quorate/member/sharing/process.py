@@ -2,7 +2,7 @@
 
 `Process` holds what outlives a takeover. What it does at the moment is up to its `State`, which it replaces at each
 transition, as a node replaces its role. Whether it may run the member depends on its health, in `health.py`, and on its
-edition, in `editions.py`.
+edition, in `editions.py`. A guest only attaches, unless it is alone in dev mode.
 
 | from      | when                                       | to        |
 |-----------|--------------------------------------------|-----------|
@@ -33,17 +33,19 @@ from quorate.member.errors import MemberFailed, in_use
 from quorate.member.leadership import BaseJobs
 from quorate.member.links import MemberLinks
 from quorate.raft.driver.requests import STALE
-from quorate.raft.errors import MemberRemoved, ReadFailed, UsageError
+from quorate.raft.errors import MemberRemoved, NoEffect, ReadFailed, UsageError
 from quorate.raft.machines.capabilities import Capabilities
 from quorate.runtime.forwarding import MemberConnections, MemberNode
 from quorate.runtime.settings import Settings
 from quorate.transport_zmq.errors import CannotListen
 
 from .attachment import Attachment
+from .delays import Delays, held_by, silent
+from .editions import HEAD_START_S as HEAD_START_S  # it was here in 0.3
 from .editions import Editions
 from .health import Failed, Health, Starting, Working
 from .owner import IDLE_POLL_S, Owner
-from .protocol import Edition, Launcher, Rendezvous
+from .protocol import Edition, Launcher, Rendezvous, Role
 
 if TYPE_CHECKING:
     from quorate.actors.supervision.node import NodeActor
@@ -53,13 +55,12 @@ if TYPE_CHECKING:
 
 MIN_RETRY_S = 0.005
 MAX_RETRY_S = 0.2
-HEAD_START_S = 1.0  # that processes with the current edition get, when the owner is gone
 RELEASE_S = 5.0  # how long a dying owner may keep its port or its files after it has lost the lock
 COPY_WAIT_S = 0.5  # how long local reads wait for their copy, before they ask the owner
 READ_POLL_S = 0.001
 PREFERENCE_MS = 1 << 40  # a preferred process counts as this much older, which exceeds any uptime
 
-NO_ANSWER = "this process has no copy of the state, and the one that runs the member does not answer"
+NO_ANSWER = "this process has no copy of the state, and the one that runs the member does not answer (pid {})"
 OTHER_CLUSTER = "its data was lost at a takeover, and it now belongs to another cluster; restart this process"
 NOT_REPLAYED = (
     "member {} has not caught up since it started, so its state may be older than before; it needs a majority of the "
@@ -80,10 +81,14 @@ class Process:
 
     Attributes:
         node: the owner's `NodeActor`, or else the `ReportedNode`.
+        role: how it is entered in the roster; None if it is not, as a guest never is.
         moved: fires when `node` is replaced, and when the process `is_over`.
         is_over: whether it has been asked to `end`. An owner then still has to shut the member down.
         stop_timeout_s: the time limit for that; None stands for `stop_timeout_ms`.
     """
+
+    attachment_type: type[Attachment] = Attachment
+    links_type: type[MemberLinks] = MemberLinks
 
     def __init__(
         self,
@@ -102,18 +107,22 @@ class Process:
         self.rendezvous = rendezvous
         self._jobs = jobs
 
+        self.editions = Editions(edition, rendezvous.roster, launcher.loop.now_s)
         self.state: State = Seeking(self)
         self.health: Health = Starting()
-        self.editions = Editions(edition)
+        self.role: Role | None = None
         self.is_over = False
         self.stop_timeout_s: float | None = None
         self._woken = launcher.loop.event()
 
-        self.attachment = Attachment(settings, launcher, edition.code, jobs, self._follow_owner)
+        self.attachment = self.attachment_type(settings, launcher, edition.code, jobs, self._follow_owner)
         self.node: MemberNode = self.attachment.node
         self.moved = Signal()
-        self._links = MemberLinks(self.attachment, machine, lambda: self.failure)
+        self._links = self.links_type(self.attachment, machine, lambda: self.failure)
         self.core = Core(self._links)
+        self.delays = Delays(settings.name, launcher.loop, self.obstacle, self.core.check_open)
+        self._links.delays = self.delays
+        self._links.silence = lambda: self.state.silence()
         self._cluster = 0  # the first cluster id that it has seen
 
         self._is_preferred = is_preferred
@@ -147,14 +156,20 @@ class Process:
             return MemberFailed(self.settings.name, health.reason, health.cause)
         return None
 
+    def obstacle(self) -> str:
+        """Name the processes that keep this one from the member, or its edition from taking over; else return ""."""
+        return self.state.silence() or ("" if self.editions.was_replaced else held_by(self.editions.holders))
+
     def why_not_ready(self) -> str:
         """Return why the member is not ready, or "". This uses the owner's last check, so it never waits."""
         owner = self.state.owner
         node = self.node
         if owner is None:
-            checker = "the process that runs it"
+            checker = f"the process that runs it (pid {self.state.owner_pid or 'unknown'})"
             checked_ms = self.attachment.node.at_ms
             reason = self.attachment.node.why_not_ready
+            if not checked_ms:
+                reason = self.state.silence() or reason
         else:
             checker = "its thread"
             checked_ms, reason = owner.readiness
@@ -163,7 +178,7 @@ class Process:
         if checked_ms and self.launcher.clock.now_ms() - checked_ms > limit_ms:
             return f"{checker} has not run for two election timeouts"
         if not self.health.has_started:
-            return "it waits for the process that runs the member; check that none is stopped"
+            return self.state.silence() or "it waits for the process that runs the member; check that none is stopped"
         # A yield and a lost leader are too urgent to wait for the next check.
         reason = node.yield_reason or reason
         if not reason and node.leader is None:
@@ -195,10 +210,11 @@ class Process:
         """Use a member that has just been launched in this process."""
         is_takeover = self._joined_ms is not None  # before `note_joined` sets it
         joined_ms = self.note_joined()
-        owner = Owner(runtime, self.edition, self._jobs, joined_ms, is_takeover=is_takeover, wake=self.wake)
+        pid = self.rendezvous.roster.pid
+        owner = Owner(runtime, self.edition, self._jobs, joined_ms, pid=pid, is_takeover=is_takeover, wake=self.wake)
         self.state = Owning(self, owner)
         self.health = Working()
-        self.editions.note_launch()
+        self.editions.note_owner(self.edition)
         self.move(runtime.forwarding)
         self.node.signals.role.add(self.check_cluster)
         return owner
@@ -208,6 +224,8 @@ class Process:
         # An owner takes its step even if it is over already: only that step releases the ports and the lock.
         while isinstance(self.state, Owning) or not self.is_over:
             await self.state.step()
+            self.update_role()
+            self.delays.watch()
         self.state = Ended(self)
         self.attachment.closed()
         self.attachment.drop_copy()
@@ -251,6 +269,21 @@ class Process:
                 self._joined_ms -= PREFERENCE_MS
         return self._joined_ms
 
+    def update_role(self) -> None:
+        """Keep this process in the roster for as long as it runs the member, or would take it over."""
+        roster = self.rendezvous.roster
+        is_candidate = self.health.may_own and not self.is_over
+        role = None
+        if (is_candidate or self.owner is not None) and not self.settings.is_guest:
+            role = roster.role(has_written=self.core.session is not None)
+        if role is self.role:
+            return
+        self.role = role
+        if role is None:
+            roster.withdraw()
+        else:
+            roster.enter(self.edition, role)
+
     def check_cluster(self) -> None:
         """Fail in another cluster, where this process's copy, indexes and leases would mean something else."""
         if not self._cluster:
@@ -262,17 +295,19 @@ class Process:
     def set_health(self, health: Health) -> None:
         self.health = health
         self._links.has_failed = isinstance(health, Failed)  # every call checks it, and a flag is cheaper to ask
+        self.update_role()
 
     def fail(self, reason: str, cause: BaseException | None) -> None:
         """Record a failure, and end. Only an outdated process carries on, to attach when newer code turns up."""
         self.set_health(Failed(reason, cause, has_started=self.has_started))
         if not self.has_started:
             self.close()  # `start` raises the failure, so it is not logged
-        elif self.editions.is_outdated:
+        elif self.editions.was_replaced:
             logger.warning("member {} waits for a process with its latest code: {}", self.settings.name, reason)
         else:
             logger.error("{}", self.failure)
-            self.close()
+            if not self.editions.is_outdated:
+                self.close()
 
     def close(self) -> None:
         """Fail the calls in flight, and end."""
@@ -323,7 +358,7 @@ class Process:
             could_ask_owner = self.state.owner is None and self.node.has_replayed
             if could_ask_owner:
                 if not self.has_caught_up:
-                    raise ReadFailed(NO_ANSWER)
+                    raise self._no_answer()
                 if not self._expects_copy():
                     return None
             elif not deadline.left_s:
@@ -334,18 +369,40 @@ class Process:
 
     async def read_at_owner(self, query: Any, deadline: Deadline) -> Any:
         """Run a query on the owner's state, which is at least as new as any that this process has seen."""
+        typed = getattr(self.machine, "_typed", None)
+        if typed is None or type(query) is not bytes:
+            return await self._ask_owner(query, deadline)
+        from quorate.typed.calls import needs_code  # a program without a machine need not load that package
+
+        declared = typed.calls[typed.queries.name(query)]
+        while True:
+            sent_s = self.launcher.loop.now_s()
+            try:
+                answer = await self._ask_owner(query, deadline)
+                if self.delays.was_early(sent_s):
+                    declared.answer(answer)  # only to see whether the previous code could answer
+                return answer
+            except NoEffect as refusal:
+                if not (self.delays.was_early(sent_s) and needs_code(refusal)):
+                    raise
+                await self.delays.wait_for_code(declared.place, refusal, deadline)
+
+    async def _ask_owner(self, query: Any, deadline: Deadline) -> Any:
         while deadline.left_s:
             await self.find_replica(deadline)  # only to wait out a takeover, or to raise why nothing may be read
             asked = self.state
             had_replayed = self.node.has_replayed
             try:
-                answer = await self.core.read(query, deadline, STALE, self.settings.name)
+                answer = await self.core.read(query, deadline, STALE, self.attachment.member)
             except Unavailable:
                 break
             if had_replayed and self.state is asked:  # a new owner may still have been replaying
                 return answer.value
         self.has_caught_up = False  # until the next report
-        raise ReadFailed(NO_ANSWER)
+        raise self._no_answer()
+
+    def _no_answer(self) -> ReadFailed:
+        return ReadFailed(NO_ANSWER.format(self.state.owner_pid or "unknown"))
 
     def _expects_copy(self) -> bool:
         """Ask the owner for a copy; return whether it is worth waiting for.
@@ -364,16 +421,22 @@ class State:
 
     Attributes:
         owner: what serves the member's processes, if this process runs the member.
+        owner_pid: the id of the other process that does, or 0.
     """
 
     owner: Owner | None = None
+    owner_pid = 0
 
     def __init__(self, process: Process) -> None:
         self.process = process
 
     async def step(self) -> None:
         """Do this state's work, or wait for a transition. `Process.run` calls this again and again."""
-        await self.process.sleep(None)
+        await self.process.sleep(IDLE_POLL_S)
+
+    def silence(self) -> str:
+        """Name the process because of which calls get no answer, or return "". Any thread may call this."""
+        return ""
 
     def on_report(self) -> None:
         """Called when the owner has reported, after the `ReportedNode` has been updated."""
@@ -399,6 +462,10 @@ class Seeking(State):
     def __init__(self, process: Process, since_s: float | None = None) -> None:
         super().__init__(process)
         self._since_s = since_s
+        process.editions.restart_wait()
+
+    def silence(self) -> str:
+        return held_by(self.process.editions.holders) or (silent(self.owner_pid) if self.owner_pid else "")
 
     async def step(self) -> None:
         process = self.process
@@ -420,27 +487,40 @@ class Seeking(State):
         now_s = process.launcher.loop.now_s()
         if self._since_s is None:
             self._since_s = now_s
-        if self._may_lock(now_s, self._since_s):
+        process.update_role()
+        self.owner_pid = 0
+        if self._may_lock():
             has_lock = process.rendezvous.lock()
             if has_lock:
                 self._launch(is_takeover=is_takeover)
                 return
+            self.owner_pid = self._last_pid()
+        elif process.editions.holders:
+            self._since_s = max(self._since_s, now_s - RELEASE_S / 2)  # the last of them may yet have to release it
         pipe = process.rendezvous.connect()
         if pipe is None:
             return  # an owner listens only once it has launched the member
-        process.state = Attaching(process, self._since_s)
+        process.state = Attaching(process, self._since_s, pipe.peer_pid or self._last_pid())
         joined_ms = process.note_joined()
         process.attachment.attach(pipe, process.edition, joined_ms)
 
-    def _may_lock(self, now_s: float, since_s: float) -> bool:
-        """Whether to compete for the member. An outdated process would undo a deploy, so it waits (contract H11)."""
-        has_turn = not self.process.editions.is_superseded or now_s > since_s + HEAD_START_S
-        return self.process.health.may_own and has_turn
+    def _may_lock(self) -> bool:
+        process = self.process
+        if not process.health.may_own:
+            return False
+        if process.settings.is_guest:
+            return process.settings.is_dev and process.editions.may_lock_as_guest()
+        return process.editions.may_lock()
+
+    def _last_pid(self) -> int:
+        last = self.process.rendezvous.roster.last_owner()
+        return 0 if last is None else last.pid
 
     def _launch(self, *, is_takeover: bool) -> None:
         process = self.process
         # Changes were accepted for the deploy that brought this class, not for its return.
-        may_accept_changes = not process.editions.was_superseded
+        may_accept_changes = not process.editions.was_replaced
+        process.rendezvous.roster.note_owner(process.edition)
         try:
             runtime = process.launcher.launch(
                 process.wake, may_accept_changes=may_accept_changes, is_takeover=is_takeover
@@ -459,12 +539,16 @@ class Attaching(State):
         seeking_since_s: when it began to seek. An owner that goes before it reports does not restart that wait.
     """
 
-    def __init__(self, process: Process, seeking_since_s: float) -> None:
+    def __init__(self, process: Process, seeking_since_s: float, owner_pid: int) -> None:
         super().__init__(process)
         self._seeking_since_s = seeking_since_s
+        self.owner_pid = owner_pid
+
+    def silence(self) -> str:
+        return silent(self.owner_pid)
 
     def on_report(self) -> None:
-        attached = Attached(self.process)
+        attached = Attached(self.process, self.owner_pid)
         self.process.state = attached
         attached.on_report()  # the first report may already call for a claim, or carry a failure
 
@@ -482,6 +566,17 @@ class Attaching(State):
 class Attached(State):
     """Another process runs the member, and reports to this one."""
 
+    def __init__(self, process: Process, owner_pid: int) -> None:
+        super().__init__(process)
+        self.owner_pid = owner_pid
+        process.editions.restart_wait()
+
+    def silence(self) -> str:
+        process = self.process
+        interval_ms = min(process.settings.heartbeat_interval_ms, 1000 * IDLE_POLL_S)
+        silent_ms = process.launcher.clock.now_ms() - process.attachment.node.at_ms
+        return silent(self.owner_pid) if silent_ms > 2 * interval_ms else ""
+
     def on_report(self) -> None:
         process = self.process
         process.check_cluster()
@@ -490,7 +585,8 @@ class Attached(State):
         report = process.attachment.node
         theirs = Edition(*report.edition)
         successor = Edition(*report.successor) if report.successor else None
-        process.editions.note_owner(theirs, successor)
+        process.editions.note_owner(theirs, successor, has_roster=bool(report.pid))
+        self._follow_code(theirs)
         if report.has_replayed:
             process.has_caught_up = True
 
@@ -498,8 +594,8 @@ class Attached(State):
             process.close()
         elif report.failure:
             self._share_failure(theirs, report.failure)
-        elif self._should_replace(theirs):
-            self._claim()
+        elif process.role is not None and (report.is_guest or not theirs.matches(process.edition)):
+            self._await_turn(theirs, successor, process.role)
         else:
             self._stay(theirs)
 
@@ -517,26 +613,34 @@ class Attached(State):
         if theirs.matches(process.edition) and process.health.may_own:
             process.fail(reason, None)
 
-    def _should_replace(self, theirs: Edition) -> bool:
-        """Whether this process is a deploy: it is later than the owner, and no successor is later still (H11)."""
+    def _follow_code(self, theirs: Edition) -> None:
         process = self.process
-        return process.health.may_own and process.edition.supersedes(theirs) and not process.editions.is_superseded
+        if theirs.code == process.edition.code:
+            if not process.attachment.node.why_not_ready:
+                process.delays.note_code_ready()
+        elif process.role is not None and not process.editions.was_replaced:
+            process.delays.expect_code()
 
-    def _claim(self) -> None:
-        """Ask for the member, unless the class would be refused: the running processes are then not disturbed."""
+    def _await_turn(self, theirs: Edition, successor: Edition | None, role: Role) -> None:
+        """Use the owner's edition while a process holds it, and then ask for the member (contract H11)."""
         process = self.process
-        current = process.editions.current
-        if not process.edition.supersedes(current):
-            return  # the owner is already handing over to this edition
+        editions = process.editions
+        if successor is not None:
+            return  # the next owner settles it
+        has_turn = process.attachment.node.is_guest or editions.may_claim(theirs, self.owner_pid, role)
         try:
-            self._check_schema()
+            # Also at the start: a deploy should fail while the old processes still run.
+            if has_turn or (not process.has_started and editions.is_later_than_owner()):
+                self._check_schema()
         except SchemaDiffers as error:
             process.settings.add_remedy(error)
             process.fail(str(error), error)
             return
-        what = "settings" if process.edition.code == current.code else "code"
-        logger.info("member {} moves to this process, which has other {}", process.settings.name, what)
-        process.attachment.tell("claim", process.edition)
+        if has_turn:
+            logger.info("member {} moves to this process, with its code and settings", process.settings.name)
+            process.attachment.tell("claim", process.edition)
+        elif process.has_started or not editions.is_next:  # a start waits for a takeover that is imminent
+            self._stay(theirs)
 
     def _check_schema(self) -> None:
         process = self.process
@@ -583,6 +687,9 @@ class Owning(State):
         while not self._should_stop():
             pause_s = self.owner.check(waited_s=pause_s)
             self._note_replay()
+            self.process.update_role()
+            if not self.owner.readiness.why_not_ready:
+                self.process.delays.note_code_ready()
             was_woken = await self.process.sleep(pause_s)
             if was_woken:
                 pause_s = 0.0  # the pause was cut short, so it does not count as silence of the attached processes
@@ -623,6 +730,7 @@ class Owning(State):
             if runtime.failure is not None:
                 process.fail(runtime.why_failed(), runtime.failure)
             process.state = Seeking(process)
+            process.update_role()
             # The others seek as soon as they are disconnected, and should find the lock free.
             process.rendezvous.unlock()
             self.owner.close()

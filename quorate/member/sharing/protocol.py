@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import Enum
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 if TYPE_CHECKING:
@@ -23,10 +24,10 @@ Message = Sequence[Any]
 
 
 class Edition(NamedTuple):
-    """What a process would run the member with. Of two that differ, the later one takes the member over.
+    """What a process would run the member with.
 
     Attributes:
-        since_ms: when a process last started with this edition, by the host's monotonic clock.
+        since_ms: when the process started, or the one that has forked it, by the host's monotonic clock.
         code, settings: fingerprints of the machine, and of the member's settings.
     """
 
@@ -38,13 +39,21 @@ class Edition(NamedTuple):
         """Whether the two would run the member in the same way, whenever they started."""
         return self.code == other.code and self.settings == other.settings
 
-    def supersedes(self, other: Edition) -> bool:
-        """Whether this edition is a deploy over the other: it differs, and has started later."""
-        return self > other and not self.matches(other)
 
-    def renewed_by(self, other: Edition) -> Edition:
-        """Return this edition, with the other's start if that is a later start of the same edition."""
-        return max(self, other) if self.matches(other) else self
+class Role(Enum):
+    """How a process that may run the member counts in a deploy (contract H11)."""
+
+    WORKER = "worker"  # keeps its edition in force, except against a child of which it is the reloader
+    RELOADED = "reloaded"  # such a child, which always does
+    MASTER = "master"  # has forked the workers, and leaves that to them
+
+
+class Presence(NamedTuple):
+    """A process in the `Roster`."""
+
+    pid: int
+    role: Role
+    edition: Edition
 
 
 @dataclass
@@ -55,6 +64,8 @@ class View:
 
     Attributes:
         edition, successor: the owner's `Edition`, and that of the process to which it is handing over, if any.
+        pid: the owner's process id; 0 from a release that has no `Roster`.
+        is_guest: whether the owner is a lone guest in dev mode.
         routes: for each member, its `call_route`, whether it is connected, and its address.
         current_ms: when the state was last known to be up to date.
         checksums: see `Copy.verify`.
@@ -64,6 +75,8 @@ class View:
 
     edition: Sequence[Any] = ()
     successor: Sequence[Any] = ()
+    pid: int = 0
+    is_guest: bool = False
     at_ms: int = 0
     why_not_ready: str = "no process runs it at the moment"
     failure: str = ""
@@ -108,6 +121,10 @@ class Pipe(Protocol):
     def backlog_bytes(self) -> int:
         """How much has been sent that the operating system has not taken yet."""
 
+    @property
+    def peer_pid(self) -> int:
+        """The id of the process at the other end; 0 if the operating system does not say."""
+
     def open(self, receiver: Receiver) -> None: ...
 
     def send(self, *messages: Message) -> None:
@@ -117,8 +134,67 @@ class Pipe(Protocol):
         """Close the pipe, and drop its backlog."""
 
 
+class Roster(Protocol):
+    """The living processes that may run a member, whether or not they are attached to it.
+
+    Attributes:
+        pid: the id of this process.
+    """
+
+    pid: int
+
+    def role(self, *, has_written: bool) -> Role:
+        """Return what this process has turned out to be, given whether it has ever sent a command."""
+
+    def reloader_pid(self) -> int | None:
+        """Return the id of this process's parent, if that is a reloader."""
+
+    def enter(self, edition: Edition, role: Role) -> None:
+        """Add this process, or change its role. It stays until it ends or withdraws."""
+
+    def withdraw(self) -> None: ...
+
+    def present(self) -> list[Presence]: ...
+
+    def note_owner(self, edition: Edition) -> None:
+        """Record that this process has taken the lock."""
+
+    def last_owner(self) -> Presence | None:
+        """Return the last process that did, even if it has ended."""
+
+
+class NoRoster:
+    """The `Roster` of a process that shares no directory with another."""
+
+    pid = 1
+
+    def role(self, *, has_written: bool) -> Role:
+        return Role.WORKER
+
+    def reloader_pid(self) -> int | None:
+        return None
+
+    def enter(self, edition: Edition, role: Role) -> None:
+        pass
+
+    def withdraw(self) -> None:
+        pass
+
+    def present(self) -> list[Presence]:
+        return []
+
+    def note_owner(self, edition: Edition) -> None:
+        pass
+
+    def last_owner(self) -> Presence | None:
+        return None
+
+
 class Rendezvous(Protocol):
     """Where the processes of one member meet."""
+
+    @property
+    def roster(self) -> Roster: ...
 
     def lock(self) -> bool:
         """Become the owner, unless another process is. The lock ends with the process."""

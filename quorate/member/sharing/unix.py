@@ -8,6 +8,8 @@ from __future__ import annotations
 import _socket
 import fcntl
 import os
+import struct
+import sys
 from _socket import AF_UNIX, SHUT_RDWR, SOCK_STREAM, SOMAXCONN, socket  # which no library monkey-patches
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
@@ -26,6 +28,7 @@ from quorate.actors.storage.real_disk import make_directory
 from quorate.member.errors import in_use
 
 from .protocol import Message, Pipe, Receiver
+from .roster import FileRoster
 
 READ_BYTES = 1 << 16
 ACCEPT_PAUSE_S = 0.1  # after running out of descriptors
@@ -42,6 +45,7 @@ class UnixRendezvous:
     """Where the processes that use one data directory meet. Raises `DirectoryInUse` if this process already does."""
 
     def __init__(self, directory: Path) -> None:
+        self.roster = FileRoster(directory)
         self._directory = directory
         self._descriptor = -1
         self._path = directory / SOCKET
@@ -64,6 +68,7 @@ class UnixRendezvous:
 
     def lock(self) -> bool:
         if _is_too_late_for_threads():
+            self.roster.withdraw()
             return False  # a member needs them; another process can still serve this one's exit handlers
         try:
             fcntl.flock(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -125,6 +130,11 @@ class UnixRendezvous:
         return UnixPipe(connection)
 
     def close(self) -> None:
+        self.roster.withdraw()
+        if self.roster.has_folder and not self.roster.present():
+            with suppress(OSError, ValueError):
+                fcntl.flock(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                self.roster.remove_if_empty()
         self.unlock()
         if self._descriptor >= 0:
             forks.close(self._descriptor)
@@ -146,6 +156,14 @@ class UnixPipe:
     @property
     def backlog_bytes(self) -> int:
         return len(self._backlog)
+
+    @property
+    def peer_pid(self) -> int:
+        if sys.platform != "linux":
+            return 0
+        credentials = self._socket.getsockopt(_socket.SOL_SOCKET, _socket.SO_PEERCRED, struct.calcsize("3i"))
+        pid, _, _ = struct.unpack("3i", credentials)
+        return int(pid)
 
     def open(self, receiver: Receiver) -> None:
         self._receiver = receiver

@@ -1,0 +1,199 @@
+"""The `Roster` of real processes: a folder in the data directory, in which each of them keeps a file locked.
+
+The kernel ends a lock with its process, and not before. So a process counts even while it is paused, between two
+owners, or forked and not yet attached. An entry is an empty file whose name says all; the file `owner` contains one.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import sys
+from contextlib import suppress
+from pathlib import Path
+from types import FrameType
+from typing import NamedTuple
+
+from quorate.actors.log import logger
+from quorate.actors.runtime import forks
+from quorate.actors.storage.ownership import PROCESSES
+
+from .protocol import Edition, Presence, Role
+
+OWNER = "owner"
+OWNER_BYTES = 256  # it is overwritten in place, which needs no free space
+MAX_TRIES = 5
+# Django's and Flask's reloaders set these in the child that serves.
+RELOADER_VARIABLES = ("RUN_MAIN", "WERKZEUG_RUN_MAIN")
+
+_entered: dict[FileRoster, Edition] = {}  # in this process
+
+
+class _Entry(NamedTuple):
+    path: Path
+    descriptor: int
+
+
+class FileRoster:
+    """The processes that use one data directory."""
+
+    def __init__(self, directory: Path) -> None:
+        self.pid = os.getpid()
+        self._folder = Path(os.path.realpath(directory), PROCESSES)  # the program may change its working directory
+        self._entry: _Entry | None = None
+        self._forked_by = ""  # the module that has forked workers from this process
+        self._is_worker = False  # whether a master has forked this process
+
+    @property
+    def has_folder(self) -> bool:
+        return os.access(self._folder, os.W_OK)
+
+    def role(self, *, has_written: bool) -> Role:
+        if self.reloader_pid() is not None:
+            return Role.RELOADED
+        # A server may fork too. To take it for a master would let any command deploy, so in doubt it holds.
+        is_idle_parent = bool(self._forked_by) and not has_written and not self._is_worker
+        return Role.MASTER if self._forked_by == "gunicorn.arbiter" or is_idle_parent else Role.WORKER
+
+    def reloader_pid(self) -> int | None:
+        return os.getppid() if is_child_of_reloader() or _is_child_of_uvicorn() else None
+
+    def enter(self, edition: Edition, role: Role) -> None:
+        try:
+            entry = self._create(Presence(self.pid, role, edition))
+        except OSError as error:
+            if self._folder.parent.is_dir() and not isinstance(error, PermissionError):  # else the start says more
+                logger.warning("a process with other code may take the member from this one: {}", error)
+            return
+        for roster in list(_entered):
+            if roster._folder == self._folder:  # this one, or the one that has stood in for it since a fork
+                self._is_worker = roster._is_worker
+                roster.withdraw()
+        self._entry = entry
+        _entered[self] = edition
+        self.present()  # for its effect: killed processes leave their files behind
+
+    def withdraw(self) -> None:
+        forks.this_process()  # after a fork from C, the entry may still be the parent's
+        entry = self._entry
+        self._entry = None
+        _entered.pop(self, None)
+        if entry is not None:
+            with suppress(OSError):
+                entry.path.unlink()
+            forks.close(entry.descriptor)
+
+    def present(self) -> list[Presence]:
+        try:
+            paths = list(self._folder.iterdir())
+        except OSError:
+            return []
+        return [found for path in paths if (found := decode(path.name)) and _sweep(path)]
+
+    def note_owner(self, edition: Edition) -> None:
+        text = encode(Presence(self.pid, Role.WORKER, edition))
+        with suppress(OSError):
+            self._folder.mkdir(0o700, exist_ok=True)
+            with open(os.open(self._folder / OWNER, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
+                file.write(text.ljust(OWNER_BYTES).encode())
+
+    def last_owner(self) -> Presence | None:
+        try:
+            return decode((self._folder / OWNER).read_text(errors="replace").strip())
+        except OSError:
+            return None
+
+    def remove_if_empty(self) -> None:
+        """Leave nothing behind. Call this with the directory's lock, so that no owner is noted meanwhile."""
+        if not self.present():
+            with suppress(OSError):
+                (self._folder / OWNER).unlink(missing_ok=True)
+                self._folder.rmdir()
+
+    def _create(self, presence: Presence) -> _Entry:
+        """Create and lock an entry. Until it is locked, another process may sweep it away, or the empty folder."""
+        for _ in range(MAX_TRIES):
+            self._folder.mkdir(0o700, exist_ok=True)
+            path = self._folder / f"{encode(presence)}.{os.urandom(4).hex()}"  # containers may share process ids
+            try:
+                descriptor = forks.withhold(os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600))
+            except FileNotFoundError:
+                continue
+            with suppress(OSError):
+                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                if path.exists():
+                    return _Entry(path, descriptor)
+            forks.close(descriptor)
+            path.unlink(missing_ok=True)
+        raise OSError(f"no file can be locked in {self._folder}")
+
+
+def encode(presence: Presence) -> str:
+    """Return the name of an entry."""
+    since_ms, code, settings = presence.edition
+    return f"{presence.pid}.{presence.role.value}.{since_ms}.{code.hex()}.{settings.hex()}"
+
+
+def decode(text: str) -> Presence | None:
+    """Return what `encode` has written, or None. A later release may append fields."""
+    try:
+        pid, role, since_ms, code, settings, *_ = text.split(".")
+        return Presence(int(pid), Role(role), Edition(int(since_ms), bytes.fromhex(code), bytes.fromhex(settings)))
+    except ValueError:
+        return None
+
+
+def is_child_of_reloader() -> bool:
+    """Whether Django's or Flask's reloader has started this process."""
+    return any(os.environ.get(name) == "true" for name in RELOADER_VARIABLES)
+
+
+def _is_child_of_uvicorn() -> bool:
+    """Whether uvicorn's supervisor has started this process. It is not known yet while the main module is imported."""
+    current_process = getattr(sys.modules.get("multiprocessing"), "current_process", None)
+    target = None if current_process is None else getattr(current_process(), "_target", None)
+    return str(getattr(target, "__module__", "")).startswith("uvicorn.")
+
+
+def _sweep(path: Path) -> bool:
+    """Delete an entry if its process has ended; return whether it stays."""
+    try:
+        with path.open("rb") as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            path.unlink()
+    except (FileNotFoundError, PermissionError):  # another user's process is refused anyway
+        return False
+    except OSError:
+        return True
+    return False
+
+
+def _before_fork() -> None:
+    """Note who forks. What the standard library forks, as for a pool or a subprocess, are helpers and not workers."""
+    frame: FrameType | None = sys._getframe().f_back
+    while frame is not None:
+        module = str(frame.f_globals.get("__name__"))
+        package, _, _ = module.partition(".")
+        if package in sys.stdlib_module_names or module.endswith("subprocess"):
+            return
+        if package not in ("gevent", "eventlet"):  # which wrap `os.fork`
+            for roster in list(_entered):
+                roster._forked_by = module
+            return
+        frame = frame.f_back
+
+
+def _after_fork() -> None:
+    """Enter a worker at once: it attaches only at its first use, and its master no longer holds the edition."""
+    inherited = dict(_entered)
+    _entered.clear()
+    for roster, edition in inherited.items():
+        roster.pid = os.getpid()
+        roster._entry = None
+        if roster._forked_by:
+            roster._is_worker = True
+            roster.enter(edition, Role.WORKER)
+
+
+os.register_at_fork(before=_before_fork)
+forks.on_fork(_after_fork)
