@@ -81,7 +81,7 @@ class PreCandidate(Role):
 
     def _count(self, now: int) -> None:
         # After losing a pre-vote, wait for the deadline: an immediate retry would get the same answers.
-        if self.pre_vote.is_won:
+        if self.pre_vote.is_won and not self.node.eligibility.must_not_bootstrap:
             self.node.become_candidate(now)
 
 

@@ -139,13 +139,17 @@ class NodeView:
         leader = self._node.leading
         return leader is not None and follower in leader.progress and leader.progress[follower].match_index > 0
 
-    def absent_voters(self) -> dict[str, int]:
-        """Return how many ms longer than a quorum each voter has been silent; empty unless this node leads."""
+    def silence_ms(self, member: str) -> int:
+        """Return how much longer than a quorum another member has been silent; 0 unless this node leads."""
         leader = self._node.leading
-        if leader is None:
-            return {}
+        if leader is None or member not in leader.progress:
+            return 0
         heard_ms = leader.quorum_heard_ms(self._node.now)  # not the clock: the leader itself may have been paused
-        return {id: heard_ms - leader.progress[id].heard_ms for id in self.configuration.voters if id != self._node.id}
+        return heard_ms - leader.progress[member].heard_ms
+
+    def has_other_code(self, member: str) -> bool:
+        """Whether this node leads, and a replica of a typed machine reports other code than that in force."""
+        return self._node.leading is not None and member in self._node.leading.transfers.unfit
 
     @property
     def is_out_of_space(self) -> bool:

@@ -20,6 +20,10 @@ REPLACED = (
     f"restore` created for this member, or {ADD_AGAIN}; if they have lost their disks and bootstrapped a new "
     "cluster, this directory may have the data: stop them, and run `quorate recover` on it"
 )
+HELD_BACK = (
+    "it waits as a learner while a voter is absent: {}. Start that member again or, if it is gone for good, remove it; "
+    "if replicas come and go, give all of them QUORATE_REPLICAS, and one-off processes QUORATE_GUEST=1"
+)
 REMOVED = "it was removed from the cluster; add it again with `quorate member add`, or stop it"
 
 _ADD_UNKNOWN = "add it with `quorate member add`, an empty directory and --join"
@@ -36,7 +40,7 @@ _FOR_AUTO = {
         "directory aside"
     ),
     _ADD_UNKNOWN: "it joins by itself",
-    REMOVED: "it was removed from the cluster; it joins again by itself, at the latest when it is restarted",
+    REMOVED: "it was removed from the cluster; stop it or, to have it join again, restart it",
 }
 
 

@@ -82,14 +82,15 @@ class MemberRuntime:
 
         Args:
             timeout_s: seconds allowed for the transfer, the pending requests and a typed machine's last snapshot, 0 or
-                more; the node is stopped in any case.
+                more; the node is stopped in any case. Handing over a seat comes first, and has its own limit.
 
         Returns:
             Whether all requests were answered.
         """
-        deadline = Deadline(timeout_s)
         self.state.ending = "it is shutting down"
         self.history.note(ENDING)
+        await self.membership.hand_over()
+        deadline = Deadline(timeout_s)
         left_s = await hand_over(self.loop, self.supervisor, deadline)
         all_answered = await self.clients.drained(left_s)
         remedy = "" if self.settings.is_temporary else "raise stop-timeout-ms"
@@ -97,6 +98,7 @@ class MemberRuntime:
         if self.actor is not None:
             self.actor.actor_ref.stop(block=False)  # it handles what is in its mailbox first
             await self.loop.wait(self._is_down, None)
+        await self.membership.origin.flush()
         return all_answered
 
     def close(self) -> None:

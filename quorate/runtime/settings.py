@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -29,6 +28,10 @@ DEFAULT = "default"
 NOWHERE = "not set"
 FILE_VARIABLE = variable("config")
 SECRET = "secret"  # not an option: a flag would show it to every user of the host, and a settings file is not private
+
+# In election timeouts, with `replicas`:
+ABSENCE_TIMEOUTS = 5
+HANDOVER_TIMEOUTS = 5
 
 _CONFIG_FIELDS = (
     "election_timeout_ms",
@@ -117,6 +120,7 @@ class Settings:
     machine_source: str
     files: frozenset[Path]  # files named in the settings, which are allowed in the data directory
     defaulted: frozenset[str] = field(default=frozenset(), compare=False)  # the options that nothing has set
+    may_bootstrap: bool = True  # False if `join` was given as True
     is_embedded: bool = False  # whether the member runs inside a host program
     is_guest: bool = False  # whether this process only uses the cluster, and is no replica
     is_dev: bool = False  # whether it is in dev mode, without a peer port and with small log segments
@@ -135,6 +139,17 @@ class Settings:
             if isinstance(error, SchemaDiffers):
                 remedy = f"set QUORATE_ACCEPT_CHANGES=schema to drop the data that does not fit, or {remedy}"
             error.args = (f"{error}. In dev mode, you can also {remedy}",)
+
+    @property
+    def absence_s(self) -> float:
+        """For how long a member may be absent before a leader replaces it; 0 for ever."""
+        default_ms = ABSENCE_TIMEOUTS * self.election_timeout_ms if self.replicas else 0
+        return (self.remove_absent_after_ms or default_ms) / 1000
+
+    @property
+    def handover_timeout_s(self) -> float:
+        """The time limit for handing over a seat, which comes before `stop_timeout_ms`."""
+        return HANDOVER_TIMEOUTS * self.election_timeout_ms / 1000 if self.replicas else 0.0
 
     @property
     def session_limits(self) -> SessionLimits:
@@ -158,7 +173,8 @@ def gather(flags: Mapping[str, str], environment: Mapping[str, str]) -> dict[str
     Raises:
         SettingsFileError: the file cannot be read.
         UnknownSetting: the file has an unknown key.
-        InvalidSetting: a value in the file is not a string, number, boolean, list or table.
+        InvalidSetting: a value in the file is not a string, number, boolean, list or table, or one from which
+            other defaults follow is invalid.
     """
     file = with_home(flags.get("config") or environment.get(FILE_VARIABLE, ""))
     in_file = settings_file.read(Path(file)) if file else {}
@@ -178,10 +194,14 @@ def settle(given: Mapping[str, Given]) -> Settings:
             raise MissingSetting(name, what)
     values[SECRET] = _secret(values, given)
     _check(values, given)
+    may_bootstrap = values["join"] is not True
+    if values["replicas"]:
+        values["join"] = AUTO  # also with `join=True`, since a replica that has been forgotten must return by itself
     files = {Path(each.source.removeprefix(IN_FILE)) for each in given.values() if each.source.startswith(IN_FILE)}
     files |= {values[name] for name in ("secret_file", "key_file", "allow_list", "board_keys")} - {None}
     return Settings(
         **values,
+        may_bootstrap=may_bootstrap,
         config=_config(values, given),
         machine_source=given["machine"].source,
         files=frozenset(files),
@@ -204,16 +224,15 @@ def _given(
 def _implied(given: Mapping[str, Given]) -> dict[str, Given]:
     """Return the defaults that `replicas` and `discover` bring, for the options that are not set."""
     implied = {}
-    with suppress(InvalidSetting):  # `settle` reports it
-        if _value(BY_NAME["replicas"], given["replicas"]):
-            implied["join"] = Given(AUTO, "default with replicas")
-        service = _value(BY_NAME["discover"], given["discover"])
-        if service is not None:
-            source = "default with discover"
-            directory = _value(BY_NAME["data-dir"], given["data-dir"]) or this_host.data_directory(service)
-            implied["data-dir"] = Given(str(directory), source)
-            implied["name"] = Given(this_host.member_name(directory), source)
-            implied["listen"] = Given(str(Address(this_host.all_interfaces(), service.port)), source)
+    if _value(BY_NAME["replicas"], given["replicas"]):
+        implied["join"] = Given(AUTO, "default with replicas")
+    service = _value(BY_NAME["discover"], given["discover"])
+    if service is not None:
+        source = "default with discover"
+        directory = _value(BY_NAME["data-dir"], given["data-dir"]) or this_host.data_directory(service)
+        implied["data-dir"] = Given(str(directory), source)
+        implied["name"] = Given(this_host.member_name(directory), source)
+        implied["listen"] = Given(str(Address(this_host.all_interfaces(), service.port)), source)
     return {name: each for name, each in implied.items() if given[name].source in (DEFAULT, NOWHERE)}
 
 
@@ -310,7 +329,7 @@ def _check_replicas(values: Mapping[str, Any], given: Mapping[str, Given], has_s
         if values["key_file"] is not None and not has_secret:
             raise conflict("discover", "key-file", "give all replicas one secret, in QUORATE_SECRET")
     if values["replicas"]:
-        if values["join"] != AUTO:
+        if not values["join"]:
             raise conflict("replicas", "join", "unset the latter, since replicas join by themselves")
         for name in ("witness", "witnesses"):
             if values[name]:

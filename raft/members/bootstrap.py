@@ -27,9 +27,12 @@ class Bootstrapper:
         now: the node's start time, in milliseconds.
 
     Attributes:
-        is_free: whether the member may vote and campaign.
+        is_free: whether the member may vote and, unless it `knows_of_cluster`, campaign.
+        knows_of_cluster: whether a peer has shown a committed cluster id, even without refusing this member.
         deadline: when to probe again, or to stop waiting; None if there is nobody left to probe.
     """
+
+    knows_of_cluster = False
 
     def __init__(self, node: "Node", now: int) -> None:
         self._node = node

@@ -49,6 +49,11 @@ class Eligibility:
         """Whether this node may be a former member that lost its disk; if so, it must not vote (M12)."""
         return self.bootstrapper is not None and not self.bootstrapper.is_free
 
+    @property
+    def must_not_bootstrap(self) -> bool:
+        """Whether this node has no cluster, but has heard of one; if so, it elects nobody with an empty log (M12)."""
+        return self.bootstrapper is not None and self.bootstrapper.knows_of_cluster
+
     def abstains(self, request: "PreVoteRequest | VoteRequest") -> bool:
         """Whether to abstain because this node's disk may be new and the candidate cannot detect that (M12).
 
@@ -57,6 +62,8 @@ class Eligibility:
         """
         node = self._node
         is_joining = bool(node.identity.incarnation) and not node.configuration.members
+        if self.must_not_bootstrap and not request.last_index:
+            return True
         return self.may_have_lost_disk or (is_joining and not request.cluster)
 
     def promise(self, now: int) -> int:
@@ -139,7 +146,7 @@ class Eligibility:
         node = self._node
         if now < self.promised_until_ms or now < self._rival_until_ms:
             return self.slot_after(now)
-        if self.may_have_lost_disk:
+        if self.may_have_lost_disk or self.must_not_bootstrap:
             # Random, so that members that wait for the same unresponsive member do not all campaign at once.
             return now + 1 + node.prng.below(node.config.election_timeout_ms)
         if self.disk_is_stalled(now) or node.snapshots.restoring is not None:

@@ -124,6 +124,8 @@ class Identity:
         is_ours = message.cluster == (self.cluster or configuration.cluster)
         if is_ours and not message.from_leader:
             self.cluster = message.cluster  # peers send only a committed id, so the one in this log is final
+        if not is_ours and message.cluster and node.eligibility.bootstrapper is not None:
+            node.eligibility.bootstrapper.knows_of_cluster = True
         if is_listed and sender != node.id and not bound and message.incarnation and (is_ours or not message.cluster):
             self.unbound[sender] = message.incarnation
         if not is_member and self.removal.answer(message):

@@ -25,6 +25,8 @@ VALUES = {
     "client-listen": ("127.0.0.1:1", "127.0.0.1:2", "db.example:3"),
     "http": ("127.0.0.1:1", "off", "127.0.0.1:3"),
     "peers": ("a=h:1,b=h:2", "a=h:1", "a=[::1]:1"),
+    "discover": ("web:1", "web.example:2", "[::1]:3"),
+    "replicas": ("1", "3", "5"),
     "witnesses": ("a", "a,b", "c"),
     "witness": ("true", "yes", "1"),
     "join": ("true", "auto", "1"),

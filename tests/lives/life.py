@@ -237,9 +237,9 @@ class Life(Workload):
 
     def before_change(self, host, changes):
         if changes[0].part == REMOVED and host.node.leading is not None:
-            self._check_removal(host.node, changes[0].member)
+            self._check_removal(host.node, changes[0].member, replacements=len(changes) - 1)
 
-    def _check_removal(self, leader, id):
+    def _check_removal(self, leader, id, replacements):
         cluster = leader.identity.cluster
         voters = leader.configuration.voters
         is_replaced = leader.configuration.incarnations.get(id) not in (None, self.host(id).disk.incarnation)
@@ -254,7 +254,7 @@ class Life(Workload):
         # A leader ignores a response that is two election timeouts late.
         if not self._remove_absent_after_ms or silent_ms < self._remove_absent_after_ms - 2 * E:
             raise InvariantError("M20", f"{leader.id} removes {id}, which responded {silent_ms} ms ago")
-        if len(voters) <= max(3, self._sizes[cluster]):
+        if not replacements and len(voters) <= max(3, self._sizes[cluster]):
             raise InvariantError("M20", f"{leader.id} shrinks the cluster by removing {id} from {voters}")
 
     def _check_has_left(self, id, node):

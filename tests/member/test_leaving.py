@@ -89,7 +89,7 @@ def test_member_that_removes_itself_learns_the_outcome(start, who):
     member.cluster.remove_member(member.name, timeout=T)
 
     bound(members[0], *(other.name for other in members))
-    says(member, "it was removed from the cluster; it joins again by itself, at the latest when it is restarted")
+    says(member, "it was removed from the cluster; stop it or, to have it join again, restart it")
 
 
 @pytest.mark.usefixtures("steady_leader")  # each leader measures an absence from its own election

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 from operator import attrgetter
@@ -32,6 +32,7 @@ from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.loop import BaseProcessLoop, Pending, SimLoop
 from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.typed import SimNotes
+from quorate.transport_zmq.sockets.address import Address
 from quorate.transport_zmq.wire import calls, reports
 from quorate.transport_zmq.wire.frame import Header, split
 from quorate.transport_zmq.wire.versions import version_at
@@ -39,6 +40,7 @@ from quorate.transport_zmq.wire.versions import version_at
 from .member_runner import SimRunner
 
 PAUSED_S = 0.02  # how often a paused process checks whether it may continue
+LOOKUP_S = 0.005
 WRITE_S = 0.01  # how long a small file takes to write
 
 
@@ -50,11 +52,15 @@ class SimMachines:
 
     Attributes:
         peers: the connections of each host's latest member.
+        addresses: the hosts that have an IP address, which another host may have had before.
+        look_up: the name server, which takes the id of the host that asks.
     """
 
     def __init__(self, cluster: Cluster, operator: Operator | None = None) -> None:
         self.cluster = cluster
         self.peers: dict[str, SimPeers] = {}
+        self.addresses: dict[str, str] = {}
+        self.look_up: Callable[[str], list[str]] = lambda id: []
         self._operator = operator
         self._directories: dict[str, SimDirectory] = {}
         self._processes = 0
@@ -119,7 +125,23 @@ class SimMachines:
             new_store=attrgetter("side"),
             new_spare=host.new_spare,
             observer=cast(Observer, host),
+            resolver=_Resolver(self, host, loop),
         )
+
+
+class _Resolver:
+    def __init__(self, machines: SimMachines, host: Host, loop: SimLoop) -> None:
+        self._machines = machines
+        self._id = host.id
+        self._loop = loop
+
+    async def look_up(self, name: str) -> list[str]:
+        hosts = self._machines.look_up(self._id)
+        await self._loop.sleep(LOOKUP_S)
+        return hosts
+
+    def source_for(self, host: str) -> str:
+        return self._machines.addresses[self._id]
 
 
 class ProcessLoop(BaseProcessLoop):
@@ -272,6 +294,7 @@ class SimPeers(Peers):
         self.book = book
         self._network = machines.cluster.network
         self._peers = machines.peers
+        self._addresses = machines.addresses
         self._host = host
         self._loop = loop
         self._rng = rng
@@ -301,7 +324,9 @@ class SimPeers(Peers):
 
     @property
     def connected(self) -> dict[str, bool]:
-        return {id: bool(peer._run) for id, peer in self._peers.items()}
+        # A connection to a member's address succeeds, whoever has that address now.
+        listening = {self._addresses.get(id, id) for id, peer in self._peers.items() if peer._run}
+        return {id: self._addresses.get(id, id) in listening for id in self._peers}
 
     @property
     def wire_version(self) -> int:
@@ -327,6 +352,13 @@ class SimPeers(Peers):
         if self.call_route(member):
             header = Header(reports.REPORT, *self.signature(), self.member, member, self.book.own)
             self._send(member, header.encode() + report.encode())
+
+    def survey(self, questions: Mapping[str, reports.Report]) -> None:
+        header = Header(reports.REPORT, *self.signature(), self.member, reports.ANYONE, self.book.own)
+        listening = {self._addresses.get(id, id): id for id in self._peers if self.call_route(id)}
+        for address, question in questions.items():
+            if member := listening.get(Address.parse(address).host):
+                self._send(member, header.encode() + question.encode())
 
     def _send(self, member: str, frame: bytes) -> None:
         peer = self._peers[member]

@@ -6,12 +6,12 @@ from collections import deque
 from typing import NamedTuple
 
 from quorate.actors.log import logger
-from quorate.raft.changes import REMOVED, Change
-from quorate.raft.driver.requests import ChangeMembership
+from quorate.raft.changes import REMOVED, VOTER, Change
 from quorate.raft.quorum import majority
 
 from .joining import Joining
 from .origin import Parts
+from .seats import Seats
 
 REPLACEMENT_S = 900  # a voter that joins can replace one that leaves within this time; after that, it was growth
 MIN_VOTERS = 3
@@ -29,8 +29,8 @@ class _Count(NamedTuple):
 class AbsentVoters:
     """Follows the number of voters on every member, since any may become the leader, and acts on the leader."""
 
-    def __init__(self, parts: Parts, joining: Joining) -> None:
-        self._parts = parts
+    def __init__(self, parts: Parts, joining: Joining, seats: Seats) -> None:
+        self._seats = seats
         self._actor = parts.actor
         self._settings = parts.settings
         self._now_s = parts.loop.now_s
@@ -42,31 +42,30 @@ class AbsentVoters:
 
     def look(self) -> None:
         """Call this every election timeout."""
-        absent_ms = self._actor.absent_voters()
-        if self._settings.remove_absent_after_ms and self._actor.is_current:
+        absent_ms = {id: self._actor.silence_ms(id) for id in self._actor.configuration.voters}
+        if self._settings.remove_absent_after_ms and not self._settings.replicas and self._actor.is_current:
             self._remove_replaced(absent_ms)
         grace_ms = GRACE_TIMEOUTS * self._settings.election_timeout_ms
         self._warn([id for id, ms in absent_ms.items() if ms >= grace_ms])
 
     def _remove_replaced(self, absent_ms: dict[str, int]) -> None:
-        """Remove the voter that has been absent for longest, if the cluster has a voter more than its size."""
+        """Remove the voter that has been absent for longest, if there is a voter too many, or a joiner waits."""
         after_ms = self._settings.remove_absent_after_ms
         _, committed = self._actor.committed
         voters = committed.voters
         size = self._lasting_size(voters)  # on every member, and also while nobody is absent
         overdue = [id for id in voters if absent_ms.get(id, 0) >= after_ms]
-        if len(voters) <= max(MIN_VOTERS, size) or not overdue:
+        if not overdue or not self._seats.may_change:
             return
-        if self._actor.configuration != committed:
-            return  # a removal may be in flight
         member = max(overdue, key=absent_ms.__getitem__)
-
-        def done(error: Exception | None, _: object) -> None:
-            if error is None:
-                logger.warning("removed {}, which had been replaced and absent for {:g} s", member, after_ms / 1000)
-
-        own = self._parts.forwarding.connection(self._settings.name)
-        own.ask(ChangeMembership([Change(member, REMOVED)], done))
+        changes = [Change(member, REMOVED)]
+        if len(voters) <= max(MIN_VOTERS, size):
+            joiners = self._seats.candidates()
+            if not joiners:
+                return
+            changes.append(Change(joiners[0], VOTER))
+        logger.warning("removing {}, which has a replacement, and has been absent for {:g} s", member, after_ms / 1000)
+        self._seats.change(changes)
 
     def _lasting_size(self, voters: tuple[str, ...]) -> int:
         """Record the number of voters, and return the cluster's size: only a change that has lasted alters that."""
@@ -77,7 +76,7 @@ class AbsentVoters:
             self._size = len(committed.members)
             # An initial member with `join=True` is a learner for a moment, and replaces nobody.
             is_replacement = self._joining.is_newcomer and self._actor.was_outside
-            if is_replacement:
+            if is_replacement and not self._joining.has_replaced:
                 self._size -= 1  # the size from before its own join
             counts.append(_Count(now_s, self._size))
         if counts[-1].voters != len(voters):
@@ -108,7 +107,9 @@ class AbsentVoters:
             self._warned_s = now_s
             command = "member.cluster.remove_member" if self._settings.is_embedded else "`quorate member remove`"
             remedy = f"remove it with {command}"
-            if present < MIN_VOTERS:
+            if self._settings.replicas:
+                remedy = "start another replica, which takes its seat"
+            elif present < MIN_VOTERS:
                 then = "it is removed" if self._settings.remove_absent_after_ms else remedy
                 remedy = f"start a replacement with QUORATE_JOIN=auto, and then {then}"
             logger.warning(

@@ -1,61 +1,87 @@
-"""Asks other members which cluster they belong to, and answers them."""
+"""Asks other members which cluster they belong to and how they stand in it, and answers them."""
 
 from __future__ import annotations
 
 import secrets
+from collections.abc import Callable, Iterable
+from itertools import count
+from typing import NamedTuple, TypeVar
 
 from quorate.actors.address_book import MAX_PEERS
 from quorate.raft.membership import Configuration
 from quorate.transport_zmq.wire.frame import Header
-from quorate.transport_zmq.wire.reports import Report
+from quorate.transport_zmq.wire.reports import Report, Standing
 
 from .origin import Origin, Parts
 
 QUESTIONS_PER_TIMEOUT = 4  # to each member of another cluster, for as long as its frames arrive
+MAX_OPEN_QUESTIONS = 32 * MAX_PEERS
+
+K = TypeVar("K")
+V = TypeVar("V")
+
+
+class Heard(NamedTuple):
+    """A report, and its time. An answer has that of its question, so it is never older than it seems."""
+
+    header: Header
+    report: Report
+    at_s: float
+
+    @property
+    def configuration(self) -> Configuration:
+        return self.report.configuration or Configuration.unknown()
 
 
 class Census:
     """Exchanges `Report`s with members of any cluster, or of none.
 
+    Args:
+        standing: returns what this member tells another about seats.
+
     Attributes:
-        initial: the configuration that this member's settings describe; None if they do not list this member.
-        answers: each peer's latest answer to `ask`.
+        initial: the members with which this one would bootstrap a cluster; None if it would not.
+        answers: each peer's latest answer.
+        surveyed: the latest answer to `survey` from each address.
+        latest: each peer's latest report of any kind, unless it has another cluster.
         seen_s: since when each peer has been seen with a cluster id, and has not answered `ask`.
+        holder: a peer that has shown a committed cluster id since this member started, or "".
     """
 
-    def __init__(self, parts: Parts, origin: Origin) -> None:
+    def __init__(self, parts: Parts, origin: Origin, standing: Callable[[str], Standing]) -> None:
         settings = parts.settings
         self._actor = parts.actor
+        self._name = settings.name
         self._origin = origin
+        self._standing = standing
         self._now_s = parts.loop.now_s
         self._transport = parts.forwarding.transport
         self._interval_s = settings.election_timeout_ms / 1000 / QUESTIONS_PER_TIMEOUT
-        self._nonce = secrets.randbits(64) or 1  # an answer from before this start may predate a cluster
+        self._nonces = count(1 + secrets.randbits(63))  # an answer from before this start may predate a cluster
+        self._questions: dict[int, tuple[float, str]] = {}  # by nonce: when it was sent, and the surveyed address
         self._asked_s: dict[str, float] = {}  # when members of other clusters were last asked
         self.initial: Configuration | None = None
         if settings.name in settings.peers:
             self.initial = Configuration(tuple(settings.peers), witnesses=settings.witnesses, addresses=settings.peers)
-        self.answers: dict[str, Report] = {}
+        self.answers: dict[str, Heard] = {}
+        self.surveyed: dict[str, Heard] = {}
+        self.latest: dict[str, Heard] = {}
         self.seen_s: dict[str, float] = {}
+        self.holder = ""
 
     def ask(self, member: str, address: str = "") -> None:
         """Ask for a report. Without an address, the one in the address book is used."""
-        self.send(member, address, self._nonce, is_question=True)
+        self._transport.send_report(member, address, self._question(member, ""))
 
-    def send(self, member: str, address: str = "", nonce: int = 0, *, is_question: bool = False) -> None:
+    def survey(self, addresses: Iterable[str]) -> None:
+        """Ask whoever is at these addresses, and forget all others. This member may be at one of them."""
+        questions = {address: self._question("", address) for address in addresses}
+        self.surveyed = {address: heard for address, heard in self.surveyed.items() if address in questions}
+        self._transport.survey(questions)
+
+    def send(self, member: str, address: str = "", nonce: int = 0) -> None:
         """Send this member's report."""
-        actor = self._actor
-        # An empty member sends what it would bootstrap, so that the others can tell whether their settings agree.
-        configuration = actor.configuration if actor.configuration.members else self.initial
-        report = Report(
-            configuration,
-            is_live=actor.is_current,
-            age_ms=self._origin.known_ms,
-            reason=actor.yield_reason,
-            is_question=is_question,
-            nonce=nonce,
-        )
-        self._transport.send_report(member, address, report)
+        self._transport.send_report(member, address, self._report(member, nonce))
 
     def meet(self, header: Header) -> None:
         """Handle a frame from a member of a cluster.
@@ -66,6 +92,7 @@ class Census:
         sender = header.sender
         now_s = self._now_s()
         if not self._actor.cluster:
+            self.holder = sender
             if len(self.seen_s) < MAX_PEERS:
                 self.seen_s.setdefault(sender, now_s)
         elif header.cluster != self._actor.cluster and header.address:
@@ -76,9 +103,45 @@ class Census:
                 self.ask(sender, header.address)
 
     def receive(self, header: Header, report: Report) -> None:
-        """Answer a question, or record an answer."""
-        if report.is_question:
-            self.send(header.sender, header.address, report.nonce)
-        elif report.nonce == self._nonce and not self._actor.cluster:
-            self.answers[header.sender] = report
-            self.seen_s.pop(header.sender, None)  # it does send reports, so its frames need not stand in for one
+        """Record a report, and answer it if it is a question."""
+        sender = header.sender
+        if header.cluster:
+            self.holder = sender
+        if header.cluster in (0, self._actor.cluster):
+            _put(self.latest, sender, Heard(header, report, self._now_s()), MAX_PEERS)
+        if report.nonce in self._questions:  # an answer, or this member's own question
+            asked_s, address = self._questions.pop(report.nonce)
+            heard = Heard(header, report, asked_s)
+            if address:
+                self.surveyed[address] = heard
+            if sender != self._name:
+                _put(self.answers, sender, heard, MAX_PEERS)
+            self.seen_s.pop(sender, None)  # it does send reports, so its frames need not stand in for one
+        elif report.is_question:
+            self.send(sender, header.address, report.nonce)
+
+    def _question(self, member: str, address: str) -> Report:
+        nonce = next(self._nonces)
+        _put(self._questions, nonce, (self._now_s(), address), MAX_OPEN_QUESTIONS)
+        return self._report(member, nonce)._replace(is_question=True)
+
+    def _report(self, member: str, nonce: int) -> Report:
+        actor = self._actor
+        # An empty member sends what it would bootstrap, so that the others can tell whether they agree.
+        configuration = actor.configuration if actor.configuration.members else self.initial
+        return Report(
+            configuration,
+            is_live=actor.is_current,
+            age_ms=self._origin.known_ms,
+            reason=actor.yield_reason,
+            nonce=nonce,
+            standing=self._standing(member),
+        )
+
+
+def _put(recent: dict[K, V], key: K, value: V, limit: int) -> None:
+    """Set an item, and drop the oldest one beyond a limit."""
+    recent.pop(key, None)
+    recent[key] = value
+    if len(recent) > limit:
+        del recent[next(iter(recent))]

@@ -5,13 +5,13 @@ promotes it once it has caught up, and names none, so the leader refuses it if t
 file in the data directory records the step, so that a restart resumes an unfinished join, and undoes no later change.
 
 With `join="auto"` the node starts without a configuration, so it neither campaigns nor helps to bootstrap. It gets one
-when all its peers have answered that they are empty.
+when all its peers have answered that they are empty. With `replicas`, the second change is up to the leader (`seats`).
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import suppress
-from itertools import cycle
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.log import logger
@@ -29,11 +29,13 @@ from quorate.raft.errors import (
     TermNotCommitted,
 )
 from quorate.raft.membership import Configuration
-from quorate.runtime.advice import ADD_AGAIN
+from quorate.runtime.advice import ADD_AGAIN, HELD_BACK
 from quorate.runtime.options import AUTO
 from quorate.transport_zmq.sockets.address import is_board
 
-from .census import Census
+from .attendance import Attendance
+from .census import Census, Heard
+from .discovery import Discovery
 from .origin import Parts
 
 ANSWER_S = 1.0  # the changes are idempotent, so asking again is harmless
@@ -45,6 +47,9 @@ GRACE_TIMEOUTS = 5  # election timeouts after which a member logs whom it waits 
 _ADD = "add"
 _PROMOTE = "promote"
 _BOOTSTRAP = "bootstrap"
+_STAY_OUT = "stay out"
+
+_FOUNDING = "it has bootstrapped the cluster, and waits for the other replicas to join"
 
 
 class Joining:
@@ -53,9 +58,12 @@ class Joining:
     Attributes:
         problem: why the member has not joined yet; empty once it has, or if it is not joining.
         is_newcomer: whether it has asked to be added since it started, other than in place of its own lost disk.
+        has_replaced: whether the leader has given it the place of an absent voter.
     """
 
-    def __init__(self, parts: Parts, census: Census, file: SmallFile) -> None:
+    def __init__(
+        self, parts: Parts, census: Census, attendance: Attendance, discovery: Discovery | None, file: SmallFile
+    ) -> None:
         settings = parts.settings
         self._parts = parts
         self._loop = parts.loop
@@ -64,7 +72,9 @@ class Joining:
         self._transport = parts.forwarding.transport
         self._census = census
         self._file = file
-        self._peers = {id: at for id, at in settings.peers.items() if id != settings.name and not is_board(at)}
+        self._attendance = attendance
+        self._discovery = discovery
+        self._listed = {id: at for id, at in settings.peers.items() if id != settings.name and not is_board(at)}
         self._timeout_s = settings.election_timeout_ms / 1000
 
         # The line names the incarnation, so a step that another disk has recorded does not count.
@@ -77,7 +87,12 @@ class Joining:
         self._was_member = False  # whether it has followed a leader as a member since it started
         self._is_leaving = False
         self._has_removed_itself = False  # to be added again, after a copy of its directory has taken its place
+        self._is_replacing_itself = False  # whether it has removed the member with its own id
+        self._is_held_back = False  # whether it waits as a learner, because a voter is absent
+        self._stays_out = False  # whether an operator has removed it while an earlier process ran it
+        self._is_founding = False  # whether it has bootstrapped alone, and still lacks voters
         self.is_newcomer = False
+        self.has_replaced = False
         self._answers: dict[str, str] = {}  # each member's last answer
         self._logged = ""  # the last obstacle that was logged
         self._began_s = self._loop.now_s()  # when the current step began
@@ -91,6 +106,27 @@ class Joining:
             with suppress(OSError):  # `run` tries again, and reports the error
                 file.write_now(self._line(self._step))
         self.problem = "" if self._step is None else "it is joining the cluster"
+        self._actor.signals.role.add(self._note_membership)
+
+    @property
+    def may_take_seat(self) -> bool:
+        """Whether the leader may promote this member."""
+        if self._is_leaving or self._step == _ADD:
+            return False
+        return bool(self._settings.replicas) or self._is_held_back
+
+    def note_takeover(self) -> None:
+        """Note that this process has taken the member over. Unlike a start, that undoes no removal."""
+        self._stays_out = self._recorded == self._line(_STAY_OUT)
+
+    async def give_up(self) -> None:
+        """Stop joining. A learner that was held back leaves, or it would hold back every upgrade."""
+        if self._is_held_back and not self._is_leaving:
+            self._is_leaving = True
+            with suppress(QuorateError, OSError):
+                await self._record(_ADD)
+                await self.leave(Deadline(ANSWER_S))
+        self._is_leaving = True
 
     async def run(self) -> None:
         """Run until the member stops. The leader may still complete a change that it has begun by then."""
@@ -106,7 +142,7 @@ class Joining:
             except OSError as error:
                 self.problem = f"it cannot record its progress in joining the cluster: {error}"
                 self._warn(self.problem)
-            is_settled = self._was_member or self._settings.join != AUTO
+            is_settled = (self._was_member and not self._is_founding) or self._settings.join != AUTO
             await self._loop.sleep(self._timeout_s if is_settled else self._retry_s)
 
     async def leave(self, deadline: Deadline) -> None:
@@ -152,7 +188,8 @@ class Joining:
         """Return whether this member has to ask a cluster to add it. If there is none, bootstrap one when it may."""
         actor = self._actor
         name = self._settings.name
-        self.problem = ""
+        self._is_founding &= len(actor.committed[1].voters) < self._settings.replicas
+        self.problem = _FOUNDING if self._is_founding else ""
         if self._is_vindicated:
             part = LEARNER if name in actor.configuration.learners else VOTER
             self._role = Change(name, part, priority=actor.configuration.priority(name))
@@ -160,21 +197,25 @@ class Joining:
             return True
         if self._settings.join != AUTO:
             return False
-        if self._is_bound(actor.configuration) and not actor.is_removed:
-            if actor.leader is not None:
-                self._was_member = True
+        if self._is_bound(actor.configuration) and not self._is_outside:
+            self._note_membership()
+            if actor.leader is None and self._settings.replicas:
+                self._find_clusters()  # all members that it knows may have been replaced
             return False
         if self._is_bound(actor.configuration) and self._other_disk:  # it was rolled back, copied or replaced
             self.problem = self._settings.spelled(f"its id belongs to another data directory; {ADD_AGAIN}")
             return False
-        if self._was_member or actor.is_removed:
+        if self._was_member or self._is_outside:
+            if actor.is_removed and not self._may_return and self._recorded != self._line(_STAY_OUT):
+                await self._write(self._line(_STAY_OUT))
             return self._may_return
         clusters = self._find_clusters()
         if clusters:
             self.problem = "it waits for the leader of its cluster"  # who binds an initial member by itself
             return not all(self._is_bound(each) or self._is_awaited(each) for each in clusters)
         now_s = self._loop.now_s()
-        if any(now_s > seen_s + 2 * self._timeout_s for seen_s in self._census.seen_s.values()):
+        unanswered = [seen_s for id, seen_s in self._census.seen_s.items() if id in self._listed]
+        if any(now_s > seen_s + 2 * self._timeout_s for seen_s in unanswered):
             return True  # a peer has a cluster, but does not answer: members of earlier releases send no reports
         if not actor.configuration.members:
             await self._bootstrap()
@@ -185,15 +226,48 @@ class Joining:
         self._transport.introduce(self._peers)
         for peer in self._peers:
             self._census.ask(peer)
-        known = [self._actor.configuration, *(report.configuration for report in self._census.answers.values())]
-        return [each for each in known if each is not None and each.cluster]
+        known = [self._actor.configuration, *(answer.configuration for answer in self._peer_answers.values())]
+        return [each for each in known if each.cluster]
+
+    @property
+    def _peers(self) -> dict[str, str]:
+        return self._listed if self._discovery is None else self._discovery.peers
+
+    @property
+    def _peer_answers(self) -> dict[str, Heard]:
+        return {id: self._census.answers[id] for id in self._peers if id in self._census.answers}
 
     async def _bootstrap(self) -> None:
-        """Give the node its initial configuration, unless a peer has not answered that it is empty."""
+        """Give the node its initial configuration, unless a cluster may exist."""
+        if not self._settings.may_bootstrap:
+            self._wait("it finds no cluster to join; to bootstrap a new, empty one, unset QUORATE_JOIN")
+        elif misnamed := self._misnamed():
+            self._wait(misnamed)
+        elif self._census.holder:
+            self._wait(
+                f"it has heard of a cluster from {self._census.holder}, so it bootstraps no other; start the members "
+                "of that cluster or, if all their data is gone, restart this one"
+            )
+        elif self._discovery is None:
+            await self._bootstrap_with_peers()
+        elif obstacle := self._discovery.why_not_bootstrap() or self._parts.why_not_bootstrap():
+            self._wait(obstacle)
+        else:
+            name = self._settings.name
+            logger.warning("{} bootstraps a new cluster, since all replicas that it finds are empty", name)
+            self._is_founding = True
+            self.problem = _FOUNDING
+            self._began_s = self._loop.now_s()
+            self._actor.bootstrap(Configuration((name,), addresses={name: self._transport.book.own}))
+            self._actor.skip_election_timeout()
+
+    async def _bootstrap_with_peers(self) -> None:
+        """Bootstrap, unless a peer has not answered that it is empty."""
         initial = self._census.initial
         name = self._settings.name
         if initial is None:
-            self.problem = f"it waits for a cluster to join at {', '.join(self._peers)}, as it is not among its peers"
+            peers = ", ".join(self._peers)
+            self._wait(f"it waits for a cluster to join at {peers}, as it is not among its peers")
             return
         line = f"{self._line(_BOOTSTRAP)} {_names(initial)!a}"
         findings = [self._obstacle(id, initial) for id in initial.members if id != name]
@@ -201,36 +275,66 @@ class Joining:
         # Once an election has begun, the answers hold across a restart: a member must be able to vote again.
         has_decided = self._recorded == line and self._actor.status().term > 0
         if obstacles and not has_decided:
-            self.problem = (
-                f"it bootstraps a cluster only when all peers answer that they are empty: {', '.join(obstacles)}"
-            )
-            if self._loop.now_s() > self._began_s + GRACE_TIMEOUTS * self._timeout_s:
-                self._warn(self.problem)
+            reasons = ", ".join(obstacles)
+            self._wait(f"it bootstraps a cluster only when all peers answer that they are empty: {reasons}")
             return
         problem = "" if has_decided else self._parts.why_not_bootstrap()
         if problem:
             self.problem = f"it refuses to bootstrap a cluster: {problem}"
             self._warn(self.problem)
             return
-        await self._file.write(line)  # before the node can vote, so that `has_decided` holds after any crash
-        self._recorded = line
+        await self._write(line)  # before the node can vote, so that `has_decided` holds after any crash
+        if self._census.holder:
+            return
         # Each member's entry for itself is the one that it listens at; another's may have a typo.
         addresses = dict(initial.addresses)
-        for id, report in self._census.answers.items():
-            if report.configuration and report.configuration.addresses.get(id):
-                addresses[id] = report.configuration.addresses[id]
+        for id, answer in self._peer_answers.items():
+            addresses[id] = answer.configuration.addresses.get(id) or addresses[id]
         self._actor.bootstrap(initial.replaced(addresses=addresses))
 
     def _obstacle(self, id: str, initial: Configuration) -> str:
         """Return how a peer keeps this member from bootstrapping, or "". Silence is never an answer (contract M18)."""
-        report = self._census.answers.get(id)
+        answer = self._census.answers.get(id)
         if id not in self._peers:
             return f"{id} is a board, which cannot answer (bootstrap without QUORATE_JOIN)"
-        if report is None:
+        if answer is None:
             return f"{id} {self._parts.why_unreachable(id) or 'has not answered'}"
-        if report.configuration is None or _names(report.configuration) != _names(initial):
+        if _names(answer.configuration) != _names(initial):
             return f"{id} lists other peers or witnesses"
         return ""
+
+    def _misnamed(self) -> str:
+        """Ask who is at the addresses of silent peers; describe the first that has another name, or return ""."""
+        if not self._listed or self._loop.now_s() < self._began_s + self._timeout_s:
+            return ""
+        silent = {at: id for id, at in self._listed.items() if id not in self._census.answers}
+        self._census.survey(silent)
+        for address, answer in self._census.surveyed.items():
+            if answer.header.sender != silent[address]:
+                return (
+                    f"the member at {address} is called {answer.header.sender}, not {silent[address]}, so correct "
+                    "QUORATE_PEERS or, for the name of a service, set QUORATE_DISCOVER instead"
+                )
+        return ""
+
+    def _note_membership(self) -> None:
+        actor = self._actor
+        if self._was_member or actor.leader is None or self._step is not None:
+            return
+        if self._is_bound(actor.configuration):
+            self._was_member = True
+            self._census.survey(())
+
+    @property
+    def _is_outside(self) -> bool:
+        """Whether it has been removed, as a member that it knows has said, or else one that has joined since."""
+        actor = self._actor
+        if actor.is_removed or actor.leader is not None or not actor.cluster:
+            return actor.is_removed
+        since_s = self._loop.now_s() - 2 * self._timeout_s
+        recent = [each for each in self._peer_answers.values() if each.at_s >= since_s and each.report.is_live]
+        known = [each.configuration for each in recent if each.header.cluster == actor.cluster]
+        return bool(known) and not any(self._settings.name in each.members for each in known)
 
     def _is_bound(self, configuration: Configuration) -> bool:
         """Whether a configuration gives this member's id to this disk."""
@@ -244,7 +348,9 @@ class Joining:
     @property
     def _may_return(self) -> bool:
         """Whether to undo a removal. One that happened while this member ran was deliberate, unless for absence."""
-        return self._settings.join == AUTO and (not self._was_member or bool(self._settings.remove_absent_after_ms))
+        if self._settings.join != AUTO or self._stays_out:
+            return False
+        return not self._was_member or self._attendance.was_absent
 
     @property
     def _is_vindicated(self) -> bool:
@@ -268,7 +374,7 @@ class Joining:
     @property
     def _is_added(self) -> bool:
         """Whether its committed configuration has this disk, and no peer has said that this is out of date."""
-        if self._actor.is_removed or self._is_vindicated:
+        if self._is_outside or self._is_vindicated:
             return False
         _, committed = self._actor.committed
         return self._is_bound(committed)
@@ -282,17 +388,22 @@ class Joining:
         if self._step != _PROMOTE:
             await self._record(_ADD)
             was_added = await self._add()
+            if self._is_leaving:
+                return
             if not was_added:
                 await self._record(None)
                 return
             await self._record(_PROMOTE)
             logger.info("{} has been added to the cluster, and is catching up", name)
         was_promoted = await self._promote()
+        self._is_held_back = False
         if was_promoted:
             await self._record(None)
             self.problem = ""
-            self._was_member = True
-            logger.info("{} has joined the cluster as a {}", name, self._role.part)
+            self._note_membership()
+            self._is_replacing_itself = False
+            part = VOTER if name in self._actor.configuration.voters else LEARNER
+            logger.info("{} has joined the cluster as a {}", name, part)
         else:
             self._step = _ADD
 
@@ -300,10 +411,7 @@ class Joining:
         """Return True once this member has been added, or False if the cluster has vanished."""
         actor = self._actor
         name = self._settings.name
-        add = Change(name, LEARNER, self._transport.book.own, actor.incarnation, witness=actor.machine is None)
-        known = dict.fromkeys([*self._peers, *actor.configuration.members])
-        candidates = [id for id in known if id != name]
-        others = cycle(candidates or [name])  # it may know no leader, so it asks round robin until one is named
+        others = self._contacts()  # it may know no leader, so it asks round robin until one is named
         target = next(others)
         self.is_newcomer = True
         while not self._is_added and not self._is_leaving:
@@ -313,12 +421,17 @@ class Joining:
                 if have_all_answered and not clusters:
                     return False
             self._transport.introduce({target: "", **self._peers})
+            if self._settings.replicas:
+                self._find_clusters()
+                self._census.ask(target)  # from which a leader learns who has this name and this address now
+            add = Change(name, LEARNER, self._transport.book.own, actor.incarnation, witness=actor.machine is None)
             error = await self._ask(target, add)
             if error is None:
                 return True
             if self._is_vindicated and isinstance(error, (InvalidChange, TimedOut)):
                 # Until the removal, answers go to the copy's address, if the cluster has recorded that.
                 self.is_newcomer = False
+                self._is_replacing_itself = True
                 self._has_removed_itself = True
                 error = await self._ask(target, Change(name, REMOVED))
                 if error is not None:
@@ -328,6 +441,7 @@ class Joining:
                 # member that used to have the id is not running.
                 logger.warning("{} replaces the member with the same name and address, whose disk is gone", name)
                 self.is_newcomer = False
+                self._is_replacing_itself = True
                 error = await self._ask(target, Change(name, REMOVED))
             elif isinstance(error, NotLeader) and error.leader not in (None, name, target):
                 target = str(error.leader)
@@ -336,26 +450,61 @@ class Joining:
             await self._pause(error)
         return not self._is_leaving
 
+    def _contacts(self) -> Iterator[str]:
+        """Yield the members that may know the leader, for ever. Those in an old log may all be gone."""
+        name = self._settings.name
+        while True:
+            found = {} if self._discovery is None else self._discovery.peers
+            known = found or dict.fromkeys([*self._listed, *self._actor.configuration.members])
+            yield from [id for id in known if id != name] or [name]
+
     async def _promote(self) -> bool:
         """Return True once this member has its role, or False if it has to be added again."""
         actor = self._actor
-        name = self._settings.name
         self._answers.clear()
         self.problem = "it has been added to the cluster, and is catching up"
-        is_granted = False  # its own log may be from before a removal
         while not self._is_leaving:
-            _, committed = actor.committed
-            has_role = name in committed.voters or self._role.part != VOTER
-            if is_granted and self._is_bound(committed) and has_role:
-                return True
             await self._loop.sleep(REFUSED_RETRY_S if actor.is_removed else self._retry_s)
-            if actor.is_removed and (self._may_return or self._has_removed_itself):
+            if self._is_dropped() and (self._may_return or self._has_removed_itself):
                 return False
-            if actor.leader is not None:
-                error = await self._ask(actor.leader, self._role)
-                is_granted = error is None
-                await self._pause(error)
+            if actor.leader is None or self._is_leaving or not self._is_added:
+                continue
+            has_role = self._has_place() if self._attendance.has_seats else await self._claim_role(actor.leader)
+            if has_role:
+                return True
         return False
+
+    def _is_dropped(self) -> bool:
+        """Whether it may have been removed again. A leader may forget a learner before any entry has reached it."""
+        is_overdue = self._loop.now_s() > self._began_s + self._timeout_s
+        if self._settings.replicas and self._actor.leader is None and is_overdue:
+            self._find_clusters()
+            return not self._is_added
+        return self._actor.is_removed
+
+    def _has_place(self) -> bool:
+        """Whether it has a seat, or all voters are present. A platform may then stop another replica."""
+        absent = self._attendance.call_roll()
+        is_voter = self._settings.name in self._actor.configuration.voters
+        if absent and not is_voter:
+            self._wait(f"it is a learner, and waits for an answer from {', '.join(absent)}, or else for a seat")
+            return False
+        return self._attendance.is_placed
+
+    async def _claim_role(self, leader: str) -> bool:
+        """Ask for its role, unless a voter is absent: one more voter would raise the quorum, and may not stay."""
+        name = self._settings.name
+        if name in self._actor.configuration.voters:
+            self.has_replaced |= self._is_held_back
+        elif not self._is_replacing_itself and (absent := self._attendance.call_roll()):
+            self._is_held_back = True
+            self._wait(HELD_BACK.format(", ".join(absent)))
+            return False
+        self._is_held_back = False
+        error = await self._ask(leader, self._role)  # even if its log has the role, which may predate a removal
+        await self._pause(error)
+        _, committed = self._actor.committed
+        return error is None and (name in committed.voters or self._role.part != VOTER)
 
     async def _ask(self, member: str, change: Change, wait_s: float = ANSWER_S) -> Exception | None:
         """Request a change from a member, and return its error, if any."""
@@ -395,6 +544,12 @@ class Joining:
         waited_s = self._loop.now_s() - self._began_s
         return max(RETRY_S, min(waited_s / 10, self._timeout_s / 2))
 
+    def _wait(self, obstacle: str) -> None:
+        """Show an obstacle in the readiness check at once, and in the log if it lasts."""
+        self.problem = obstacle
+        if self._loop.now_s() > self._began_s + GRACE_TIMEOUTS * self._timeout_s:
+            self._warn(obstacle)
+
     def _warn(self, obstacle: str) -> None:
         if obstacle != self._logged:
             self._logged = obstacle
@@ -402,9 +557,13 @@ class Joining:
 
     async def _record(self, step: str | None) -> None:
         """Durably record the next step, or with None that the member has joined."""
-        await self._file.write("joined" if step is None else self._line(step))
+        await self._write("joined" if step is None else self._line(step))
         self._step = step
         self._began_s = self._loop.now_s()
+
+    async def _write(self, line: str) -> None:
+        await self._file.write(line)
+        self._recorded = line
 
     def _line(self, step: str) -> str:
         return f"{step} {self._actor.incarnation:x}"

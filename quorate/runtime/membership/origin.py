@@ -16,6 +16,8 @@ from quorate.runtime.forwarding import Forwarding
 from quorate.runtime.settings import Settings
 from quorate.transport_zmq.wire.reports import UNKNOWN_AGE_MS
 
+FLUSH_S = 1.0
+FLUSH_POLL_S = 0.002
 MAX_TIME_S = 1e12  # a stored time beyond this is damaged, and would not fit into a report
 
 
@@ -48,6 +50,7 @@ class Origin:
         self._file = file
         self._wall_s = wall_s
         self._changed = parts.loop.event()  # set while the file is out of date
+        self._is_saving = False
         self._known_s: float | None = None  # when it learned the cluster's id
         self._voted_s: float | None = None  # when it voted for the leader that drew that id
         self.reason = ""
@@ -94,10 +97,18 @@ class Origin:
             "reason": self.reason,
             "holder": self.holder,
         }
+        self._is_saving = True
         try:
             await self._file.write(json.dumps(stored))
         except OSError as error:
             logger.warning("cannot record when the cluster was bootstrapped, so it may fail to yield: {}", error)
+        self._is_saving = False
+
+    async def flush(self) -> None:
+        """Wait until `save_or_wait` has stored the last change, unless the disk hangs."""
+        until_s = self._loop.now_s() + FLUSH_S
+        while (self._changed.is_set() or self._is_saving) and self._loop.now_s() < until_s:
+            await self._loop.sleep(FLUSH_POLL_S)
 
     def _load(self) -> None:
         """Read the file, unless it describes another cluster than the node's."""

@@ -1,0 +1,129 @@
+"""Replicas that know only a name and a number, over real sockets. tests/kubernetes has a real name server."""
+
+import socket
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from quorate import InvalidConfig, Member, MemberNotReady
+from quorate.member.settings import settings_from
+from quorate.transport_zmq.security.secret import generate
+from tests.support.waiting import until
+
+pytestmark = pytest.mark.contract("M22", "M23")
+
+PATIENCE_S = 60
+
+
+class Service:
+    """Replicas at the same port of different loopback addresses."""
+
+    def __init__(self, folder):
+        self.hosts = {}
+        self.members = {}
+        self.secret = generate()
+        self._folder = folder
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            self.port = server.getsockname()[1]
+
+    def start(self, name, number, **settings):
+        self.hosts[name] = f"127.0.0.{number}"
+        shared = {"discover": f"web:{self.port}", "replicas": 3, "secret": self.secret, "election_timeout_ms": 1000}
+        own = {"name": name, "listen": f"{self.hosts[name]}:{self.port}", "data_dir": self._folder / name}
+        member = self.members[name] = Member(wait_ready=False, **shared | own | settings)
+        member.start()
+        return member
+
+    def run(self, **numbers):
+        for member in [self.start(name, number) for name, number in numbers.items()]:
+            member.wait_until_ready(PATIENCE_S)
+
+    def stop(self, *names):
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(Member.close, [self.members.pop(name) for name in names]))
+        self.hosts = {name: host for name, host in self.hosts.items() if name not in names}
+
+
+@pytest.fixture
+def service(tmp_path, monkeypatch):
+    service = Service(tmp_path)
+    monkeypatch.setattr("quorate.runtime.this_host.look_up", lambda name: list(service.hosts.values()))
+    yield service
+    service.stop(*service.members)
+
+
+def wait_for_reason(member, text):
+    until(lambda: text in (member.why_not_ready or ""), text)
+
+
+def test_state_outlives_every_replica_and_every_address(service):
+    service.run(a=2, b=3, c=4)
+    service.members["a"].put("orders", "42")
+
+    service.run(d=5, e=6, f=7)
+    service.stop("a", "b", "c")
+    service.stop("d")
+    service.run(g=5)  # at the address of a voter that is gone
+    service.stop("e", "f", "g")
+    service.run(e=12, f=5, g=14)
+    service.run(a=15)  # none of the addresses in its log is of use
+
+    assert [member.get("orders") for member in service.members.values()] == 4 * [b"42"]
+
+
+def test_replica_with_another_secret_counts_as_silent(service):
+    first = service.start("a", 2, replicas=1)
+    service.start("b", 3, replicas=1, secret=generate())
+
+    with pytest.raises(MemberNotReady):
+        first.wait_until_ready(3)
+
+    wait_for_reason(first, f"but 127.0.0.3:{service.port} did not; each must be a replica with the same secret")
+    service.stop("b")
+    first.wait_until_ready(PATIENCE_S)
+
+
+def test_peer_with_another_name_is_named(service):
+    service.start("web-1", 2, replicas=1).wait_until_ready(PATIENCE_S)
+    settings = {"peers": {"web": f"127.0.0.2:{service.port}"}, "advertise": f"127.0.0.3:{service.port}"}
+
+    second = service.start("web-2", 3, discover=None, **settings)
+
+    wait_for_reason(second, "is called web-1, not web")
+    service.stop("web-2")
+    service.start("web-2", 3, replicas=1).wait_until_ready(PATIENCE_S)
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"])
+def test_three_variables_are_enough_and_the_stored_name_outlives_the_host(tmp_path, monkeypatch, host):
+    service = Service(tmp_path)
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    monkeypatch.setenv("QUORATE_DISCOVER", f"{host}:{service.port}")
+    monkeypatch.setenv("QUORATE_REPLICAS", "1")
+    monkeypatch.setenv("QUORATE_SECRET", service.secret)
+    name = socket.gethostname()
+    with Member(election_timeout_ms=500) as member:
+        member.put("orders", "42")
+
+    monkeypatch.setattr(socket, "gethostname", lambda: "another-container")
+
+    with Member(election_timeout_ms=500) as member:
+        assert (member.name, member.get("orders")) == (name, b"42")
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ({"discover": "web"}, "for example web:7101"),
+        ({"discover": ""}, "for example web:7101"),
+        ({"replicas": "three"}, "an integer"),
+        ({"replicas": None}, "the number of voters"),
+        ({"peers": "a=h:1"}, "does not work with peers"),
+        ({"join": False}, "does not work with join"),
+        ({"witness": True}, "does not work with witness"),
+        ({"key_file": "key", "allow_list": "list"}, "QUORATE_SECRET"),
+    ],
+)
+def test_mistake_in_the_settings_is_named(settings, message):
+    with pytest.raises(InvalidConfig, match=message):
+        settings_from(None, {"discover": "web:7101", "replicas": 3} | settings, environment={})
