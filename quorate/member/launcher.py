@@ -98,6 +98,8 @@ class RealLauncher:
         except CannotListen as error:
             raise explain_listen_error(error, settings) from None
         self.runtime = runtime
+        if is_takeover:
+            runtime.membership.joining.note_takeover()
         is_sole_voter = runtime.node.configuration.voter_sets == ((settings.name,),)
         if is_takeover and is_sole_voter:
             runtime.node.skip_election_timeout()  # calls are waiting, and there is no other leader to hear from

@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from typing import cast
+from typing import Any, cast
 
 from quorate.actors.runtime.loop import Loop
 from quorate.client.dispatch import Dispatcher
@@ -38,6 +38,7 @@ class Site:
 
     Attributes:
         release, peers, join, accept_changes: what the next worker starts with.
+        keywords: further keywords of its `Member`, which override those.
         options: a number that stands for its other settings.
         started: all workers that it has ever had.
         roster, last_owner: see `SimRoster`.
@@ -65,6 +66,7 @@ class Site:
         self.host = host
         self.release = service.plan.machine
         self.options = 0
+        self.keywords: dict[str, Any] = {}
         self.peers = tuple(service.deployed)
         self.join = service.plan.join
         self.accept_changes: tuple[str, ...] = ()
@@ -186,16 +188,16 @@ class Worker:
         self.thaws_s = -1.0
         self.loop: WorkerLoop = WorkerLoop(self)
         self.rendezvous = SimRendezvous(self)
-        settings = service.machines.settings(
-            site.host,
-            partial(service.releases.machine, site.host.id, make=self.release),
-            peers={id: service.cluster.host(id).address for id in site.peers},
-            witnesses=[id for id in service.plan.witnesses if id in site.peers],
-            join=site.join,
-            accept_changes=site.accept_changes,
-            remove_absent_after_ms=service.plan.remove_absent_after_ms,
-            stop_timeout_ms=STOP_TIMEOUT_MS + self.options,
-        )
+        keywords: dict[str, Any] = {
+            "peers": {id: service.cluster.host(id).address for id in site.peers},
+            "witnesses": [id for id in service.plan.witnesses if id in site.peers],
+            "join": site.join,
+            "accept_changes": site.accept_changes,
+            "remove_absent_after_ms": service.plan.remove_absent_after_ms,
+            "stop_timeout_ms": STOP_TIMEOUT_MS + self.options,
+        }
+        machine = partial(service.releases.machine, site.host.id, make=self.release)
+        settings = service.machines.settings(site.host, machine, **keywords | site.keywords)
         settings = replace(settings, is_guest=is_guest)
         self.jobs = SimJobs(settings, self.loop)
         ports = ProcessPorts(
