@@ -13,13 +13,15 @@ from quorate.transport_sim.world.rng import RandomSource
 from tests.deploys.deploys import Deploys
 from tests.deploys.rollouts import Releases
 from tests.lives.lives import Lives
+from tests.lives.platforms import Replicas
 from tests.workers.programs import Calls, Jobs, Leases
 from tests.workers.queues import Queues
 from tests.workers.schedules import Schedules
 from tests.workers.workers import Workers
 
 WORKLOADS = {
-    each.__name__.lower(): each for each in (Workers, Calls, Jobs, Leases, Schedules, Queues, Deploys, Releases, Lives)
+    each.__name__.lower(): each
+    for each in (Workers, Calls, Jobs, Leases, Schedules, Queues, Deploys, Releases, Lives, Replicas)
 }
 
 
@@ -28,6 +30,8 @@ def simulation(seed, *workloads):
     rng = RandomSource(seed).fork("size")
     if workloads == (Lives,):
         return Simulation(seed, rng.pick((1, 1, 3, 3, 3, 5)), seconds=rng.between(1, 40), workloads=workloads)
+    if Replicas in workloads:
+        return Simulation(seed, rng.pick((1, 3, 3, 3, 3, 5)), seconds=rng.between(1, 4), workloads=workloads)
     if Releases in workloads:
         return Simulation(
             seed, rng.pick((1, 1, 2, 3, 3, 3, 3, 3, 4, 5)), seconds=rng.pick((1, 1, 2, 4)), workloads=workloads

@@ -186,15 +186,45 @@ def test_member_that_lists_only_itself_does_not_bootstrap_once_it_is_refused(lif
 
 
 @pytest.mark.contract("M18")
-def test_members_bootstrap_again_once_the_last_one_with_data_is_wiped_too(life):
+def test_members_that_have_heard_of_a_cluster_bootstrap_only_after_a_restart(life):
     start(life, THREE)
     life.wipe("n1", "n2")
     life.restart("n1", "n2")
     life.run(5 * E)
 
     life.wipe("n3")
+    life.restart("n3")
+    life.run(10 * E)
 
-    start(life, ["n3"], THREE)
+    assert len(life.born_us) == 1
+    assert "if all their data is gone, restart this one" in life.why_not_ready("n1")
+    start(life, THREE)
+
+
+@pytest.mark.contract("M12")
+def test_late_members_that_are_not_refused_bootstrap_nothing_beside_a_cluster(life):
+    start(life, ["n2", "n4", "n5"], FIVE, join=False)
+    life.stop("n4", "n5")
+    life.run(3 * E)
+
+    for id in ("n1", "n3"):
+        life.start_member(id, THREE, False)
+    life.run(15 * E)
+
+    assert len(life.born_us) == 1
+    life.restart("n4", "n5")
+    expect_voters(life, "n1", FIVE)
+
+
+@pytest.mark.contract("M19")
+def test_origin_is_stored_although_the_member_closes_at_once(life, monkeypatch):
+    monkeypatch.setattr("quorate.transport_sim.workloads.member_ports.WRITE_S", 0.3)
+    life.start_member("n1", ["n1"], False)
+    life.scheduler.run_until(10_000 * E, lambda: life.cluster_of("n1"))
+
+    close(life, "n1")
+
+    assert life.origin("n1")["voted_s"] is not None
 
 
 @pytest.mark.contract("M18")
@@ -265,6 +295,7 @@ def test_first_entries_of_an_accidental_cluster_do_not_stop_the_member_with_the_
     life.stop("n4", "n5")
     life.run(3 * E)
     commands = list(life.host("n2").machine.commands)
+    life.network.filter = lambda sender, receiver, message: sender != "n2"
 
     for id in ("n1", "n3"):
         life.start_member(id, THREE, False)
@@ -273,6 +304,7 @@ def test_first_entries_of_an_accidental_cluster_do_not_stop_the_member_with_the_
 
     assert life.cluster_of("n1") != life.cluster_of("n2")
     assert life.host("n2").machine.commands == commands
+    life.network.filter = None
     life.restart("n4", "n5")
     life.expect("M19", "only the accident yields", lambda: life.are_ready("n2") and yielding(life) == ["n1", "n3"])
 
@@ -371,7 +403,8 @@ def test_member_that_joined_an_accidental_cluster_later_yields_too(life):
     start(life, ["n1"], join=False)
     life.stop("n1")
     start(life, ["n2", "n3"], THREE, join=False)
-    start(life, ["n4"], ["n2", "n3", "n4"])
+    life.start_member("n4", ["n2", "n3", "n4"])
+    life.run(3 * E)
 
     life.start_member("n1", THREE, False)
     life.run(YIELD_TIMEOUTS * E)
@@ -408,7 +441,8 @@ def test_new_member_joins_the_real_cluster_and_not_the_one_that_yields(life):
     life.restart("n2", "n3")
     life.expect("M19", "n1 yields", lambda: yielding(life))
 
-    start(life, ["n4"], FIVE[:4])
+    life.start_member("n4", FIVE[:4])
+    life.run(10 * E)
 
     assert life.cluster_of("n4") == life.cluster_of("n2")
 
@@ -584,11 +618,11 @@ def test_brief_dip_in_the_number_of_voters_is_not_the_new_size(life, monkeypatch
     monkeypatch.setattr("quorate.runtime.membership.absence.REPLACEMENT_S", 10)
     start(life, FIVE)
     absent, leaving = [id for id in FIVE if life.node(id).leading is None][:2]
-    life.stop(absent)
     life.leave(leaving)
     life.run(3 * E)
 
     start(life, ["n6"], [id for id in (*FIVE, "n6") if id != leaving])
+    life.stop(absent)
     life.run(25 * E)
 
     assert absent in voters(life, "n6")
@@ -620,6 +654,57 @@ def test_member_without_its_disk_cannot_leave_in_its_name(life):
     life.run(E)
 
     assert [type(each) for each in outcome] == [InvalidChange]
+
+
+@pytest.mark.contract("M20")
+@pytest.mark.parametrize("remedy", ["start", "remove"])
+def test_joiner_waits_while_a_voter_is_absent(life, remedy):
+    start(life, THREE)
+    close(life, "n3")
+
+    life.start_member("n4", FIVE[:4])
+    life.run(10 * E)
+
+    assert voters(life, "n1") == THREE
+    assert "while a voter is absent: n3. Start that member again or" in life.why_not_ready("n4")
+    if remedy == "start":
+        life.restart("n3")
+    else:
+        remove(life, "n3", at="n1")
+    life.expect("M20", "n4 votes", lambda: life.are_ready("n4") and "n4" in voters(life, "n1"))
+
+
+@pytest.mark.contract("M20")
+@pytest.mark.parametrize("join", [True, "auto"])
+def test_joiner_that_stops_while_it_waits_leaves_nothing_behind_and_may_try_again(life, join):
+    start(life, THREE)
+    close(life, "n3")
+    life.start_member("n4", FIVE[:4], join)
+    life.run(5 * E)
+
+    close(life, "n4")
+
+    assert life.committed(life.cluster_of("n1")).members == THREE
+    life.restart("n3", "n4")
+    expect_voters(life, "n1", FIVE[:4])
+
+
+@pytest.mark.contract("M18")
+@pytest.mark.parametrize("life", [0, 5 * E], indirect=True, ids=["", "absent voters are removed"])
+@pytest.mark.parametrize("is_leader", [False, True], ids=["follower", "leader"])
+def test_member_that_an_operator_removes_stays_out_across_a_takeover(life, is_leader):
+    start(life, THREE)
+    id = next(id for id in THREE if (life.node(id).leading is not None) == is_leader)
+    life.sites[id].start()
+
+    remove(life, id, at=id)
+    life.run(15 * E)
+    life.sites[id].holder.kill()
+    life.run(15 * E)
+
+    assert id not in life.committed(life.cluster_of(id)).members
+    assert "restart it" in life.why_not_ready(id)
+    start(life, [id], THREE)
 
 
 # Copies

@@ -8,6 +8,7 @@ import pytest
 from quorate import InvalidConfig, Member, MemberNotReady
 from quorate.member.settings import settings_from
 from quorate.transport_zmq.security.secret import generate
+from tests.support.daemons import free_ports
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.contract("M22", "M23")
@@ -23,8 +24,7 @@ class Service:
         self.members = {}
         self.secret = generate()
         self._folder = folder
-        with socket.create_server(("127.0.0.1", 0)) as server:
-            self.port = server.getsockname()[1]
+        (self.port,) = free_ports(1)
 
     def start(self, name, number, **settings):
         self.hosts[name] = f"127.0.0.{number}"

@@ -101,6 +101,7 @@ class Audit:
         self._unconfigured.remove(host.id)
         if self._checker.may_bootstrap and not host.node.log.configurations.newest_index:
             self._rules[host.id].bootstrapped()
+            self._requests.bootstrapped(host)
 
     def delivered(self, host: Host, message: Message) -> None:
         self._evidence.delivered(host, message)

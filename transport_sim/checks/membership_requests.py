@@ -52,6 +52,12 @@ class MembershipRequests:
         self._open: list[MembershipRequest] = []
         self._successes: list[tuple[Host, Sequence[Change], MembershipRequest, int]] = []  # successes in this batch
 
+    def bootstrapped(self, host: Host) -> None:
+        """Begin with the members that a node has chosen, unless any are committed. No plan knows a discovered one."""
+        if not self._memberships.newest_index:
+            self._seen = Membership.read(host.node.configuration.encode())
+            self._memberships.rebase(self._seen)
+
     def asked(self, host: Host, changes: Sequence[Change]) -> MembershipRequest:
         request = MembershipRequest(changes, host, self._memberships.newest_index)
         self._open.append(request)

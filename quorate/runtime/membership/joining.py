@@ -463,16 +463,17 @@ class Joining:
         actor = self._actor
         self._answers.clear()
         self.problem = "it has been added to the cluster, and is catching up"
-        while not self._is_leaving:
+        while True:
             await self._loop.sleep(REFUSED_RETRY_S if actor.is_removed else self._retry_s)
+            if self._is_leaving:
+                return False
             if self._is_dropped() and (self._may_return or self._has_removed_itself):
                 return False
-            if actor.leader is None or self._is_leaving or not self._is_added:
+            if actor.leader is None or not self._is_added:
                 continue
             has_role = self._has_place() if self._attendance.has_seats else await self._claim_role(actor.leader)
             if has_role:
                 return True
-        return False
 
     def _is_dropped(self) -> bool:
         """Whether it may have been removed again. A leader may forget a learner before any entry has reached it."""
