@@ -95,7 +95,7 @@ class MemberKeys:
 
     def watch(self, *listeners: Callable[[], None]) -> None:
         """Reload changed files until `close`, and call the listeners after each successful reload."""
-        self._listeners = listeners
+        self._listeners += listeners
         if self._watched:
             self._alarm.set()
 

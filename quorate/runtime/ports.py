@@ -108,6 +108,7 @@ class Peers(Transport, Protocol):
 
     member: str
     book: AddressBook
+    on_knock: Callable[[], None] | None = None
 
     def listen(self) -> None:
         """Open the peer port. What arrives before the node starts is dropped."""

@@ -23,7 +23,7 @@ from quorate.raft.features import BASE_LEVEL
 from quorate.raft.members.leader_loss import MemberDown
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import Message
-from quorate.transport_zmq.refusal import CLUSTER, FRAME_KIND, SENDER, TOO_LARGE, Refusal
+from quorate.transport_zmq.refusal import CLUSTER, FRAME_KIND, NOT_OURS, SENDER, TOO_LARGE, Refusal
 from quorate.transport_zmq.security.allow_list import PEER as PEER_ROLE
 from quorate.transport_zmq.sockets.address import Address
 from quorate.transport_zmq.sockets.listener import Listener
@@ -33,7 +33,7 @@ from quorate.transport_zmq.statistics import NO_PEER, NODE_DOWN
 from quorate.transport_zmq.wire import calls, contexts, probes, reports
 from quorate.transport_zmq.wire.codec import MessageUnpacker
 from quorate.transport_zmq.wire.contexts import CONTEXTS
-from quorate.transport_zmq.wire.frame import PEER, Header, split
+from quorate.transport_zmq.wire.frame import KNOCK, PEER, Header, split
 from quorate.transport_zmq.wire.framing import Framer
 from quorate.transport_zmq.wire.limits import Limits
 from quorate.transport_zmq.wire.rows import OVERHEAD_BYTES
@@ -76,6 +76,7 @@ class PeerTransport:
     Attributes:
         elsewhere: the peers whose last frame carried another cluster's id.
         client_addresses: the client addresses that peers have sent, by id.
+        on_knock: called when an authenticated guest asks for the guest port. None refuses that.
     """
 
     def __init__(
@@ -112,6 +113,7 @@ class PeerTransport:
         self.tracing = tracing
         self.on_call = on_call
         self.on_report = on_report
+        self.on_knock: Callable[[], None] | None = None
         self._handlers: dict[int, Callable[[Header, memoryview], None]] = {  # for frames without Raft messages
             **dict.fromkeys((calls.CALLS, calls.RESULTS, calls.NUMBERED_RESULTS), self._take_call),
             CONTEXTS: self._take_contexts,
@@ -482,6 +484,9 @@ class PeerTransport:
                 return
             messages = self._unpacker.unpack(body, header)
         except Refusal as refusal:
+            if refusal.reason == NOT_OURS and self.on_knock is not None and frame.bytes == KNOCK:
+                self.on_knock()  # `_opened` has checked its key
+                return
             statistics.refuse(refusal.reason, refusal.detail, sender or source_of(frame))
             return
         statistics.count_received(len(frame), len(messages))

@@ -28,7 +28,7 @@ class ClientListener(Listener):
     """Receives frames from clients, and sends answers without ever blocking.
 
     Args:
-        network, address, frame_bytes, connections: as for `Listener`.
+        network, address, frame_bytes, connections, role: as for `Listener`.
         on_request: called with a connection's routing id and a frame; must not block or raise.
     """
 
@@ -39,13 +39,14 @@ class ClientListener(Listener):
         frame_bytes: int,
         connections: int,
         on_request: Callable[[bytes, zmq.Frame], None],
+        role: str = READER,
     ) -> None:
         self._on_request = on_request
         self._name = b""  # routing id of the message being read
         super().__init__(
             network,
             address,
-            READER,
+            role,
             frame_bytes,
             connections,
             self._dispatch,
