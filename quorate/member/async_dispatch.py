@@ -36,21 +36,24 @@ class HostLoop(AsyncioLoop):
     """The event loop that starts the member. Recipes may take hold of this object before that loop exists.
 
     Args:
-        on_inherited: called when a forked child first uses the member on a loop, which this object then adopts.
+        on_first_use: called when a guest or a forked child first uses the member on a loop, which this object adopts.
     """
 
     _process: object = None
 
-    def __init__(self, on_inherited: Callable[[], object]) -> None:
-        self._on_inherited = on_inherited
+    def __init__(self, on_first_use: Callable[[], object]) -> None:
+        self._on_first_use = on_first_use
 
     @property
     def _loop(self) -> asyncio.AbstractEventLoop:  # type: ignore[override]
         is_inherited = self._process not in (None, this_process())
         if is_inherited:
             self.bind()
-            self._on_inherited()
+            self._on_first_use()
         return self._bound
+
+    def bind_at_first_use(self) -> None:
+        self._process = object()  # as if it were inherited
 
     def bind(self) -> None:
         """Adopt the running loop."""

@@ -85,6 +85,8 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
             changes=TaskChanges(in_background),
         )
         self._loop = HostLoop(self._start_tasks)
+        if self._lifecycle.settings.is_guest:
+            self._loop.bind_at_first_use()
         dispatcher = AsyncMemberDispatcher(self._lifecycle, self._loop)
         AsyncKeyValueCalls.__init__(self, dispatcher, self._loop)
 
@@ -133,6 +135,11 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
     async def start(self) -> None:
         """Start the member, as entering it does. See `Member.start`."""
         with self._lifecycle.starting():
+            if self._must_defer:
+                if not self._lifecycle.is_open:
+                    self._loop.bind_at_first_use()
+                self._defer()
+                return
             if self._lifecycle.is_open:  # a forked child has attached by itself
                 self._loop.check_runs_here()
             else:
@@ -171,7 +178,7 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
             steps.push_async_callback(self._changes.stop)
             await self._jobs.stop()
 
-    def _on_inherited(self) -> None:
+    def _on_first_use(self) -> None:
         # On a loop, the check makes `HostLoop` adopt that loop, and start the tasks.
         with suppress(WrongLoop):  # they wait until it is used on a loop
             self._loop.check_runs_here()

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, TypeVar
 
 from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime import background
 from quorate.actors.runtime.timers import SystemWall
 from quorate.actors.text import hiding_secrets
 from quorate.client.core import EndpointStatus
@@ -14,6 +16,7 @@ from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.raft.errors import InvalidConfig
 from quorate.runtime.settings import Settings
 
+from . import uwsgi
 from .changes import Changes, Subscription
 from .dispatch import MemberDispatcher
 from .errors import MemberFailed
@@ -67,7 +70,7 @@ class BaseMember(Generic[M_co]):
         resolved = settings_from(machine, settings)
         self._jobs = new_jobs(resolved)
         self._changes = changes
-        self._lifecycle = Lifecycle(resolved, registry, self._jobs, changes, self._on_inherited)
+        self._lifecycle = Lifecycle(resolved, registry, self._jobs, changes, self._on_first_use)
         self._state = LocalState(self._lifecycle.running)
 
     @property
@@ -77,7 +80,10 @@ class BaseMember(Generic[M_co]):
 
     @property
     def ready(self) -> bool:
-        """Whether the member is running, knows a leader, and has caught up with it. Never blocks."""
+        """Whether the member is running, knows a leader, and has caught up with it.
+
+        This never blocks, except for up to a second if it is the first use in a guest or a forked child.
+        """
         return not self._lifecycle.why_not_ready()
 
     @property
@@ -139,6 +145,7 @@ class BaseMember(Generic[M_co]):
         def subscribe(callback: Callback) -> Callback:
             self._lifecycle.current()  # a forked child attaches first
             self._changes.add(Subscription(found, request, callback))
+            self._connect_for_callbacks()
             return callback
 
         return subscribe
@@ -203,9 +210,36 @@ class BaseMember(Generic[M_co]):
     async def _status(self, timeout: float, cluster: bool) -> list[EndpointStatus]:
         return await self._dispatcher.call(lambda core, deadline: core.status(deadline, cluster), timeout, is_read=True)
 
-    def _on_inherited(self) -> None:
-        """Start the callbacks and the jobs of a forked child."""
+    def _on_first_use(self) -> None:
+        """Start the callbacks and the jobs of a member that its first use has started."""
         raise NotImplementedError
+
+    @property
+    def _must_defer(self) -> bool:
+        return self._lifecycle.settings.is_guest or uwsgi.is_before_fork()
+
+    def _defer(self) -> None:
+        """Do what `start` does in a guest, which connects at its first use, and in uWSGI's master."""
+        self._lifecycle.defer()
+        if uwsgi.is_before_fork():
+            uwsgi.after_fork(self._start_in_worker)
+        self._connect_for_callbacks()
+
+    def _connect_for_callbacks(self) -> None:
+        """Count a subscription as a use of a guest that has been started, since it may be the only one."""
+        if self._lifecycle.is_deferred and self._changes.has_subscriptions and not uwsgi.is_before_fork():
+            self._lifecycle.started()
+
+    def _start_in_worker(self) -> None:
+        """Make up for the start in uWSGI's master. uWSGI only prints an error, so that does not close the member."""
+        lifecycle = self._lifecycle
+        if lifecycle.settings.is_guest:
+            self._connect_for_callbacks()
+        elif lifecycle.is_deferred and not lifecycle.is_here:
+            began_s = time.monotonic()
+            background.call(partial(lifecycle.wait_for_name, self._start_timeout))
+            lifecycle.started()
+            background.call(partial(self._finish_start, began_s))
 
     def _finish_start(self, began_s: float) -> None:
         """Wait for as much as `start` promises. Runs on the background thread."""

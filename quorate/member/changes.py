@@ -171,6 +171,10 @@ class Changes:
         self._running: dict[Subscription, Any] | None = None  # each one's thread or task; None unless started
         self._process = this_process()
 
+    @property
+    def has_subscriptions(self) -> bool:
+        return bool(self._subscriptions)
+
     def add(self, subscription: Subscription) -> None:
         """Add a subscription, and start it if the member is running."""
         self._subscriptions.append(subscription)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Mapping
 from dataclasses import replace
@@ -10,29 +9,24 @@ from pathlib import Path
 
 from quorate.actors.storage.ownership import identity_of
 from quorate.raft.storage.errors import StorageError
-from quorate.runtime.errors import InvalidSetting, variable
-from quorate.runtime.options import Unreadable, flag
+from quorate.runtime.errors import InvalidSetting
 from quorate.runtime.settings import DEFAULT, NOWHERE, Given, Settings
 
 NAME = "quorate-dev"  # a directory records its member's name, so neither mode can open the other's
 MAX_ENTRY_BYTES = 1088 * 1024  # fits the store's largest value; the log reserves eight times as much on disk
 SNAPSHOT_BYTES = 4 * 1024 * 1024
 
-_OF_REAL_CLUSTERS = ("peers", "name", "listen", "advertise", "witness", "witnesses", "listen-udp")
-
-
-def selected_by(keyword: str | None) -> str:
-    """Return the setting that has turned dev mode on, or "" if it is off."""
-    if keyword is not None:
-        name = "dev"
-        text = keyword
-    else:
-        name = variable("dev")
-        text = os.environ.get(name, "")
-    try:
-        return f"{name}={text}" if text and flag(text) else ""
-    except Unreadable as error:
-        raise InvalidSetting("dev", text, error.bound, name) from None
+_OF_REAL_CLUSTERS = (
+    "discover",
+    "replicas",
+    "peers",
+    "name",
+    "listen",
+    "advertise",
+    "witness",
+    "witnesses",
+    "listen-udp",
+)
 
 
 def options(given: Mapping[str, Given], machine: object, selector: str) -> dict[str, Given]:

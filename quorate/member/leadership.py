@@ -199,6 +199,7 @@ class BaseJobs:
 
     def __init__(self, settings: Settings) -> None:
         self._member = settings.name
+        self._is_guest = settings.is_guest
         self._stop_timeout_s = settings.stop_timeout_ms / 1000
         self._jobs: list[Job | Routine] = []
         self._running: dict[Any, Job | Routine] = {}  # by thread or task; a job that ignores `stop` stays here
@@ -207,7 +208,7 @@ class BaseJobs:
 
     @property
     def is_leader(self) -> bool:
-        return self._watch.current() is not None
+        return self._watch.current() is not None and not self._is_guest
 
     @property
     def has_tenure(self) -> bool:

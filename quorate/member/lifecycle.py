@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 import gevent
 
@@ -24,7 +24,7 @@ from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.loop import Event, Stop, run
 from quorate.actors.runtime.native_threads import new_lock
 from quorate.actors.supervision.supervisor import explain_missing_snapshot
-from quorate.raft.errors import QuorateError
+from quorate.raft.errors import QuorateError, UsageError
 from quorate.runtime.member import READY_POLL_S, MemberRuntime
 from quorate.runtime.ports import Ports
 from quorate.runtime.settings import Settings
@@ -32,6 +32,7 @@ from quorate.runtime.system import system_ports
 from quorate.transport_zmq.errors import CannotListen
 from quorate.transport_zmq.sockets.address import resolve
 
+from . import uwsgi
 from .changes import Changes
 from .errors import MemberClosed, MemberNotReady, MemberNotStarted
 from .launcher import RealLauncher
@@ -42,6 +43,9 @@ from .sharing.protocol import Rendezvous
 from .sharing.roster import RELOADER_VARIABLES as RELOADER_VARIABLES  # it was here in 0.3
 from .sharing.roster import is_child_of_reloader
 from .sharing.unix import UnixRendezvous
+
+if TYPE_CHECKING:
+    from .guests.search import Dialer
 
 RESOLVE_POLL_S = 0.25
 FLUSH_S = 5.0  # how long `stop` waits for the disk, on top of `stop_timeout_ms`
@@ -61,6 +65,12 @@ class OwnRendezvous(Rendezvous, Protocol):
     def close(self) -> None: ...
 
 
+def _system_dialer(settings: Settings) -> Dialer:
+    from .guests.sockets import SystemDialer  # a program without guests need not load that package
+
+    return SystemDialer(settings)
+
+
 @dataclass(frozen=True)
 class ProcessPorts:
     """What a `Lifecycle` takes from its process. The simulator has its own.
@@ -69,28 +79,34 @@ class ProcessPorts:
         of_member: returns the ports on which the member is assembled.
         rendezvous: opens the place where the processes of a data directory meet.
         at_exit: the functions to call when the interpreter exits.
+        dialer: returns the means by which a guest reaches members; None if it has only the rendezvous.
     """
 
     of_member: Callable[[Settings], Ports]
     rendezvous: Callable[[Path], OwnRendezvous]
     at_exit: list[Callable[[], object]]
+    dialer: Callable[[Settings], Dialer] | None = None
 
 
-THIS_PROCESS = ProcessPorts(system_ports, UnixRendezvous, background.at_exit)
+THIS_PROCESS = ProcessPorts(system_ports, UnixRendezvous, background.at_exit, _system_dialer)
 
 
 class Lifecycle:
-    """Starts, monitors and stops one member. After `stop` it can start again, and in a forked child it does by itself.
+    """Starts, monitors and stops one member. After `stop` it can start again.
+
+    A member that is open, but has not started in this process, starts at its first use. That is so in a forked child,
+    in a guest, and after `defer`.
 
     `wait_for_name`, `start`, `wait_started`, `wait_ready` and the coroutines run on the member's loop, which in a real
     process is that of the background thread. Any thread may use the rest.
 
     Args:
-        on_inherited: called in the thread of a forked child that has just started the member again.
+        on_first_use: called in the thread whose use has just started the member.
 
     Attributes:
         process: this process's part in the member since the last `start`; None before the first.
         core_by_pid: its core, which a call finds faster here than through `started`.
+        is_deferred: whether `defer` has been called, and the member not been closed since.
     """
 
     def __init__(
@@ -99,19 +115,20 @@ class Lifecycle:
         registry: Any,
         jobs: BaseJobs,
         changes: Changes,
-        on_inherited: Callable[[], object],
+        on_first_use: Callable[[], object],
         ports: ProcessPorts = THIS_PROCESS,
     ) -> None:
         self.settings = settings
         self.process: Process | None = None
         self.core_by_pid: dict[int, Any] = {}
+        self.is_deferred = False
         self._registry = registry
         self._jobs = jobs
         self._changes = changes
-        self._on_inherited = on_inherited
+        self._on_first_use = on_first_use
         self._ports = ports
         self._home: object = None  # the process that started the member
-        self._is_open = False  # from `start` to `stop`, even if the node fails in between
+        self._is_open = settings.is_guest  # from `start` to `stop`, even if the node fails in between
         self._is_implicit = False  # whether it has attached by itself, so that the program may still call `start`
         self._is_cancelled = False  # whether `cancel_start` has been called since `starting`
         self._starting: dict[object, Any] = {}  # a lock for each process, since an inherited one may be held
@@ -125,17 +142,16 @@ class Lifecycle:
         return None if self._launcher is None else self._launcher.runtime
 
     def started(self) -> Process:
-        """Return `process`, or raise `MemberNotStarted`. In a forked child, this first attaches to the member."""
+        """Return `process`, or raise `MemberNotStarted`. This counts as a use."""
         if self._home is not this_process():
-            if not self._is_open:
-                raise MemberNotStarted(self.settings.name, is_forked=self.process is not None)
+            self._check_may_start()
             # Not a return value: a timeout or a signal may interrupt the wait, and the jobs must start all the same.
             started_here: list[object] = []
             try:
-                background.call(partial(self._inherit, started_here), must_finish=True)
+                background.call(partial(self._start_at_first_use, started_here), must_finish=True)
             finally:
                 if started_here:
-                    self._on_inherited()
+                    self._on_first_use()
         assert self.process is not None
         return self.process
 
@@ -149,7 +165,9 @@ class Lifecycle:
         return process
 
     def current(self) -> Process | None:
-        """Like `started`, but return None instead of raising."""
+        """Like `started`, but return None instead of raising, or of connecting a guest."""
+        if self.settings.is_guest and not self.is_here:
+            return None
         try:
             return self.started()
         except QuorateError:
@@ -176,8 +194,12 @@ class Lifecycle:
         return self._has_ended is not None and not self._has_ended.is_set()
 
     def why_not_ready(self) -> str:
-        """Return why the member is not ready, or "". Only a forked child's first use waits for anything."""
+        """Return why the member is not ready, or "". Only a first use waits for anything."""
         try:
+            if self.settings.is_guest and not self.is_here:
+                self.started()
+                with suppress(MemberNotReady):
+                    background.call(partial(self.wait_ready, ATTACH_S))
             return self.running().why_not_ready()
         except QuorateError as error:
             return str(error)
@@ -216,39 +238,51 @@ class Lifecycle:
         raise CannotListen.on_name(str(own), own.host)
 
     def cancel_start(self) -> None:
-        """Make `wait_for_name` raise `MemberClosed`, and keep a forked child from attaching."""
+        """Make `wait_for_name` raise `MemberClosed`, and keep a first use from starting the member."""
         self._is_cancelled = True
+        self.is_deferred = False
         if not self.is_here:
             self._is_open = False
             if self.process is not None:
                 self.process.rendezvous.roster.withdraw()  # the fork has entered this child
 
+    def defer(self) -> None:
+        """Open the member, and leave its start to its first use."""
+        self.is_deferred = True
+        if not self._is_open:
+            self.core_by_pid.clear()
+            self.process = None
+            self._home = None
+            self._is_open = True
+
     def start(self, is_implicit: bool = False) -> None:
         """Run the member, or begin to attach to the process that does."""
         settings = self.settings
-        parent = self.process if self._is_open else None  # only a forked child starts a member that is open
+        parent = self.process if self._is_open else None  # only a forked child has one that is open
         if self.process is not None and not self.is_here:
             for part in (self, self._jobs, self._changes):
                 _abandoned.append(dict(vars(part)))  # a copy, since this start replaces the attributes
 
-        launcher = RealLauncher(settings, self._ports.of_member(settings), self._registry)
+        ports = self._ports.of_member(settings)
+        launcher = RealLauncher(settings, ports, self._registry)
         machine = launcher.new_machine()
         edition = launcher.edition(machine) if parent is None else parent.edition  # a fork is no deploy
-        rendezvous = self._ports.rendezvous(settings.data_dir)
+        process_type, rendezvous = self._open_rendezvous(ports)
         try:
             self._jobs.open(launcher.clock, launcher.loop.now_s)
             # Local reads that worked before a fork must not fail after it, while the child attaches.
             has_caught_up = parent is not None and (parent.has_caught_up or parent.node.has_replayed)
-            process = Process(
+            process = process_type(
                 settings,
                 edition,
                 machine,
                 self._jobs,
                 launcher,
                 rendezvous,
-                has_caught_up=has_caught_up,
+                has_caught_up=has_caught_up or settings.is_guest,  # its first use may be a local read
                 is_preferred=is_child_of_reloader(),
             )
+            process.moved.add(partial(_expect_guests, process))
             self._changes.open(process)
             if not is_implicit:  # otherwise an error becomes the member's failure
                 process.join()
@@ -304,12 +338,14 @@ class Lifecycle:
 
     def leave(self, deadline: Deadline) -> None:
         """Remove the member from its cluster; see `Member.leave`."""
+        if self.settings.is_guest:
+            raise UsageError("a guest is no member, so it cannot leave; call close(), or cluster.remove_member(name)")
         run(self.running().leave(deadline))
 
     def stop(self) -> None:
         """Hand the member over or detach from it, and release everything. Idempotent."""
         self._is_open = False
-        timeout_s = self.settings.stop_timeout_ms / 1000 + FLUSH_S
+        timeout_s = self.settings.handover_timeout_s + self.settings.stop_timeout_ms / 1000 + FLUSH_S
         try:
             background.call(self._stop, timeout_s)
         except background.Late:
@@ -330,13 +366,33 @@ class Lifecycle:
     def _stop(self, timeout_s: float | None = None) -> None:
         run(self.end(timeout_s))
 
-    def _inherit(self, started_here: list[object]) -> None:
-        """Start again in a forked child, unless another of its threads has done so."""
+    def _open_rendezvous(self, ports: Ports) -> tuple[type[Process], OwnRendezvous]:
+        """Return where this process meets a member, and the kind of `Process` that goes with that."""
+        settings = self.settings
+        if settings.is_dev or not settings.is_guest or self._ports.dialer is None:
+            return Process, self._ports.rendezvous(settings.data_dir)
+        from .guests.process import GuestProcess
+        from .guests.search import Search
+
+        return GuestProcess, Search(settings, ports, self._ports.dialer(settings))
+
+    def _check_may_start(self) -> None:
+        name = self.settings.name
+        if not self._is_open and self.settings.is_guest:
+            raise MemberClosed(name)
+        if not self._is_open:
+            raise MemberNotStarted(name, is_forked=self.process is not None)
+        if uwsgi.is_before_fork():
+            raise MemberNotStarted.received(uwsgi.BEFORE_FORK.format(name), {})
+
+    def _start_at_first_use(self, started_here: list[object]) -> None:
+        """Start the member, unless another thread has done so."""
         if not self.is_here:
             self.start(is_implicit=True)
             started_here.append(self.process)
-        with suppress(Exception):  # it is the member's `failure`
-            self.wait_started(ATTACH_S)
+        if not self.settings.is_guest:  # whose calls do the waiting, without blocking an asyncio loop
+            with suppress(Exception):  # it is the member's `failure`
+                self.wait_started(ATTACH_S)
 
     async def _run(self, process: Process, rendezvous: OwnRendezvous, has_ended: Event) -> None:
         self._ports.at_exit.append(self._exit)
@@ -364,7 +420,7 @@ class Lifecycle:
             actor = None if self.runtime is None else self.runtime.actor
             with suppress(background.Late, KeyboardInterrupt, SystemExit):
                 self._jobs.stop_at_exit(EXIT_JOBS_S)
-                background.call(stop, EXIT_S)
+                background.call(stop, self.settings.handover_timeout_s + EXIT_S)
             if actor is not None and actor.needs_last_snapshot:
                 remedy = "call the member's close() before the program exits, which waits for up to stop_timeout_ms"
                 with suppress(OSError):
@@ -375,3 +431,19 @@ class Lifecycle:
         if process.owner is not None:
             process.owner.check()
         return process.why_not_ready()
+
+
+def _expect_guests(process: Process) -> None:
+    """Have a member that this process has launched open its guest port at the first knock."""
+    owner = process.owner
+    if owner is None or process.node is not owner.node or process.is_over:
+        return
+    peers = owner.runtime.forwarding.transport
+
+    def on_first_knock() -> None:
+        from .guests.sockets import GuestPort
+
+        peers.on_knock = GuestPort(owner).knock
+        peers.on_knock()
+
+    peers.on_knock = on_first_knock

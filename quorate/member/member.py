@@ -53,7 +53,8 @@ class Member(BaseMember[M_co], KeyValueCalls):
         settings: the options of `quorate serve`, such as `name`, `peers` and `data_dir`. Those that are omitted come
             from `QUORATE_` variables, then from the TOML file that `config` names. Unlike a daemon, a member listens at
             its own address in `peers`, has no client or HTTP port unless `client_listen` or `http` is set, and has an
-            election timeout of 2 seconds. `dev=True` alone gives a cluster of one for development.
+            election timeout of 2 seconds. `dev=True` alone gives a cluster of one for development. `guest=True`
+            makes this process a guest, which uses the cluster without running a member, and connects at its first use.
 
     Raises:
         InvalidConfig: a setting is unknown, missing or invalid.
@@ -155,6 +156,8 @@ class Member(BaseMember[M_co], KeyValueCalls):
     def start(self) -> None:
         """Start the member, as entering it does. If this fails, the member is closed again.
 
+        This returns at once in a guest, and in uWSGI's master, whose workers each start the member after the fork.
+
         Raises:
             MemberNotReady: the member was not ready within `start_timeout`. The message says why.
             DirectoryInUse: a daemon, a member with another name, or another member of this process has the directory.
@@ -165,6 +168,9 @@ class Member(BaseMember[M_co], KeyValueCalls):
             AlreadyRunning: the member has been started and not closed.
         """
         with self._lifecycle.starting():
+            if self._must_defer:
+                self._defer()
+                return
             began_s = time.monotonic()
             if not self._lifecycle.settings.listen.is_literal:
                 background.call(partial(self._lifecycle.wait_for_name, self._start_timeout))
@@ -216,5 +222,5 @@ class Member(BaseMember[M_co], KeyValueCalls):
         self._changes.start()
         self._jobs.start()
 
-    def _on_inherited(self) -> None:
+    def _on_first_use(self) -> None:
         self._start_threads()

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from quorate.raft.errors import InvalidConfig
-from quorate.runtime.errors import InvalidSetting, MissingSetting, SettingsError
-from quorate.runtime.options import BY_NAME, OFF, OPTIONS, PATHS, as_keywords
+from quorate.runtime.errors import InvalidSetting, MissingSetting, SettingsError, variable
+from quorate.runtime.options import AUTO, BY_NAME, OFF, OPTIONS, PATHS, Unreadable, as_keywords, flag
 from quorate.runtime.settings import DEFAULT, SECRET, Given, Settings, gather, settle
 from quorate.runtime.settings_file import ARRAYS, LISTS
 
@@ -26,7 +26,9 @@ DEFAULTS = {
 }
 HEARTBEAT_INTERVAL_MS = "150"  # goes with that timeout; heartbeats are most of an idle member's CPU time
 _KEYWORD = "keyword"
-_KEYWORDS = sorted({"config", "dev", SECRET, *(option.attribute for option in OPTIONS)} - {"machine", "log_format"})
+_KEYWORDS = sorted(
+    {"config", "dev", "guest", SECRET, *(option.attribute for option in OPTIONS)} - {"machine", "log_format"}
+)
 _OWN_KEYWORDS = ("wait_ready", "start_timeout", "registry")  # of `Member` itself; listed only for suggestions
 
 
@@ -42,21 +44,27 @@ def settings_from(
     """
     for keyword in keywords:
         _check_is_known(keyword)
+    environment = os.environ if environment is None else environment
     with in_python_terms():
         texts = _as_texts(keywords)
-        given = _gather(texts, os.environ if environment is None else environment)
+        given = _gather(texts, environment)
         _check_machine(machine, given["machine"])
-        selector = dev.selected_by(texts.get("dev"))
+        is_guest = bool(_selected_by("guest", texts, environment))
+        selector = _selected_by("dev", texts, environment)
         if selector:
             dev_options = dev.options(given, machine, selector)
             settings = dev.finish(settle(given | dev_options))
+        elif is_guest:
+            settings = settle(given | _guest_options(given))
         elif given["name"].text is None and not given["peers"].text:
             raise MissingSetting("name", "the id of this member, unless it is in dev mode (dev=True or QUORATE_DEV=1)")
         else:
             settings = settle(given)
         if given["listen"].source == DEFAULT:
             settings = replace(settings, listen=BY_NAME["listen"].read(_own_address(settings)))
-        return replace(settings, machine_class=machine, is_embedded=True, **_absolute_paths(settings))
+        return replace(
+            settings, machine_class=machine, is_embedded=True, is_guest=is_guest, **_absolute_paths(settings)
+        )
 
 
 @contextmanager
@@ -85,6 +93,28 @@ def _gather(texts: dict[str, str], environment: Mapping[str, str]) -> dict[str, 
     if given["election-timeout-ms"].source == DEFAULT and given["heartbeat-interval-ms"].source == DEFAULT:
         given["heartbeat-interval-ms"] = Given(HEARTBEAT_INTERVAL_MS, DEFAULT)
     return given
+
+
+def _selected_by(mode: str, texts: Mapping[str, str], environment: Mapping[str, str]) -> str:
+    """Return the setting that has turned a mode on, or "" if it is off."""
+    name = mode if mode in texts else variable(mode)
+    text = texts.get(mode, environment.get(name, ""))
+    try:
+        return f"{name}={text}" if text and flag(text) else ""
+    except Unreadable as error:
+        raise InvalidSetting(mode, text, error.bound, name) from None
+
+
+def _guest_options(given: Mapping[str, Given]) -> dict[str, Given]:
+    """Return stand-ins for the options that only a member needs."""
+    texts = {"join": AUTO, "advertise": "127.0.0.1:1"}  # never used; with them, `peers` need not list the name
+    if given["discover"].text and given["replicas"].source == DEFAULT:
+        texts["replicas"] = "1"
+    if not given["name"].text:
+        texts["name"] = "guest"
+    if not given["data-dir"].text:
+        texts["data-dir"] = os.devnull
+    return {name: Given(text, DEFAULT) for name, text in texts.items()}
 
 
 def _check_is_known(keyword: str) -> None:

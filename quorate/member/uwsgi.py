@@ -1,0 +1,43 @@
+"""uWSGI imports the application, and then forks its workers from C.
+
+If another thread is waiting for the GIL at that moment, the worker hangs before it runs any Python. There is no hook
+before the fork in which to stop ours, so a member starts only after it.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+BEFORE_FORK = (
+    "member {} starts in each of uWSGI's workers, and cannot be used before they are forked; move this use into a "
+    "request or a while_leader job, or pass --lazy-apps"
+)
+
+
+def is_before_fork() -> bool:
+    """Whether this is the process from which uWSGI will fork. Without a master, it then becomes the first worker."""
+    uwsgi: Any = sys.modules.get("uwsgi")
+    if not hasattr(uwsgi, "masterpid"):  # not uWSGI, or the application's own uwsgi.py
+        return False
+    return uwsgi.worker_id() == 0 and uwsgi.masterpid() in (0, os.getpid())
+
+
+def after_fork(function: Callable[[], object]) -> None:
+    """Have each worker call a function before it serves, and before the application's own hook."""
+    uwsgi: Any = sys.modules["uwsgi"]
+    following = getattr(uwsgi, "post_fork_hook", None)
+
+    def hook() -> None:
+        try:
+            function()
+        finally:
+            if following is not None:
+                following()
+
+    # There is only one hook, and importing `uwsgidecorators` replaces it. That frees this one, which is then set again.
+    weakref.finalize(hook, after_fork, function).atexit = False
+    uwsgi.post_fork_hook = hook
