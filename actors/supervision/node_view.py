@@ -163,6 +163,11 @@ class NodeView:
         return self._node.role.leader
 
     @property
+    def hears_leader(self) -> bool:
+        """Whether this node leads, or has recently heard its leader. A learner keeps its `leader` when that is gone."""
+        return self._node.role.hears_leader(self._clock.now_ms())
+
+    @property
     def configuration(self) -> Configuration:
         """The latest configuration in the log, which takes effect even before it is committed (contract M3)."""
         return self._node.configuration

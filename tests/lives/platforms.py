@@ -1,12 +1,17 @@
 """A platform that knows only a DNS name and a number: it replaces and scales replicas as fast as they become ready."""
 
+from contextlib import suppress
+from functools import partial
 from itertools import count
 
+from quorate.actors.client.deadline import Deadline
 from quorate.raft.changes import VOTER
+from quorate.raft.errors import QuorateError
 from quorate.raft.membership import Configuration
 from quorate.runtime.options import AUTO
 from quorate.transport_sim.checks.quorums import is_quorum
 from quorate.transport_sim.service.workload import Step, Workload
+from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.workers.releases import First, Second, Third
 
@@ -196,7 +201,7 @@ class Replicas(Platform):
     @classmethod
     def prepare(cls, plan, rng):
         super().prepare(plan, rng)
-        plan.machine = plan.machine or rng.pick((None, First))
+        plan.machine = plan.machine or rng.pick((None, None, First))
         plan.max_workers = rng.pick((1, 1, 1, 2))
         plan.storage = rng.pick(("model",) * 7 + ("real",))
         plan.config |= {"snapshot_entries": rng.pick((20, 10_000)), "snapshot_tail_entries": 2}
@@ -209,6 +214,9 @@ class Replicas(Platform):
         self._has_faults = self._faults.happens(0.5)
         self._strikes_s = []
         self._repairs = []  # when, and how
+        self._acknowledged = []
+        self._ledger = Ledger("replica")
+        service.ledgers.append(self._ledger)
 
     @property
     def rng(self):
@@ -219,11 +227,29 @@ class Replicas(Platform):
         for _ in range(self.seats + self.rng.pick((0, 0, 1, 3))):
             self.create()
             self.service.pause()
-        self.service.run(self.rng.pick((0, 6)) * self.service.timeout_s)
+        self.service.run(bool(self.dns.missing) * self.rng.pick((0, 6)) * self.service.timeout_s)
         missing = self.dns.missing
         self.dns.missing = 0  # a bootstrap needs lists that agree at last
         self.wait_ready(*self.pods)
         self.dns.missing = missing
+
+    def begin(self, worker):
+        worker.loop.spawn(partial(self._write, worker))
+
+    async def _write(self, worker):
+        add = First._typed.calls["add"].encode((), {}) if self.service.plan.machine is First else None
+        while worker.is_open and not self.service.is_ending:
+            command = self._ledger.new_command(worker.rng.pick((None, add)))
+            with suppress(QuorateError):
+                await worker.process.core.propose(command, Deadline(5))
+                self._acknowledged.append(command)
+            await worker.loop.sleep(worker.rng.unit() * len(self._alive))
+
+    def check(self):
+        acknowledged = set(self._acknowledged)
+        self.service.seen["acknowledged writes"] += len(acknowledged)
+        hosts = [site.host for site in self.service.deployed_sites]
+        self.service.expect("S5", lambda: [lost for host in hosts if (lost := acknowledged - {*host.machine.commands})])
 
     def steps(self):
         changes = self._roll, self._roll, self._roll, self._scale, self._scale, self._run_one_offs

@@ -3,7 +3,8 @@
 import pytest
 
 from tests.lives.lives import Lives
-from tests.workloads import check_reached, seen_in
+from tests.support.seeds import reach_all
+from tests.workloads import seen_in
 
 
 @pytest.mark.contract("M18", "M19", "M20")
@@ -13,8 +14,9 @@ def test_life(seed):
 
 
 @pytest.mark.long
+@pytest.mark.recorded_seed
 @pytest.mark.contract("M18", "M19", "M20")
-def test_many_lives_pass_and_reach_every_kind_of_event():
+def test_lives_reach_every_kind_of_event():
     wanted = {
         "clusters that yield as a minority",
         "clusters that yield to an initial member",
@@ -25,4 +27,10 @@ def test_many_lives_pass_and_reach_every_kind_of_event():
         "lives with auto in which every member ends as a voter",
     }
 
-    check_reached(wanted, 68, Lives)
+    reach_all(wanted, lambda seed: seen_in([seed], Lives), range(340), record="every life")
+
+
+@pytest.mark.extended
+@pytest.mark.contract("M18", "M19", "M20")
+def test_many_lives():
+    assert seen_in(range(68), Lives)

@@ -11,12 +11,23 @@ def _bug(name, file, before, after, test=_SCRIPTED):
 
 LIVES = (
     _bug("silence counts as an answer", "joining", "if obstacles and not has_decided:", "if False:", _RANDOM),
-    _bug("other lists of peers are accepted", "joining", " or _names(report.configuration) != _names(initial)", ""),
-    _bug("a restart forgets that all peers were empty", "joining", "await self._file.write(line)", "pass"),
+    _bug("other lists of peers are accepted", "joining", " or _names(answer.configuration) != _names(initial)", ""),
+    _bug("a restart forgets that all peers were empty", "joining", "await self._write(line)", "pass"),
     in_package(
         "quorate/runtime", "ready before the first level", "state", " or self._actor.awaits_first_level", "", _SCRIPTED
     ),
-    _bug("a deliberate removal is undone", "joining", "(not self._was_member or", "(True or"),
+    _bug("a deliberate removal is undone", "joining", "return not self._was_member or", "return True or"),
+    _bug("a joiner votes beside an absent voter", "joining", "elif not self._is_replacing_itself and", "elif 0 and"),
+    in_package(
+        "quorate/runtime", "a stop loses the origin", "member", "await self.membership.origin.flush()", "", _SCRIPTED
+    ),
+    in_core(
+        "late members bootstrap beside a cluster",
+        "members/identity",
+        "of_cluster = True",
+        "of_cluster = False",
+        _SCRIPTED,
+    ),
     _bug("leave returns before the removal", "joining", "if error is None:\n                    break", "break"),
     _bug("an older copy counts as the original", "joining", " <= self._actor.status().last_index", " < 1000"),
     _bug("a young cluster never yields", "yielding", "if age_s <= YOUNG_S and", "if False and"),
@@ -25,7 +36,13 @@ LIVES = (
     _bug("a cluster yields to a younger one", "yielding", " or report.age_ms < 1000 * age_s", ""),
     _bug("only the members that met the other cluster yield", "yielding", "self._census.send(member)", "pass"),
     _bug("a voter is removed without a replacement", "absence", "max(MIN_VOTERS, size)", "MIN_VOTERS"),
-    _bug("a voter that responds is removed", "absence", "absent_ms.get(id, 0) >= after_ms", "id in absent_ms", _RANDOM),
+    _bug(
+        "a voter that responds is removed",
+        "absence",
+        "absent_ms.get(id, 0) >= after_ms",
+        "id != self._settings.name",
+        _RANDOM,
+    ),
     in_core(
         "a cluster that yields takes writes", "driver/server", "if self.node.yield_reason:", "if False:", _SCRIPTED
     ),

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import struct
 from enum import Flag
+from functools import lru_cache
 from typing import NamedTuple
 
 from quorate.raft.changes import is_plain
@@ -28,6 +29,9 @@ UNKNOWN_AGE_MS = (1 << 64) - 1  # the cluster was restored, or the sender got it
 
 _HEAD = struct.Struct(">BQQH")
 _QUESTION, _LIVE = 1, 2
+# Nearly every report repeats one of a few configurations, which are most of its cost.
+_encode = lru_cache(maxsize=8)(Configuration.encode)
+_decode = lru_cache(maxsize=8)(Configuration.decode)
 
 
 class Standing(Flag):
@@ -55,7 +59,7 @@ class Report(NamedTuple):
     def encode(self) -> bytes:
         flags = _QUESTION * self.is_question | _LIVE * self.is_live | self.standing.value
         reason = self.reason.encode()
-        configuration = b"" if self.configuration is None else self.configuration.encode()
+        configuration = b"" if self.configuration is None else _encode(self.configuration)
         return _HEAD.pack(flags, self.nonce, self.age_ms, len(reason)) + reason + configuration
 
 
@@ -65,7 +69,7 @@ def report_in(body: memoryview) -> Report:
         flags, nonce, age_ms, length = _HEAD.unpack_from(body)
         reason = struct.unpack_from(f"{length}s", body, _HEAD.size)[0].decode()
         rest = bytes(body[_HEAD.size + length :])
-        configuration = Configuration.decode(rest) if rest else None
+        configuration = _decode(rest) if rest else None
     except (struct.error, UnicodeDecodeError, MalformedConfiguration, ProgramTooOld):
         raise Refusal(MALFORMED, "a report of a member's cluster") from None
     if not is_plain(reason):

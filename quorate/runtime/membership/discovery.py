@@ -59,7 +59,7 @@ class Discovery:
         """Ask until the member stops. In a cluster, this finds members that have moved, and any second cluster."""
         while True:
             self._propose()
-            known = () if self._actor.leader is None else self._actor.configuration.addresses.values()
+            known = self._actor.configuration.addresses.values() if self._actor.hears_leader else ()
             self._census.survey(address for address in self._addresses if address not in known)
             await self._pause(SEARCH_TIMEOUTS)
 
@@ -133,4 +133,4 @@ class Discovery:
         return []
 
     async def _pause(self, timeouts: float) -> None:
-        await self._loop.sleep(self._timeout_s * (timeouts if self._actor.leader is None else IDLE_TIMEOUTS))
+        await self._loop.sleep(self._timeout_s * (IDLE_TIMEOUTS if self._actor.hears_leader else timeouts))

@@ -199,7 +199,7 @@ class Joining:
             return False
         if self._is_bound(actor.configuration) and not self._is_outside:
             self._note_membership()
-            if actor.leader is None and self._settings.replicas:
+            if self._settings.replicas and not actor.hears_leader:
                 self._find_clusters()  # all members that it knows may have been replaced
             return False
         if self._is_bound(actor.configuration) and self._other_disk:  # it was rolled back, copied or replaced
@@ -329,7 +329,7 @@ class Joining:
     def _is_outside(self) -> bool:
         """Whether it has been removed, as a member that it knows has said, or else one that has joined since."""
         actor = self._actor
-        if actor.is_removed or actor.leader is not None or not actor.cluster:
+        if actor.is_removed or actor.hears_leader or not actor.cluster:
             return actor.is_removed
         since_s = self._loop.now_s() - 2 * self._timeout_s
         recent = [each for each in self._peer_answers.values() if each.at_s >= since_s and each.report.is_live]
@@ -478,7 +478,7 @@ class Joining:
     def _is_dropped(self) -> bool:
         """Whether it may have been removed again. A leader may forget a learner before any entry has reached it."""
         is_overdue = self._loop.now_s() > self._began_s + self._timeout_s
-        if self._settings.replicas and self._actor.leader is None and is_overdue:
+        if self._settings.replicas and is_overdue and not self._actor.hears_leader:
             self._find_clusters()
             return not self._is_added
         return self._actor.is_removed

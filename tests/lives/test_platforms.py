@@ -1,0 +1,214 @@
+"""Replicas behind one DNS name: random lives, the bugs that they must find, and scripted ones."""
+
+import pytest
+
+from quorate.raft.changes import REMOVED, Change
+from quorate.runtime.membership.attendance import Attendance
+from quorate.runtime.membership.discovery import Discovery
+from quorate.runtime.membership.joining import Joining
+from quorate.runtime.settings import ABSENCE_TIMEOUTS, HANDOVER_TIMEOUTS
+from quorate.transport_sim.service.service import Service, draw_plan
+from quorate.transport_sim.world.rng import RandomSource
+from tests.lives.platforms import Platform, Replicas
+from tests.support.seeds import first_find, reach_all
+from tests.workers.programs import Calls
+from tests.workloads import seen_in
+
+pytestmark = pytest.mark.contract("M22", "M23")
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_life(seed):
+    assert seen_in([seed], Replicas, Calls)["acknowledged writes"]
+
+
+@pytest.mark.long
+@pytest.mark.recorded_seed
+def test_lives_reach_every_kind_of_event():
+    wanted = {
+        *(f"rollouts with a surge of {surge}" for surge in (1, 2, 3)),
+        "services with 20 replicas",
+        "scale-downs that stop all voters",
+        "addresses that a gone voter gives up",
+        "one-off processes",
+        "restarts of all replicas",
+    }
+
+    reach_all(wanted, lambda seed: seen_in([seed], Replicas), range(300), record="every platform step")
+
+
+def without_agreement(discovery):
+    discovery._propose()
+    return discovery._obstacle() or ("" if discovery._names[0] == discovery._settings.name else "it is not the first")
+
+
+BUGS = {
+    "a voter stops without a handover": (Attendance, "_may_be_needed", False),
+    "a learner is ready beside a vacant seat": (Joining, "_has_place", lambda _: True),
+    "a replica bootstraps on its own list": (Discovery, "why_not_bootstrap", without_agreement),
+}
+
+
+@pytest.mark.long
+@pytest.mark.recorded_seed
+@pytest.mark.parametrize("bug", BUGS)
+def test_lives_find_planted_bug(bug):
+    error = first_find(lambda patch: patch.setattr(*BUGS[bug]), lambda seed: seen_in([seed], Replicas), range(600), bug)
+
+    assert ("second cluster" if "bootstraps" in bug else "cost the majority") in str(error)
+
+
+# Scripts
+
+
+@pytest.fixture
+def platform():
+    with Service(RandomSource(0), draw_plan(RandomSource(0), 3, [Platform])) as service:
+        (platform,) = service.workloads
+        platform.dns.lag_s = platform.dns.missing = 0
+        yield platform
+
+
+def start(platform, number):
+    ids = [platform.create() for _ in range(number)]
+    platform.service.settle()
+    return ids
+
+
+def run(platform, timeouts):
+    platform.service.run(timeouts * platform.service.timeout_s)
+
+
+def follower(platform):
+    return next(id for id in platform.committed.voters if id != platform.service.cluster.leader().id)
+
+
+def cut_off(platform, id):
+    platform.service.network.partition([id], platform.service.sites.keys() - {id})
+
+
+def test_too_few_replicas_wait_for_more(platform):
+    ids = [platform.create() for _ in range(2)]
+    run(platform, 10)
+
+    assert {*platform.unready(ids).values()} == {"it waits for 3 replicas to bootstrap a cluster, and web lists 2"}
+    start(platform, 1)
+
+
+def test_replicas_do_not_bootstrap_while_a_listed_address_is_silent(platform):
+    silent, *others = [platform.create() for _ in range(4)]
+    cut_off(platform, silent)
+    run(platform, 10)
+
+    assert all(f"but {platform.addresses[silent]}:7000 did not" in platform.unready([id])[id] for id in others)
+    platform.service.settle()
+
+
+@pytest.mark.parametrize("delay", [0.8, 1.2, 1.4, 1.6, 1.8, 2.2])
+def test_replica_that_is_in_two_lists_in_turn_lets_only_one_bootstrap(platform, delay):
+    first = ["n1", "n2", "n9"]
+    second = ["n3", "n4", "n9"]
+    lists = dict.fromkeys(second, second) | dict.fromkeys(first, first)
+
+    def look_up(id):
+        holders = filter(platform.has_data, platform.pods)
+        return [platform.addresses[each] for each in {*lists[id], *holders} if each in platform.pods]
+
+    platform.service.machines.look_up = look_up
+    for id in lists:
+        platform.create(id)
+    run(platform, delay)
+    lists["n9"] = second
+    platform.service.settle()
+
+    assert len(platform.committed.members) == 5
+
+
+def test_replicas_that_may_only_join_bootstrap_nothing(platform):
+    for site in platform.service.sites.values():
+        site.join = True
+    ids = [platform.create() for _ in range(3)]
+    run(platform, 10)
+
+    assert all("to bootstrap a new, empty one, unset QUORATE_JOIN" in platform.unready([id])[id] for id in ids)
+
+
+def test_absent_voter_loses_its_seat_is_forgotten_and_returns_as_a_learner(platform):
+    start(platform, 4)
+    absent = follower(platform)
+
+    cut_off(platform, absent)
+    run(platform, ABSENCE_TIMEOUTS - 1)
+    assert absent in platform.committed.voters
+    run(platform, 4)
+    assert absent not in platform.committed.members
+
+    platform.service.settle()
+    assert platform.committed.learners == (absent,)
+
+
+def test_replica_returns_after_all_members_that_it_knew_have_been_replaced(platform):
+    old = start(platform, 3)
+    (away,) = start(platform, 1)
+    cut_off(platform, away)
+    run(platform, ABSENCE_TIMEOUTS + 2)
+    for id in old:
+        platform.wait_ready(platform.create())
+        platform.delete(id)
+    platform.wait_stopped()
+
+    platform.service.settle()
+
+    assert platform.committed.learners == (away,)
+
+
+def test_stopping_learner_refuses_a_seat(platform):
+    voters = start(platform, 3)
+    (learner,) = start(platform, 1)
+    given = platform.service.seen["seats that are given"]
+
+    platform.delete(learner)
+    run(platform, 0.02)
+    platform.delete(follower(platform))
+    platform.wait_stopped()
+
+    assert ({*platform.committed.voters}, platform.service.seen["seats that are given"]) == ({*voters}, given)
+
+
+def test_handover_ends_at_its_time_limit(platform):
+    start(platform, 4)
+    id = follower(platform)
+    cut_off(platform, id)
+
+    platform.delete(id)
+
+    run(platform, HANDOVER_TIMEOUTS - 0.5)
+    assert platform.service.sites[id].workers
+    run(platform, 1)
+    assert not platform.service.sites[id].workers
+
+
+@pytest.mark.parametrize("part", ["voters", "learners"])
+def test_replica_that_an_operator_removes_stays_out(platform, part):
+    start(platform, 4)
+    id = getattr(platform.committed, part)[0]
+
+    platform.service.cluster.leader().change([Change(id, REMOVED)], lambda *_: None)
+    run(platform, 20)
+
+    assert id not in platform.committed.members
+    assert len(platform.committed.voters) == 3
+
+
+@pytest.mark.parametrize(("before", "after"), [(3, 5), (5, 3)])
+def test_rollout_changes_the_number_of_voters(platform, before, after):
+    platform.seats = before
+    old = start(platform, 5)
+
+    platform.seats = after
+    for id in old:
+        platform.wait_ready(platform.create())
+        platform.delete(id)
+    platform.service.settle()
+
+    assert len(platform.committed.voters) == after
