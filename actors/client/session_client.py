@@ -209,8 +209,9 @@ class SessionClient:
         try:
             reply: Reply = await self._client.loop.outcome(outcome, deadline.left_s)
         except TimedOut:
-            leader = self._client.leadership.leader()
-            raise OutcomeUnknown(f"{leader} was sent the request and did not answer in time") from None
+            leadership = self._client.leadership
+            reason = leadership.obstacle() or f"{leadership.leader()} was sent the request and did not answer in time"
+            raise OutcomeUnknown(reason) from None
         except OutcomeUnknown as error:
             deadline.in_doubt = error
         except RaftError:

@@ -51,7 +51,7 @@ from transport_zmq.sockets.datagrams import DatagramPort
 
 def kept():
     forks.this_process()
-    new = files()
+    new = [name for name in files() if f"/processes/{os.getpid()}." not in name]  # its own entry in the roster
     sockets = [name for name in new if "socket:" in name and name.rpartition("/")[2] not in earlier]
     return len(sockets), [name for name in new if "/data/" in name], os.get_blocking(own.fileno()), own.getpeername()[0]
 

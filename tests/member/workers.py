@@ -5,10 +5,10 @@ import os
 import select
 import signal
 import subprocess
-import sys
 
-from tests.support.daemons import CHECKOUT, CLEAN_ENV
+from tests.support.daemons import CLEAN_ENV
 from tests.support.waiting import until
+from tests.upgrade.programs import TODAYS
 
 TALLY = """
 class Tally(Machine):
@@ -45,10 +45,10 @@ for line in sys.stdin:
 
 
 class Worker:
-    def __init__(self, log, source, settings):
+    def __init__(self, log, source, settings, program=TODAYS):
         self.log = log
-        line = [sys.executable, "-c", _PROGRAM.format(source=source, settings=settings)]
-        env = {**CLEAN_ENV, "PYTHONPATH": str(CHECKOUT)}
+        line = [program.python, "-P", "-c", _PROGRAM.format(source=source, settings=settings)]
+        env = {**CLEAN_ENV, "PYTHONPATH": program.modules}
         with log.open("w") as errors:
             self.process = subprocess.Popen(
                 line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, env=env, text=True

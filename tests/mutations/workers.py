@@ -3,6 +3,7 @@
 from .mutation import in_package
 
 _RANDOM, _SCRIPTED = "tests/workers/test_cases.py", "tests/workers/test_stories.py"
+_VISITS = "tests/workers/test_visitors.py"
 
 
 def _bug(name, file, before, after, test=_RANDOM):
@@ -29,7 +30,12 @@ WORKERS = (
     _bug("entries are held without a limit", "copies", " and self._held_bytes < MAX_HELD_BYTES", "", _SCRIPTED),
     _bug("the youngest process runs the jobs", "owner", "chosen = min(", "chosen = max("),
     _bug("a report counts as contact", "owner", "current_ms=node.current_ms", "current_ms=self.readiness.at_ms"),
-    _bug("the old owner takes the member back", "process", " and has_turn\n", "\n"),
+    _bug("starting last is a deploy", "editions", "self._holders_of(running, present)", "[]", _VISITS),
+    _bug("a command deploys between two owners", "editions", "self._holders_of(last.edition, present)", "[]", _VISITS),
+    _bug("a guest takes the member", "process", "process.settings.is_dev and ", "", _SCRIPTED),
+    _bug("a guest holds a deploy up", "process", " and not self.settings.is_guest", "", _SCRIPTED),
+    _bug("a master holds a deploy up", "editions", " and each.role is not Role.MASTER", ""),
+    _bug("the old owner takes the member back", "editions", "gives_way = not self._current.matches(self.own)", "pass"),
     _bug("a new owner is read in its replay", "process", "        if node.has_replayed:", "        if True:"),
     _bug("a process outlives its cluster", "process", "if not self._cluster:", "if True:", _SCRIPTED),
     _bug("a refused rollback fails old processes", "editions", "self._another_worked_last or ", "", _SCRIPTED),

@@ -33,6 +33,22 @@ class Breaking(First):
     version = 2
 
 
+class Extended(First):
+    added_ms: float
+
+    @command
+    def add(self) -> int:
+        self.added_ms = self.now_ms
+        self.count += 1
+        return self.count
+
+
+class Migrating(Extended):
+    """Once it has run the member, `Extended` cannot."""
+
+    version = 2
+
+
 class Retyped(Machine):
     """T4 refuses it wherever there is a schema."""
 

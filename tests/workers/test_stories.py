@@ -10,7 +10,7 @@ from quorate.member.sharing import copies
 from quorate.runtime.options import AUTO
 from quorate.transport_sim.service.worker import Worker
 from quorate.transport_sim.world.checker_state import InvariantError
-from tests.workers.releases import Breaking, First, Second
+from tests.workers.releases import Breaking, First, Second, Third
 from tests.workers.scripts import result, scripted, start, until_ready
 
 COMPACTING = {
@@ -160,6 +160,70 @@ def test_other_settings_take_over_once_the_old_process_exits():
         service.expect("H11", lambda: site.holder is not command and "the other process has not taken over")
         until_ready(service)
         assert site.runtime.settings.stop_timeout_ms == own_ms + 1000
+
+
+@pytest.mark.contract("H11")
+def test_guest_holds_no_deploy_up_and_never_takes_over():
+    with scripted(1, machine=First) as service:
+        site = service.sites["n1"]
+        old, guest, new = start(site, First), start(site, First, is_guest=True), start(site, Second)
+        until_ready(service)
+
+        old.close()
+        service.run(0.9)
+        assert site.holder is new
+        assert result(guest, guest.calls.propose(b"x")) == 1
+
+        new.close()
+        service.run(5)
+        assert site.holder is None
+
+
+@pytest.mark.contract("H11")
+def test_latest_code_goes_before_that_of_a_forgotten_shell():
+    with scripted(1, machine=Second) as service:
+        site = service.sites["n1"]
+        old, _, new = start(site, Second), start(site, First), start(site, Third)
+        until_ready(service)
+
+        new.is_frozen = True
+        old.kill()
+        service.run(0.5)
+        new._thaw()
+        service.run(3)
+
+        assert (site.holder, site.launches) == (new, 2)
+
+
+@pytest.mark.contract("H11")
+def test_old_code_holds_whatever_its_settings():
+    with scripted(1, machine=First) as service:
+        site = service.sites["n1"]
+        old = start(site, First)
+        site.options = 1
+        recycled, _ = start(site, First), start(site, Second)
+        until_ready(service)
+
+        old.close()
+        service.run(3)
+
+        assert (site.holder, site.launches) == (recycled, 2)
+
+
+@pytest.mark.contract("H11")
+def test_master_has_time_to_replace_its_only_worker():
+    with scripted(1, machine=First) as service:
+        site = service.sites["n1"]
+        master, worker, _ = start(site, First), start(site, First), start(site, Second)
+        master.is_master = True
+        until_ready(service)
+
+        worker.kill()
+        service.run(0.9)
+        start(site, First)
+        service.run(3)
+
+        assert (site.holder, site.launches) == (master, 1)
 
 
 def freeze_until_thawed(worker):

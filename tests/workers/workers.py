@@ -92,11 +92,14 @@ class Workers(Workload):
             site.release, site.options = accepted[-1] if accepted else (Breaking, 0)
         site.start()
 
+    def _strike(self, fault, worker):
+        fault(worker)
+
     def _kill(self, site=None):
-        self._victim(site or self._site()).kill()
+        self._strike(Worker.kill, self._victim(site or self._site()))
 
     def _close(self, site=None):
-        self._victim(site or self._site()).close()
+        self._strike(Worker.close, self._victim(site or self._site()))
 
     def _freeze(self):
         self._victim(self._site()).freeze()
@@ -140,7 +143,8 @@ class Workers(Workload):
         site = self._site()
         rng = self._rng
         for steps in (TAKEOVER_STEPS, WORK_STEPS):
-            site.traps[rng.pick(steps)] = rng.pick((Worker.kill, Worker.kill, Worker.freeze, Worker.close))
+            fault = rng.pick((Worker.kill, Worker.kill, Worker.freeze, Worker.close))
+            site.traps[rng.pick(steps)] = partial(self._strike, fault)
         rng.pick((self._add, self._kill, self._close, self._reload, self._reload))(site)
 
     def _disturb(self):
@@ -215,7 +219,10 @@ class Workers(Workload):
             return f"{owner} owns the member"
         for worker in able:
             is_waiting = worker.edition != owner.edition and worker.holds_up(owner)
-            if is_waiting and not any(each.edition == owner.edition and each.holds_up(worker) for each in site.workers):
+            old = [each for each in site.workers if each.release is owner.release and each.holds_up(worker)]
+            if is_waiting and not any(
+                each.options == owner.options or each.release is not worker.release for each in old
+            ):
                 return f"{owner} owns the member, although nothing holds {worker} up"
         return None
 

@@ -87,5 +87,5 @@ class Delays:
         self.watch(is_urgent=True)
         cause = self._obstacle() or "it takes effect once every member is ready with it; try again then"
         text = f"{call} needs the code of this process, which is not in force yet: {cause}"
-        versions = vars(refusal) if isinstance(refusal, NeedsVersion) else {"needed": 1, "in_force": 1}
+        versions: dict[str, object] = {name: getattr(refusal, name, 1) for name in ("needed", "in_force")}
         raise NeedsVersion.received(text, versions)

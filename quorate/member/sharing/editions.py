@@ -111,7 +111,9 @@ class Editions:
         for each in present:
             # What a reloader's child spawns inherits its environment, and takes that child for a reloader.
             is_reloader = each.pid == reloader_pid and each.role is not Role.RELOADED
-            if each.edition.matches(edition) and each.role is not Role.MASTER and not is_reloader:
+            # Against other code, the old code holds whatever its settings, which a rotated secret may have changed.
+            is_old = each.edition.matches(edition) or each.edition.code == edition.code != self.own.code
+            if is_old and each.role is not Role.MASTER and not is_reloader:
                 pids.add(each.pid)
         return sorted(pids)
 
