@@ -54,6 +54,11 @@ def for_auto(message: str) -> str:
     return _with_remedies(message, _FOR_AUTO)
 
 
+def for_discovery(message: str) -> str:
+    """Return a message with the remedies that suit a member without a list of peers."""
+    return message.replace(AWAY, f"start them, or check their network and their logs; {LOST}")
+
+
 def _with_remedies(message: str, remedies: dict[str, str]) -> str:
     for remedy, replacement in remedies.items():
         message = message.replace(remedy, replacement)

@@ -19,7 +19,7 @@ from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.sockets.address import BOARD, Address, is_board
 
 from . import settings_file, this_host
-from .advice import for_auto, for_embedded
+from .advice import for_auto, for_discovery, for_embedded
 from .errors import ConflictingSettings, InvalidSecretSetting, InvalidSetting, MissingSetting, variable
 from .options import AUTO, BY_NAME, OPTIONS, Option, Unreadable, as_keywords
 from .settings_file import IN_FILE
@@ -29,7 +29,8 @@ NOWHERE = "not set"
 FILE_VARIABLE = variable("config")
 SECRET = "secret"  # not an option: a flag would show it to every user of the host, and a settings file is not private
 
-# In election timeouts, with `replicas`:
+# In election timeouts:
+MIN_ABSENCE_TIMEOUTS = 3  # with less, a member could not tell its removal for absence from one by an operator
 ABSENCE_TIMEOUTS = 5
 HANDOVER_TIMEOUTS = 5
 
@@ -129,6 +130,7 @@ class Settings:
 
     def spelled(self, message: str) -> str:
         """Return a message that mentions flags, with an embedded member's keywords and remedies if it is one."""
+        message = for_discovery(message) if self.discover else message
         message = for_auto(message) if self.join == AUTO else message
         return as_keywords(for_embedded(message)) if self.is_embedded else message
 
@@ -143,8 +145,9 @@ class Settings:
     @property
     def absence_s(self) -> float:
         """For how long a member may be absent before a leader replaces it; 0 for ever."""
-        default_ms = ABSENCE_TIMEOUTS * self.election_timeout_ms if self.replicas else 0
-        return (self.remove_absent_after_ms or default_ms) / 1000
+        if self.remove_absent_after_ms:
+            return max(self.remove_absent_after_ms, MIN_ABSENCE_TIMEOUTS * self.election_timeout_ms) / 1000
+        return ABSENCE_TIMEOUTS * self.election_timeout_ms / 1000 if self.replicas else 0.0
 
     @property
     def handover_timeout_s(self) -> float:

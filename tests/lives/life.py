@@ -5,7 +5,7 @@ from functools import partial
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.storage.ownership import JOINING, ORIGIN
-from quorate.raft.changes import REMOVED
+from quorate.raft.changes import REMOVED, VOTER
 from quorate.raft.driver.actor import Tick
 from quorate.raft.entries import CONFIGURATION
 from quorate.raft.errors import ProposalRefused, QuorateError
@@ -237,7 +237,7 @@ class Life(Workload):
 
     def before_change(self, host, changes):
         if changes[0].part == REMOVED and host.node.leading is not None:
-            self._check_removal(host.node, changes[0].member, replacements=len(changes) - 1)
+            self._check_removal(host.node, changes[0].member, [each.member for each in changes if each.part == VOTER])
 
     def _check_removal(self, leader, id, replacements):
         cluster = leader.identity.cluster
@@ -254,7 +254,7 @@ class Life(Workload):
         # A leader ignores a response that is two election timeouts late.
         if not self._remove_absent_after_ms or silent_ms < self._remove_absent_after_ms - 2 * E:
             raise InvariantError("M20", f"{leader.id} removes {id}, which responded {silent_ms} ms ago")
-        if not replacements and len(voters) <= max(3, self._sizes[cluster]):
+        if not {*replacements} - {*voters} and len(voters) <= max(3, self._sizes[cluster]):
             raise InvariantError("M20", f"{leader.id} shrinks the cluster by removing {id} from {voters}")
 
     def _check_has_left(self, id, node):

@@ -230,7 +230,9 @@ class Replicas(Platform):
         self.service.run(bool(self.dns.missing) * self.rng.pick((0, 6)) * self.service.timeout_s)
         missing = self.dns.missing
         self.dns.missing = 0  # a bootstrap needs lists that agree at last
-        self.wait_ready(*self.pods)
+        if self.seats > 2 and self.rng.happens(0.15):
+            self._replace_founder()
+        self.wait_ready(*self.service.deployed)
         self.dns.missing = missing
 
     def begin(self, worker):
@@ -262,6 +264,13 @@ class Replicas(Platform):
         self._plan_faults()
 
     # Steps
+
+    def _replace_founder(self):
+        self.wait(lambda: not any(map(self.has_data, self.pods)))
+        founder = next(filter(self.has_data, self.pods))
+        self.service.run(self.rng.unit() * self.service.timeout_s)
+        self.delete(founder)
+        self.create()
 
     def _roll(self):
         service = self.service

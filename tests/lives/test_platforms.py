@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate.raft.changes import REMOVED, Change
+from quorate.raft.changes import LEARNER, REMOVED, Change
 from quorate.runtime.membership.attendance import Attendance
 from quorate.runtime.membership.discovery import Discovery
 from quorate.runtime.membership.joining import Joining
@@ -198,6 +198,34 @@ def test_replica_that_an_operator_removes_stays_out(platform, part):
 
     assert id not in platform.committed.members
     assert len(platform.committed.voters) == 3
+
+
+def test_replica_that_an_operator_has_added_again_returns_after_a_later_absence(platform):
+    start(platform, 3)
+    (id,) = start(platform, 1)
+    site = platform.service.sites[id]
+    site.start()
+    for change in (Change(id, REMOVED), Change(id, LEARNER, None, site.host.disk.incarnation)):
+        platform.service.cluster.leader().change([change], lambda *_: None)
+        run(platform, 5)
+    site.holder.kill()
+    cut_off(platform, id)
+    run(platform, 2 * ABSENCE_TIMEOUTS)
+    assert id not in platform.committed.members
+
+    platform.service.settle()
+
+
+def test_listed_learner_gets_a_seat_before_a_one_off_container(platform):
+    start(platform, 3)
+    one_off = platform.create(is_listed=False)
+    platform.wait_ready(one_off)
+    platform.wait_ready(platform.create())
+
+    platform.delete(follower(platform))
+    platform.wait_stopped()
+
+    assert one_off in platform.committed.learners
 
 
 @pytest.mark.parametrize(("before", "after"), [(3, 5), (5, 3)])

@@ -707,6 +707,33 @@ def test_member_that_an_operator_removes_stays_out_across_a_takeover(life, is_le
     start(life, [id], THREE)
 
 
+@pytest.mark.contract("M18")
+def test_waiting_joiner_that_an_operator_removes_stays_out(life):
+    start(life, THREE)
+    close(life, "n3")
+    life.start_member("n4", FIVE[:4])
+    life.run(5 * E)
+
+    remove(life, "n4", at="n1")
+    life.restart("n3")
+    life.run(20 * E)
+
+    assert life.committed(life.cluster_of("n1")).members == THREE
+    assert "it was removed" in life.why_not_ready("n4")
+
+
+@pytest.mark.contract("M22")
+def test_member_that_its_peers_do_not_list_gets_no_seat(life):
+    for site in life.sites.values():
+        site.keywords["replicas"] = 1
+    start(life, ["n1"])
+    start(life, ["n2"], ["n1"])
+
+    close(life, "n1")
+
+    assert voters(life, "n1") == ("n1",)
+
+
 # Copies
 
 

@@ -114,3 +114,17 @@ def test_absent_voter_is_removed_only_once_replaced_and_joins_again_when_it_retu
     third.start()
     assert ready(third).get("k", timeout=T) == b"v"
     bound(first, *peers, "n4")
+
+
+@pytest.mark.usefixtures("steady_leader")
+def test_joining_witness_replaces_an_absent_one(launch):
+    peers = free_peers(4)
+    own = peers.pop("n4")
+    settings = {"join": "auto", "remove_absent_after_ms": 800}
+    first, second, witness = [launch(name, peers, witnesses=["n3"], **settings) for name in peers]
+    bound(ready(first, second, witness), *peers)
+    witness.close()
+
+    launch("n4", peers, advertise=own, witness=True, **settings)
+
+    bound(first, "n1", "n2", "n4")

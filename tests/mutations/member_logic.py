@@ -44,7 +44,7 @@ MEMBER_LOGIC = (
         "if node.has_replayed:",
         "if True:",
     ),
-    _bug("a joining member stays a learner", _JOINING, "is_granted = False  #", "return True  #"),
+    _bug("a joining member stays a learner", _JOINING, "await self._claim_role(actor.leader)", "True"),
     _bug("a restart abandons a join", _JOINING, "for step in (_ADD, _PROMOTE):", "for step in ():"),
     _bug(
         "a job starts beside one of the previous tenure",

@@ -20,6 +20,7 @@ NUMBERS = bytes(17)  # flags, nonce and age
         (Report(None, standing=Standing.WANTS_SEAT), "08 0000000000000000 0000000000000000 0000", b""),
         (Report(None, standing=Standing.KEEPS_SEATS), "10 0000000000000000 0000000000000000 0000", b""),
         (Report(None, standing=Standing.SETTLED), "20 0000000000000000 0000000000000000 0000", b""),
+        (Report(None, standing=Standing.UNLISTED), "40 0000000000000000 0000000000000000 0000", b""),
         (Report(None, age_ms=UNKNOWN_AGE_MS), "00 0000000000000000 ffffffffffffffff 0000", b""),
         (
             Report(CONFIGURATION, True, 258, "é"),
@@ -36,7 +37,7 @@ def test_format_is_stable(report, head, rest):
 
 
 def test_unknown_flags_are_ignored():
-    assert report_in(memoryview(b"\xc0" + bytes(18))) == Report(None)
+    assert report_in(memoryview(b"\x80" + bytes(18))) == Report(None)
 
 
 @pytest.mark.parametrize(

@@ -39,10 +39,11 @@ class Standing(Flag):
 
     NONE = 0
     STOPPING = 4
-    WANTS_SEAT = 8  # it is a learner that has caught up
+    WANTS_SEAT = 8  # it has caught up, and would vote
     KEEPS_SEATS = 16  # it has `replicas`
     SETTLED = 32  # it leads, hears the receiver, and has no change of the membership to make
-    ALL = STOPPING | WANTS_SEAT | KEEPS_SEATS | SETTLED
+    UNLISTED = 64  # neither its `peers` nor its `discover` lists it, so it may be a one-off process
+    ALL = STOPPING | WANTS_SEAT | KEEPS_SEATS | SETTLED | UNLISTED
 
 
 class Report(NamedTuple):

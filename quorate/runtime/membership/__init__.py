@@ -61,7 +61,8 @@ class Membership:
         await self._attendance.hand_over()
 
     def _standing(self, receiver: str) -> Standing:
-        return self._attendance.standing(receiver, may_take_seat=self.joining.may_take_seat)
+        standing = self._attendance.standing(receiver, may_take_seat=self.joining.may_take_seat)
+        return standing if self.joining.is_listed else standing | Standing.UNLISTED
 
     async def _watch(self) -> None:
         while True:

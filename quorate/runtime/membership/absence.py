@@ -11,10 +11,9 @@ from quorate.raft.quorum import majority
 
 from .joining import Joining
 from .origin import Parts
-from .seats import Seats
+from .seats import MIN_VOTERS, Seats
 
 REPLACEMENT_S = 900  # a voter that joins can replace one that leaves within this time; after that, it was growth
-MIN_VOTERS = 3
 GRACE_TIMEOUTS = 5  # election timeouts for which a voter may be silent without a warning
 REWARN_S = 600
 
@@ -50,7 +49,7 @@ class AbsentVoters:
 
     def _remove_replaced(self, absent_ms: dict[str, int]) -> None:
         """Remove the voter that has been absent for longest, if there is a voter too many, or a joiner waits."""
-        after_ms = self._settings.remove_absent_after_ms
+        after_ms = 1000 * self._settings.absence_s
         _, committed = self._actor.committed
         voters = committed.voters
         size = self._lasting_size(voters)  # on every member, and also while nobody is absent
@@ -64,8 +63,7 @@ class AbsentVoters:
             if not joiners:
                 return
             changes.append(Change(joiners[0], VOTER))
-        logger.warning("removing {}, which has a replacement, and has been absent for {:g} s", member, after_ms / 1000)
-        self._seats.change(changes)
+        self._seats.change(changes, f"removed {member}, which had been replaced and absent for {after_ms / 1000:g} s")
 
     def _lasting_size(self, voters: tuple[str, ...]) -> int:
         """Record the number of voters, and return the cluster's size: only a change that has lasted alters that."""

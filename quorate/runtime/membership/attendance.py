@@ -41,16 +41,22 @@ class Attendance:
 
     def standing(self, receiver: str, *, may_take_seat: bool) -> Standing:
         """Return what this member's reports say about seats."""
-        actor = self._actor
         standing = Standing.KEEPS_SEATS if self._settings.replicas else Standing.NONE
         if self._seats.is_stopping:
             standing |= Standing.STOPPING
-        elif may_take_seat and actor.is_current and actor.has_replayed and not actor.why_machine_not_ready():
+        elif may_take_seat and self._has_caught_up:
             standing |= Standing.WANTS_SEAT
         self._willing_s = min(self._willing_s, self._loop.now_s()) if Standing.WANTS_SEAT in standing else math.inf
         if self._seats.is_settled(receiver):
             standing |= Standing.SETTLED
         return standing
+
+    @property
+    def _has_caught_up(self) -> bool:
+        actor = self._actor
+        if not actor.has_state:
+            return actor.hears_leader
+        return actor.is_current and actor.has_replayed and not actor.why_machine_not_ready()
 
     def check_in(self) -> None:
         """Report to the leader. Call this twice per election timeout, if a leader may remove absent members."""
@@ -91,7 +97,9 @@ class Attendance:
     @property
     def has_seats(self) -> bool:
         """Whether the leader gives out the seats. It does not before the deploy that sets `replicas` has reached it."""
-        if not self._settings.replicas or self._actor.configuration.feature_level < REPORT_LEVEL:
+        is_alone = self._actor.configuration.members == (self._name,)  # a founder is about to raise the level
+        level = self._settings.feature_level if is_alone else self._actor.configuration.feature_level
+        if not self._settings.replicas or level < REPORT_LEVEL:
             return False
         answer = self._census.answers.get(self._actor.leader or "")
         return answer is None or Standing.KEEPS_SEATS in answer.report.standing
@@ -150,7 +158,7 @@ class Attendance:
             return False
         _, committed = actor.committed
         has_spares = bool(configuration.learners) or len(configuration.members) > self._settings.replicas
-        return self.has_seats and (has_spares or configuration != committed)
+        return self.has_seats and (has_spares or self._seats.is_forming or configuration != committed)
 
     @property
     def _reaches_majority(self) -> bool:

@@ -46,6 +46,11 @@ class Discovery:
         headers = [heard.header for heard in self._answers().values() if heard.configuration.cluster]
         return {each.sender: each.address for each in headers if each.sender != self._settings.name}
 
+    @property
+    def is_listed(self) -> bool:
+        """Whether the last lookup has returned this replica's own address."""
+        return self._transport.book.own in self._addresses
+
     async def resolve(self) -> None:
         """Look the name up until the member stops. A slow name server must not hold up `survey`."""
         while True:

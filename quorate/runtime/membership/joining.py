@@ -30,6 +30,7 @@ from quorate.raft.errors import (
 )
 from quorate.raft.membership import Configuration
 from quorate.runtime.advice import ADD_AGAIN, HELD_BACK
+from quorate.runtime.advice import REMOVED as WAS_REMOVED
 from quorate.runtime.options import AUTO
 from quorate.transport_zmq.sockets.address import is_board
 
@@ -115,13 +116,18 @@ class Joining:
             return False
         return bool(self._settings.replicas) or self._is_held_back
 
+    @property
+    def is_listed(self) -> bool:
+        """Whether this member is among its own peers."""
+        return self._settings.name in self._settings.peers if self._discovery is None else self._discovery.is_listed
+
     def note_takeover(self) -> None:
         """Note that this process has taken the member over. Unlike a start, that undoes no removal."""
         self._stays_out = self._recorded == self._line(_STAY_OUT)
 
     async def give_up(self) -> None:
         """Stop joining. A learner that was held back leaves, or it would hold back every upgrade."""
-        if self._is_held_back and not self._is_leaving:
+        if self._is_held_back and not (self._is_leaving or self._actor.is_removed):
             self._is_leaving = True
             with suppress(QuorateError, OSError):
                 await self._record(_ADD)
@@ -132,6 +138,7 @@ class Joining:
         """Run until the member stops. The leader may still complete a change that it has begun by then."""
         while True:
             try:
+                await self._record_removal()
                 if not self._is_leaving:
                     must_join = self._step is not None  # an unfinished join resumes, whatever the settings say now
                     if not must_join:
@@ -199,6 +206,8 @@ class Joining:
             return False
         if self._is_bound(actor.configuration) and not self._is_outside:
             self._note_membership()
+            if self._listed:
+                self._census.survey(())  # ends that of `_misnamed`
             if self._settings.replicas and not actor.hears_leader:
                 self._find_clusters()  # all members that it knows may have been replaced
             return False
@@ -206,8 +215,6 @@ class Joining:
             self.problem = self._settings.spelled(f"its id belongs to another data directory; {ADD_AGAIN}")
             return False
         if self._was_member or self._is_outside:
-            if actor.is_removed and not self._may_return and self._recorded != self._line(_STAY_OUT):
-                await self._write(self._line(_STAY_OUT))
             return self._may_return
         clusters = self._find_clusters()
         if clusters:
@@ -323,7 +330,6 @@ class Joining:
             return
         if self._is_bound(actor.configuration):
             self._was_member = True
-            self._census.survey(())
 
     @property
     def _is_outside(self) -> bool:
@@ -469,8 +475,12 @@ class Joining:
                 return False
             if self._is_dropped() and (self._may_return or self._has_removed_itself):
                 return False
+            if actor.is_removed:
+                self.problem = self._settings.spelled(WAS_REMOVED)
+                await self._record_removal()
             if actor.leader is None or not self._is_added:
                 continue
+            self._was_member |= actor.hears_leader
             has_role = self._has_place() if self._attendance.has_seats else await self._claim_role(actor.leader)
             if has_role:
                 return True
@@ -561,6 +571,15 @@ class Joining:
         await self._write("joined" if step is None else self._line(step))
         self._step = step
         self._began_s = self._loop.now_s()
+
+    async def _record_removal(self) -> None:
+        """Record for a takeover that an operator has removed this member, or has added it again."""
+        is_recorded = self._recorded == self._line(_STAY_OUT)
+        if is_recorded and self._is_added and self._actor.hears_leader:
+            self._stays_out = False
+            await self._record(None)
+        elif not is_recorded and self._settings.join == AUTO and self._actor.is_removed and not self._may_return:
+            await self._write(self._line(_STAY_OUT))
 
     async def _write(self, line: str) -> None:
         await self._file.write(line)

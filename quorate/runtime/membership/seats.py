@@ -16,6 +16,7 @@ from quorate.transport_zmq.wire.reports import Standing
 from .census import Census, Heard
 from .origin import Parts
 
+MIN_VOTERS = 3  # with which a cluster can lose one
 PRESENT_TIMEOUTS = 2  # for how long a report or a heartbeat response shows that its sender is there
 
 
@@ -36,6 +37,7 @@ class Seats:
         self._timeout_s = parts.settings.election_timeout_ms / 1000
         self._led_s = math.inf  # since when this member leads
         self._is_changing = False
+        self._failed = ""  # the last change that has failed
         self._queue: list[str] = []  # the learners, in the order in which they get seats
         self._actor.signals.role.add(self._follow_role)
 
@@ -61,31 +63,41 @@ class Seats:
         if not self._settings.replicas:
             return True
         if member in configuration.voters and self._is_stopping(member):
-            successors = [id for id in configuration.learners if self._is_present(id) and not self._is_stopping(id)]
-            if successors:
-                return False  # one may still be catching up
+            # A successor may still be catching up or, in a new cluster, joining.
+            return not (self.is_forming or any(map(self._is_eligible, configuration.learners)) or self._reseat())
         return not self._reseat()
 
+    @property
+    def is_forming(self) -> bool:
+        """Whether the cluster still has too few voters to lose one."""
+        return len(self._actor.configuration.voters) < MIN_VOTERS <= self._settings.replicas
+
     def candidates(self) -> list[str]:
-        """Return the learners that ask for a seat. A one-off process comes last: it is new, or has other code."""
+        """Return the learners that ask for a seat. A one-off process comes last: it is unlisted, or new."""
         learners = self._actor.configuration.learners
         self._queue = [id for id in dict.fromkeys([*self._queue, *learners]) if id in learners]
         # An offer from before this term may have been withdrawn at the last leader.
         since_s = max(self._led_s, self._now_s() - PRESENT_TIMEOUTS * self._timeout_s)
-        offers = {id: self._said(id, Standing.WANTS_SEAT) for id in self._queue if self._is_present(id)}
+        offers = {id: self._said(id, Standing.WANTS_SEAT) for id in self._queue if self._is_eligible(id)}
         willing = [id for id, offer in offers.items() if offer is not None and offer.at_s >= since_s]
-        return sorted(willing, key=self._actor.has_other_code)
+        return sorted(willing, key=lambda id: (self._is_unlisted(id), self._actor.has_other_code(id)))
 
-    def change(self, changes: list[Change]) -> None:
-        """Ask the node for a change. One that fails is planned afresh."""
+    def change(self, changes: list[Change], warning: str = "") -> None:
+        """Ask the node for a change, and log its success, as a warning if one is given. A failure is planned afresh."""
+        described = ", ".join(f"{each.member} ({each.part})" for each in changes)
 
         def done(error: Exception | None, _: object) -> None:
             self._is_changing = False
-            if error is None:
-                logger.info("changed the members: {}", ", ".join(f"{each.member} ({each.part})" for each in changes))
-            else:
+            if error is not None:
                 tried = {each.member for each in changes}
                 self._queue.sort(key=tried.__contains__)
+                if described != self._failed:
+                    logger.info("has not changed the members yet: {}: {}", described, error)
+                self._failed = described
+            elif warning:
+                logger.warning("{}", warning)
+            else:
+                logger.info("changed the members: {}", described)
 
         self._is_changing = True
         self._actor.actor_ref.tell(ChangeMembership(changes, done))
@@ -105,7 +117,11 @@ class Seats:
         ranked = sorted(voters, key=lambda id: (id not in going, id == self._settings.name, -self._silence_s(id)))
         if len(voters) > wanted:
             return [Change(id, LEARNER) for id in ranked[: len(voters) - wanted]]
-        return [Change(id, VOTER) for id in self.candidates()[:vacant]]
+        if successors := self.candidates()[:vacant]:
+            return [Change(id, VOTER) for id in successors]
+        if self.is_forming and len(going) < len(voters):
+            return [Change(id, LEARNER) for id in going]  # the other of two voters could not go on alone
+        return []
 
     def _forget(self) -> list[Change]:
         """Return the removal of learners that are gone, or else what lets a newcomer have a gone voter's place."""
@@ -124,8 +140,15 @@ class Seats:
 
     # Who is there
 
-    def _is_present(self, member: str) -> bool:
-        return self._silence_s(member) < PRESENT_TIMEOUTS * self._timeout_s
+    def _is_eligible(self, learner: str) -> bool:
+        """Whether a learner may get a seat once it asks for one."""
+        # With `peers`, the listed members must keep the data (assumption 3). DNS may be late to list a replica.
+        if self._settings.replicas and self._settings.peers and self._is_unlisted(learner):
+            return False
+        return self._silence_s(learner) < PRESENT_TIMEOUTS * self._timeout_s and not self._is_stopping(learner)
+
+    def _is_unlisted(self, member: str) -> bool:
+        return self._said(member, Standing.UNLISTED) is not None
 
     def _is_stopping(self, member: str) -> bool:
         if member == self._settings.name:
