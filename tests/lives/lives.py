@@ -1,5 +1,6 @@
 """Draws whole lives of a service: starts in any order, edited peers, lost disks, leaves and replacements."""
 
+from quorate.raft.changes import REMOVED, Change
 from quorate.runtime.membership.yielding import YOUNG_S
 from quorate.runtime.options import AUTO
 from quorate.transport_sim.checks.quorums import is_quorum
@@ -308,7 +309,10 @@ class Lives(Life):
 
         def has_all():
             leader = self.leader(cluster)
-            return leader is not None and self.are_ready(*able) and {*able} <= {*leader.configuration.voters}
+            if leader is None:
+                return False
+            self._unblock_joiners(leader)
+            return self.are_ready(*able) and {*able} <= {*leader.configuration.voters}
 
         self.expect("M18", "every member is a ready voter", has_all)
         self.seen["lives with auto in which every member ends as a voter"] += 1
@@ -317,6 +321,14 @@ class Lives(Life):
         for id in able:
             if not {*acknowledged} <= {*self.host(id).machine.commands}:
                 raise InvariantError("S5", f"{id} lacks an acknowledged write")
+
+    def _unblock_joiners(self, leader):
+        """Follow the advice of members that wait for a voter that is gone, unless the leader may remove it itself."""
+        advice = " ".join(filter(lambda text: "while a voter is absent" in text, map(self.why_not_ready, self.running)))
+        gone = [id for id in leader.configuration.voters if id not in self.running and id in advice]
+        if gone and not self._remove_absent_after_ms:
+            self.seen["voters that an operator removes for a joiner"] += 1
+            self.host(leader.id).change([Change(gone[0], REMOVED)], lambda *_: None)
 
     def _has_quorum(self, id=None):
         """Whether the running members are a majority of a member's configuration, or of the last committed one."""

@@ -116,15 +116,18 @@ def test_withdrawn_rejection_does_not_hide_the_next_one():
 
 
 @pytest.mark.contract("M12")
-def test_bootstrap_proceeds_once_no_peer_rejects_the_member():
+@pytest.mark.parametrize(("cluster", "role"), [(0, "pre-candidate"), (77, "follower")])
+def test_bootstrap_proceeds_once_no_peer_rejects_the_member_unless_a_cluster_was_committed(cluster, role):
     member, asked = bootstrapper()
-    member.hear(answer("c", asked), refusal())
+    rejection = refusal()
+    rejection.cluster = cluster
+    member.hear(answer("c", asked), rejection)
     member.wait(10 * ELECTION_TIMEOUT_MS)
 
     member.hear(answer("b", asked))
     member.wait(3 * ELECTION_TIMEOUT_MS)
 
-    assert member.role == "pre-candidate"
+    assert member.role == role
     assert any(isinstance(event, RefusalEnded) for event in member.events)
 
 

@@ -545,7 +545,8 @@ def test_two_wiped_members_cannot_overwrite_the_last_copy_of_the_data():
     cluster.elect("a")
     cluster.commit("a", b"x")
     cluster.run(500)
-    cluster.crash("a")
+    for id in "abc":
+        cluster.crash(id)
     cluster.wipe("b")
     cluster.wipe("c")
     cluster.run(5000)  # they know nothing, and elect each other
