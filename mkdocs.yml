@@ -90,6 +90,7 @@ nav:
       - examples.md
   - Operations:
       - Deploy:
+          - deploy.md
           - daemon.md
           - containers.md
           - kubernetes.md

@@ -39,6 +39,7 @@ PATHS = {
     "machines_aws": EXTENDED,
     "containers/test_compose.py": EXTENDED,
     "containers/test_cluster.py": EXTENDED,
+    "containers/test_service.py": EXTENDED,
     "patroni": EXTENDED,
     "faults/test_service.py": EXTENDED,
     "shell/test_lock_faults.py": EXTENDED,

@@ -1,4 +1,4 @@
-# examples/web/service.py as a StatefulSet whose replicas are the cluster: docs/kubernetes-apps.md#embed-a-member
+# examples/web/service.py as a StatefulSet whose replicas are the cluster: docs/deploy.md#a-statefulset
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -14,7 +14,7 @@ spec: # no `replicas`: use `kubectl scale`, so that applying this again never st
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 40 # 5 s of preStop, 10 s for requests, and 10 s each for jobs and the handover
+      terminationGracePeriodSeconds: 60 # for preStop, requests, jobs and the handover
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -37,13 +37,11 @@ spec: # no `replicas`: use `kubectl scale`, so that applying this again never st
           env:
             - name: QUORATE_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - {name: QUORATE_JOIN, value: auto} # bootstrap if all peers are empty, and otherwise join
-            - name: QUORATE_PEERS # the initial members; it stays the same when the cluster grows
-              value: flags-0=flags-0.flags-members:7101,flags-1=flags-1.flags-members:7101,flags-2=flags-2.flags-members:7101
+            - {name: QUORATE_DISCOVER, value: "flags-members:7101"}
+            - {name: QUORATE_REPLICAS, value: "3"} # the voters, however many pods run
             - {name: QUORATE_ADVERTISE, value: "$(QUORATE_NAME).flags-members:7101"}
             - {name: QUORATE_DATA_DIR, value: /var/lib/quorate/member}
             - {name: QUORATE_SECRET_FILE, value: /run/quorate/secret}
-            - {name: QUORATE_LISTEN, value: "[::]:7101"}
             - {name: QUORATE_CLIENT_LISTEN, value: "[::]:7201"} # for the command line
             - {name: QUORATE_HTTP, value: "[::]:7301"} # for probes and metrics
             - {name: QUORATE_HTTP_HOSTS, value: $(QUORATE_NAME).flags-members}

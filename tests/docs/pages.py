@@ -55,6 +55,14 @@ def blocks(markdown):
     ]
 
 
+def commands_under(heading, page):
+    """The texts of the `console` blocks under a heading of a page in docs/."""
+    section = (CHECKOUT / "docs" / page).read_text(encoding="utf-8").split(f"## {heading}\n")[1].split("\n##")[0]
+    commands = [block.text for block in blocks(section) if block.language == "console"]
+    assert commands
+    return commands
+
+
 class Ports:
     """Gives the addresses of a page free ports: 127.0.0.1:7101 to 7109, or 710$i, keep their last digit."""
 

@@ -25,6 +25,7 @@ OTHERS = {
     "boards.md": (*RUN, "console"),
     "boards-operation.md": (*RUN, "console"),
     "containers.md": ("console",),
+    "deploy.md": ("console", "dockerfile", "systemd"),
     "kubernetes.md": ("console", "yaml"),
     "kubernetes-apps.md": ("console", "yaml", "dockerfile"),
     "aws.md": ("console", "hcl"),

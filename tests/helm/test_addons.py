@@ -51,8 +51,8 @@ def escaped(text):
 
 def test_manifests_and_example_are_valid(tmp_path):
     file = tmp_path / "all.yaml"
-    example = CHART.parents[2] / "examples" / "kubernetes" / "flags.yaml"
-    file.write_text(f"{rendered(EVERYTHING)}\n---\n{example.read_text(encoding='utf-8')}", encoding="utf-8")
+    examples = [each.read_text(encoding="utf-8") for each in CHART.parents[2].glob("examples/kubernetes/*.yaml")]
+    file.write_text("\n---\n".join([rendered(EVERYTHING), *examples]), encoding="utf-8")
     done = run("checks/bin/kubernetes-validate", "--kubernetes-version", OLDEST, "--strict", file)
     assert done.returncode == 0, done.stdout + done.stderr
 

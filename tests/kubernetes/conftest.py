@@ -40,8 +40,9 @@ def tag(kubernetes, tmp_path_factory):
 
 @pytest.fixture(scope="package")
 def app_tag(kubernetes, tmp_path_factory):
-    """The tag of an image with this checkout's code and the FastAPI example."""
-    return _add_code(kubernetes, tmp_path_factory.mktemp("app"), CHECKOUT / "examples" / "web" / "service.py")
+    """The tag of an image with this checkout's code and the FastAPI examples."""
+    web = CHECKOUT / "examples" / "web"
+    return _add_code(kubernetes, tmp_path_factory.mktemp("app"), web / "service.py", web / "tickets.py")
 
 
 def _add_code(kubernetes, folder, *modules):

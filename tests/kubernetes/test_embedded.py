@@ -1,54 +1,33 @@
-"""The life of examples/kubernetes/flags.yaml, with the commands that docs/kubernetes-apps.md shows."""
+"""The life of examples/kubernetes/flags.yaml, with the commands that the manual shows."""
 
 import json
 import secrets
 import shutil
-import sys
-import threading
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
 
-from tests.docs.pages import blocks
-from tests.kubernetes.cluster import CURL, REPOSITORY
+from tests.kubernetes.cluster import CURL
+from tests.kubernetes.example import Example
 from tests.kubernetes.namespace import TIMEOUT
-from tests.kubernetes.programs import program
 from tests.kubernetes.waiting import eventually
-from tests.support.daemons import CHECKOUT
 
 MANIFEST = "examples/kubernetes/flags.yaml"
-PAUSE_S = 0.1  # between requests
-# /dev/stdin needs a /proc that shows the shell, which that of the cluster does not.
-BASH = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-eo", "pipefail", "-c")
 
 
-class Flags:
+class Flags(Example):
     """The service in a namespace.
 
     Attributes:
         written: the flags that every replica must have.
     """
 
-    def __init__(self, namespace, tag):
-        self.namespace, self.cluster = namespace, namespace.cluster
-        self.url, self.written = f"http://flags.{namespace.name}.svc/flags", []
-        manifest = (CHECKOUT / MANIFEST).read_text(encoding="utf-8")
-        manifest = manifest.replace("registry.example/flags:1", f"{REPOSITORY}:{tag}").replace("cpu: 100m", "cpu: 10m")
-        (namespace.folder / MANIFEST).parent.mkdir(parents=True)
-        (namespace.folder / MANIFEST).write_text(manifest, encoding="utf-8")
+    NAME = "flags"
+    PAGE = "kubernetes-apps.md"
 
-    def follow(self, heading):
-        """Run the commands under a heading of the manual."""
-        section = (CHECKOUT / "docs" / "kubernetes-apps.md").read_text(encoding="utf-8").split(f"## {heading}\n")[1]
-        commands = "".join(block.text for block in blocks(section.split("\n##")[0]) if block.language == "console")
-        assert commands
-        prelude = f"""
-            cd {self.namespace.folder}
-            kubectl() {{ {program("kubectl")} --namespace={self.namespace.name} "$@"; }}
-            quorate() {{ {sys.executable} -m quorate "$@"; }}
-        """
-        print(self.cluster.run(*BASH, f"exec 2>&1\n{prelude}\n{commands}"))
+    def __init__(self, namespace, tag):
+        super().__init__(namespace, tag)
+        self.written = []
 
     def apply(self):
         self.namespace.kubectl("apply", f"--filename={self.namespace.folder / MANIFEST}")
@@ -58,30 +37,13 @@ class Flags:
         self.cluster.run(*CURL, "--fail-with-body", "--request", "PUT", f"{self.url}/{name}")
         self.written.append(name)
 
-    @contextmanager
-    def under_load(self):
-        """Keep writing through the Service during a `with` block. No request may fail, and none is retried."""
-        done = threading.Event()
-
-        def work():
-            while not done.wait(PAUSE_S):
-                self.write()
-
-        with ThreadPoolExecutor() as threads:
-            worker = threads.submit(work)
-            try:
-                yield
-            finally:
-                done.set()
-            worker.result()
-
     def check(self, replicas):
-        """Wait until the Service works. These replicas must be the voters, and have exactly the acknowledged writes."""
+        """Wait until the Service works. These replicas must hold the seats and exactly the acknowledged writes."""
         self.namespace.kubectl("rollout", "status", "statefulset/flags", TIMEOUT)
         eventually(lambda: self.cluster.attempt(*CURL, self.url).returncode == 0, "is the Service up")
         names = [f"flags-{number}" for number in range(replicas)]
-        listed = self.namespace.kubectl("exec", "flags-0", "--", "quorate", "member", "list", "--json", "--timeout=60")
-        assert {each["id"]: each["part"] for each in json.loads(listed)["members"]} == dict.fromkeys(names, "voter")
+        eventually(lambda: len(self.voters("flags-0") & set(names)) == 3, "do running replicas hold the seats")
+        assert len(self.voters("flags-0")) == 3
         self.write()
         for name in names:
             eventually(lambda name=name: self.read(name) == sorted(self.written), f"has {name} every write")
@@ -105,7 +67,7 @@ class Flags:
 @pytest.fixture
 def flags(namespace, app_tag):
     flags = Flags(namespace, app_tag)
-    flags.follow("Embed a member")
+    flags.follow("A StatefulSet", "deploy.md")
     flags.check(3)
     return flags
 
@@ -127,8 +89,11 @@ def test_scales_up_down_and_up_again_and_restarts_without_failed_requests(flags)
     flags.check(5)
     claims = flags.uids("pvc")
 
-    flags.namespace.kubectl("exec", "flags-0", "--", "quorate", "transfer", "flags-4", "--timeout=60")
     with flags.under_load():
+        for pod in ("flags-1", "flags-2"):  # so that a replica that will stop gets a seat
+            flags.namespace.kubectl("delete", "pod", pod)
+            flags.namespace.kubectl("rollout", "status", "statefulset/flags", TIMEOUT)
+        assert flags.voters("flags-0") & {"flags-3", "flags-4"}
         flags.follow("Scale down")
     flags.check(3)
 

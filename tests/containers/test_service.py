@@ -1,0 +1,83 @@
+"""The image and the Compose recipe of docs/deploy.md."""
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+from tests.containers.image import ENVIRONMENT, image
+from tests.containers.podman import attempt, podman, program
+from tests.docs.pages import CHECKOUT, blocks, commands_under
+from tests.support.waiting import until
+
+FOLDER = "examples/compose"
+IMAGE = "localhost/tickets:1"
+# Compose's own IPv6 networks have IPv4 too.
+OWN_NETWORK = "networks: {default: {name: tickets, external: true}}\n"
+REQUEST = """
+import http.client, sys
+connection = http.client.HTTPConnection(sys.argv[1], 8000, timeout=60)
+connection.request(*sys.argv[2:])
+response = connection.getresponse()
+print(response.read().decode())
+sys.exit(response.status != 200)
+"""
+
+
+@pytest.fixture
+def shell(request, tmp_path):
+    """A function that runs commands beside a copy of the example, whose network has the options in the parameter."""
+    page = blocks((CHECKOUT / "docs" / "deploy.md").read_text(encoding="utf-8"))
+    [dockerfile] = [block.text for block in page if block.language == "dockerfile"]
+    (tmp_path / "Dockerfile").write_text(dockerfile.replace("registry.example/quorate:1", image()))
+    podman("build", "--tag", IMAGE, "--file", tmp_path / "Dockerfile", CHECKOUT / "examples" / "web", env=ENVIRONMENT)
+    text = (CHECKOUT / FOLDER / "compose.yaml").read_text(encoding="utf-8")
+    (tmp_path / FOLDER).mkdir(parents=True)
+    (tmp_path / FOLDER / "compose.yaml").write_text(text.replace("registry.example/tickets:1", IMAGE) + OWN_NETWORK)
+    prelude = f"""
+        docker() {{ shift; {program("podman-compose")} --podman-path {program()} "$@"; }}
+        quorate() {{ {sys.executable} -m quorate "$@"; }}
+    """
+
+    def run(commands, folder=FOLDER):
+        subprocess.run(["bash", "-ec", prelude + commands], cwd=tmp_path / folder, env=ENVIRONMENT, check=True)
+
+    podman("network", "create", *request.param, "tickets")
+    yield run
+    for each in replicas():
+        print(each, attempt("logs", each).stderr)
+    podman("rm", "--force", "--time=0", "--volumes", *replicas())
+    run("docker compose down")
+    podman("network", "rm", "tickets")
+
+
+def replicas():
+    return podman("ps", "--all", "--filter=label=com.docker.compose.project=tickets", "--format={{.Names}}").split()
+
+
+def sell_at_each_replica():
+    numbers = []
+    for each in replicas():
+        request = ("exec", "tickets_web_1", "python3", "-c", REQUEST, each)
+        until(lambda request=request: attempt(*request, "GET", "/readyz").returncode == 0, f"is {each} ready", 90)
+        numbers.append(int(podman(*request, "POST", "/tickets")))
+    return numbers
+
+
+@pytest.mark.contract("M23")
+@pytest.mark.parametrize("shell", [["--subnet=fd51:7102::/64"], []], ids=["IPv6 only", "IPv4"], indirect=True)
+def test_replicas_find_each_other_by_one_name_and_survive_a_restart(shell):
+    start, scale = commands_under("Compose", "deploy.md")
+
+    shell(start, folder=".")
+    assert sell_at_each_replica() == [1, 2, 3]
+
+    shell(scale)
+    assert sell_at_each_replica() == [4, 5, 6, 7, 8]
+    listed = json.loads(podman("exec", "tickets_web_1", "quorate", "member", "list", "--json", "--timeout=60"))
+    assert sorted(each["part"] for each in listed["members"]) == 2 * ["learner"] + 3 * ["voter"]
+
+    podman("stop", *replicas())
+    podman("start", *replicas())
+    assert sell_at_each_replica() == [9, 10, 11, 12, 13]

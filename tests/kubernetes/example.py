@@ -1,0 +1,63 @@
+"""The manifests in examples/kubernetes, run with the commands that the manual shows."""
+
+import json
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+from tests.docs.pages import commands_under
+from tests.kubernetes.cluster import REPOSITORY
+from tests.kubernetes.programs import program
+from tests.support.daemons import CHECKOUT
+
+MANIFESTS = "examples/kubernetes"
+PAUSE_S = 0.1  # between requests
+# /dev/stdin needs a /proc that shows the shell, which that of the cluster does not.
+BASH = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-eo", "pipefail", "-c")
+
+
+class Example:
+    """A service in a namespace. A subclass has its `NAME`, its `PAGE` of the manual, and a method `write`."""
+
+    def __init__(self, namespace, tag):
+        self.namespace = namespace
+        self.cluster = namespace.cluster
+        self.url = f"http://{self.NAME}.{namespace.name}.svc/{self.NAME}"
+        (namespace.folder / MANIFESTS).mkdir(parents=True)
+        for file in (CHECKOUT / MANIFESTS).glob(f"{self.NAME}*.yaml"):
+            text = file.read_text(encoding="utf-8").replace("cpu: 100m", "cpu: 10m")
+            text = text.replace(f"registry.example/{self.NAME}:1", f"{REPOSITORY}:{tag}")
+            (namespace.folder / MANIFESTS / file.name).write_text(text, encoding="utf-8")
+
+    def follow(self, heading, page=None):
+        """Run the commands under a heading of the manual."""
+        commands = "".join(commands_under(heading, page or self.PAGE))
+        prelude = f"""
+            cd {self.namespace.folder}
+            kubectl() {{ {program("kubectl")} --namespace={self.namespace.name} "$@"; }}
+            quorate() {{ {sys.executable} -m quorate "$@"; }}
+        """
+        print(self.cluster.run(*BASH, f"exec 2>&1\n{prelude}\n{commands}"))
+
+    def voters(self, pod):
+        listed = self.namespace.kubectl("exec", pod, "--", "quorate", "member", "list", "--json", "--timeout=60")
+        return {each["id"] for each in json.loads(listed)["members"] if each["part"] == "voter"}
+
+    @contextmanager
+    def under_load(self, writers=1):
+        """Keep writing through the Service during a `with` block. No request may fail, and none is retried."""
+        done = threading.Event()
+
+        def work():
+            while not done.wait(PAUSE_S):
+                self.write()
+
+        with ThreadPoolExecutor() as threads:
+            workers = [threads.submit(work) for _ in range(writers)]
+            try:
+                yield
+            finally:
+                done.set()
+            for worker in workers:
+                worker.result()
