@@ -84,6 +84,20 @@ def test_other_code_attaches_and_takes_over_when_the_old_is_gone(worker, tmp_pat
     assert not list(tmp_path.glob("*/processes"))
 
 
+def test_call_waits_for_its_version_and_then_the_older_checkout_changes_nothing(worker):
+    versioned = NEXT.replace("@command\n    def write", "version = 2\n\n    @command(since=2)\n    def write")
+    old, new = worker(**QUICK), worker(versioned, **QUICK)
+    in_thread(new, WAITS_FOR_CODE)
+    old.exit()
+    new.until("changes == ['x']")
+
+    older = worker(**QUICK)
+    assert older(ADD) == 100
+    older.exit()
+
+    assert (new(ADD), new.is_owner) == (200, True)
+
+
 def test_first_machine_waits_for_the_processes_without_one(worker):
     old = worker("Tally = None", **QUICK)
     new = worker(**QUICK)

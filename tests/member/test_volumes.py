@@ -20,7 +20,10 @@ pytestmark = pytest.mark.contract("D2")
 
 def _empty(directory):
     for file in directory.iterdir():
-        file.unlink()
+        if file.is_dir():
+            shutil.rmtree(file)
+        else:
+            file.unlink()
 
 
 def _replace_with_a_copy(directory):
