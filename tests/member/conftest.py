@@ -10,8 +10,9 @@ from quorate.actors.runtime import background
 from quorate.raft.leader import Leader
 from quorate.raft.members.eligibility import Eligibility
 from tests.member.ledger import CALLS, HOOKS
-from tests.member.members import create, running
+from tests.member.members import create, free_peers, running
 from tests.member.roles import FOREVER_MS
+from tests.member.workers import TALLY, Worker
 from tests.support.logs import captured_log
 
 QUICKER = {"election_timeout_ms": 200, "heartbeat_interval_ms": 40, "stop_timeout_ms": 200}
@@ -76,3 +77,19 @@ def hooks():
     CALLS.clear()
     yield HOOKS
     HOOKS.clear()
+
+
+@pytest.fixture
+def worker(tmp_path):
+    """Starts a process. The directory's path is too long for a Unix socket."""
+    shared, started = {"name": "n1", "peers": free_peers(1), "data_dir": str(tmp_path / ("long" * 30))}, []
+
+    def start(source=TALLY, starts=True, **settings):
+        started.append(new := Worker(tmp_path / f"{len(started)}.log", source, shared | settings))
+        assert not starts or new("member.start()") is None
+        return new
+
+    yield start
+    for each in started:
+        each.close()
+    assert not [each.log.read_text() for each in started if "Traceback" in each.log.read_text()]

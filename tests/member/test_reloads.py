@@ -12,9 +12,7 @@ import pytest
 from quorate.member.sharing import roster
 from quorate.member.sharing.protocol import Edition, Presence, Role
 from tests.member.members import free_peers
-from tests.member.test_sharing import ADD
-from tests.member.test_sharing import worker as worker
-from tests.member.workers import TALLY
+from tests.member.workers import ADD, TALLY
 from tests.support.daemons import CHECKOUT, CLEAN_ENV
 from tests.support.waiting import until
 

@@ -5,10 +5,9 @@ import stat
 import pytest
 
 from tests.member.members import free_peers
-from tests.member.workers import TALLY, Worker
+from tests.member.workers import ADD, TALLY, Worker
 from tests.support.waiting import until
 
-ADD = "member.calls.add(timeout=60)"
 # What Python 3.12 does while exit handlers run.
 WITHOUT_THREADS = f"""{TALLY}
 import _thread
@@ -19,22 +18,6 @@ def refuse(*arguments):
     refused.append(arguments)
     raise RuntimeError("can't create new thread at interpreter shutdown")
 """
-
-
-@pytest.fixture
-def worker(tmp_path):
-    """Starts a process. The directory's path is too long for a Unix socket."""
-    shared, started = {"name": "n1", "peers": free_peers(1), "data_dir": str(tmp_path / ("long" * 30))}, []
-
-    def start(source=TALLY, starts=True, **settings):
-        started.append(new := Worker(tmp_path / f"{len(started)}.log", source, shared | settings))
-        assert not starts or new("member.start()") is None
-        return new
-
-    yield start
-    for each in started:
-        each.close()
-    assert not [each.log.read_text() for each in started if "Traceback" in each.log.read_text()]
 
 
 @pytest.mark.contract("H9")

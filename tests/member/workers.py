@@ -10,6 +10,7 @@ from tests.support.daemons import CLEAN_ENV
 from tests.support.waiting import until
 from tests.upgrade.programs import TODAYS
 
+ADD = "member.calls.add(timeout=60)"
 TALLY = """
 class Tally(Machine):
     count: int
