@@ -66,7 +66,7 @@ SCENARIOS = (
     Scenario(6, ("upgrade",)),
     Scenario(6, ("lives", "workers")),
     Scenario(6, ("transport_sim",), keywords="test_scenarios or test_simulation or test_storage_faults"),
-    Scenario(4, ("cluster", "micropython", "packaging", "member/test_guest.py")),
+    Scenario(4, ("cluster", "micropython", "packaging", "member/test_footprint.py")),
 )
 
 

@@ -1,7 +1,7 @@
 """CI runs a long scenario when its files change, and otherwise each in rotation."""
 
 from tests.rotation import ROOT, SCENARIOS, choose
-from tests.tiers import EXTENDED, PATHS
+from tests.tiers import EXTENDED, FURTHER_VARIANTS, PATHS
 
 
 def test_changed_files_choose_their_scenarios_until_the_budget_is_spent():
@@ -17,7 +17,8 @@ def test_every_scenario_has_its_day_and_fits_the_budget():
 
 def test_scenarios_name_existing_paths_and_cover_all_but_the_simulators_tools():
     tests = tuple(path for each in SCENARIOS for path in each.tests)
-    paths = [f"tests/{path}" for path in tests] + [file for each in SCENARIOS for file in each.files]
+    paths = [f"tests/{path}" for path in (*tests, *FURTHER_VARIANTS)]
+    paths += [file for each in SCENARIOS for file in each.files]
 
     assert [path for path in paths if not (ROOT / path).exists()] == []
     assert [path for path in PATHS if PATHS[path] == EXTENDED and not path.startswith((*tests, "transport_sim"))] == []

@@ -112,7 +112,7 @@ PATHS = {
 FURTHER_VARIANTS = {
     "cluster/test_faults.py": r"\[(3-usual|5-many) snapshots",
     "firmware/test_digest.py": r"\[(five|leases|witness|members)\]",
-    "member/test_guest.py": r"many_tasks.*\[leader\]",
+    "member/test_footprint.py": r"many_tasks.*\[leader\]",
     "micro/test_storm.py": r"\[(amd64-3|i386-4)\]",
     "micropython/test_digest.py": r"\[(amd64|webassembly)-(five|leases|witness|members)\]",
     "packaging/test_wheel_and_sdist.py": r"(simulation_runs|beside_own_modules|finds_the_plugin).*\[(sdist|git)\]",
