@@ -136,8 +136,6 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
         """Start the member, as entering it does. See `Member.start`."""
         with self._lifecycle.starting():
             if self._must_defer:
-                if not self._lifecycle.is_open:
-                    self._loop.bind_at_first_use()
                 self._defer()
                 return
             if self._lifecycle.is_open:  # a forked child has attached by itself
@@ -177,6 +175,11 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
             steps.callback(self._dispatcher.close)
             steps.push_async_callback(self._changes.stop)
             await self._jobs.stop()
+
+    def _defer(self) -> None:
+        if not self._lifecycle.is_open:
+            self._loop.bind_at_first_use()
+        super()._defer()
 
     def _on_first_use(self) -> None:
         # On a loop, the check makes `HostLoop` adopt that loop, and start the tasks.

@@ -11,6 +11,7 @@ from typing import Any
 from weakref import WeakSet
 
 from quorate.raft.errors import UsageError
+from quorate.transport_zmq.errors import WrongLoop
 
 from .async_member import AsyncMember
 from .member import Member
@@ -30,14 +31,18 @@ def fresh_state(member: Member | AsyncMember) -> Iterator[None]:
             _complete(member, member.close)
             _started.add(member)
         keywords = {"dev": True, "data_dir": directory, "stop_timeout_ms": 100}  # no need to wait for a last snapshot
+        keywords["guest"] = real.is_guest
         lifecycle.settings = replace(settings_from(real.machine_class, keywords, environment={}), is_temporary=True)
         try:
-            if member in _started:
+            if real.is_guest:
+                member._defer()
+            elif member in _started:
                 _complete(member, member.start)
             yield
         finally:
             if lifecycle.is_open:
                 _complete(member, member.close)
+            lifecycle.cancel_start()  # or a guest that the test has not used could still reach the real cluster
             lifecycle.settings = real
 
 
@@ -51,7 +56,11 @@ def _complete(member: Member | AsyncMember, step: Callable[[], Any]) -> None:
         member._loop.bind()
         await step()
 
-    loop = member._loop._loop
+    try:
+        loop = member._loop._loop
+    except WrongLoop:  # a guest that has only read locally has no loop yet
+        asyncio.run(on_new_loop())
+        return
     if asyncio._get_running_loop() is not None:
         raise UsageError("this AsyncMember is already started, so call quorate_member from a fixture that is not async")
     if loop.is_running():

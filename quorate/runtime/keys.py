@@ -152,7 +152,7 @@ def _security(settings: Settings) -> Security | None:
     if keys is None and secrets is None:
         return None
     allow_list = AllowList(settings.allow_list)
-    if keys is not None and keys.public not in allow_list.keys_of(settings.name, PEER):
+    if keys is not None and not settings.is_guest and keys.public not in allow_list.keys_of(settings.name, PEER):
         logger.warning(
             "{} does not allow {} as a peer with the key of {}, so the other members will refuse this one",
             settings.allow_list,

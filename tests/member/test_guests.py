@@ -11,7 +11,9 @@ import pytest
 import zmq
 
 from quorate import AsyncLock, AsyncMember, Lock, Member, MemberClosed, Queue, ReadFailed, Unavailable, UsageError
+from quorate.member.fresh import fresh_state
 from quorate.member.guests import sockets
+from quorate.transport_zmq.security.keys import KeyPair
 from quorate.transport_zmq.security.secret import generate
 from quorate.transport_zmq.sockets.address import Address
 from tests.member.members import QUICK, Flags, T, configuration_of, free_peers, line_with, peers_of, runtime_of
@@ -191,6 +193,36 @@ def test_open_guest_port_needs_the_secret_too(start, monkeypatch):
         guest.get("key", T)
 
 
+def test_guest_follows_a_rotation_of_the_secret(start, tmp_path):
+    file = tmp_path / "secret"
+    new = generate()
+    file.touch(0o600)
+    file.write_text(f"{SECRET},{new}")
+    (member,) = start(1, secret_file=file)
+
+    with Member(guest=True, peers=peers_of(member), secret_file=file) as guest:
+        guest.put("key", "value", T)
+        attachment = guest._lifecycle.process.attachment
+        old_pipe = attachment.pipe
+        file.write_text(new)
+        until(lambda: attachment.pipe is not old_pipe)
+
+        assert guest.get("key", T) == b"value"
+
+
+def test_guest_may_use_a_members_key_file(start, tmp_path, logged):
+    files = {"key_file": tmp_path / "key", "allow_list": tmp_path / "allowed"}
+    keys = KeyPair.generate()
+    keys.save(files["key_file"])
+    files["allow_list"].write_text(f"n2 peer {KeyPair.generate().public}\nn1 peer {keys.public}\n")
+    (member,) = start(1, **files)
+
+    with Member(guest=True, peers=peers_of(member), **files) as guest:
+        guest.put("key", "value", T)
+
+    assert not [line for line in logged if "does not allow" in line]
+
+
 def test_taken_guest_port_troubles_only_guests(start, logged):
     (member,) = start(1)
     address = guest_port_of(member)
@@ -222,6 +254,15 @@ def test_lone_guest_in_dev_mode_runs_the_member(tmp_path):
         assert guest.local.get("dark") is None
         guest.calls.set("dark", True)
         assert guest.local.get("dark") is True
+
+
+@pytest.mark.parametrize("kind", [Member, AsyncMember])
+def test_fixture_gives_a_guest_a_new_cluster_for_each_test(kind):
+    guest = kind(Flags, guest=True)
+
+    for _ in range(2):
+        with fresh_state(guest):
+            assert guest.local.all() == {}
 
 
 def test_member_admits_a_guest_that_sends_the_golden_frames(start):

@@ -133,6 +133,7 @@ class GuestPort:
         runtime = owner.runtime
         self._owner = owner
         self._forwarding = runtime.forwarding
+        self._address = guest_address(Address.parse(runtime.forwarding.transport.address))
         self._listener: ClientListener | None = None
         self._pipes: dict[bytes, FramePipe] = {}  # by routing id
         self._sweep_alarm = Alarm(SWEEP_S, self._sweep)
@@ -145,13 +146,14 @@ class GuestPort:
 
     async def _open(self) -> None:
         runtime = self._owner.runtime
-        address = guest_address(Address.parse(self._forwarding.transport.address))
         while self._listener is None:
             await GEVENT.wait(self._knocked, None)
             self._knocked.clear()
+            if self._forwarding.is_closed:
+                return  # a task that has been stopped may still take a step
             try:
                 self._listener = ClientListener(
-                    self._forwarding.network, address, FRAME_BYTES, MAX_ATTACHED, self._receive, role=PEER
+                    self._forwarding.network, self._address, FRAME_BYTES, MAX_ATTACHED, self._receive, role=PEER
                 )
             except CannotListen as error:
                 logger.warning("member {} cannot serve a guest from another host: {}", runtime.settings.name, error)
