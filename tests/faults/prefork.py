@@ -63,7 +63,9 @@ class Host(Replica):
     def owner(self):
         """Return the worker that has locked the data directory, if any."""
         locks = [line.split() for line in Path("/proc/locks").read_text(encoding="ascii").splitlines()]
-        return min(self.pids() & {int(lock[4]) for lock in locks if lock[1] == "FLOCK"}, default=None)
+        inode = self._code.with_name(self.name).stat().st_ino  # every worker locks a file inside it
+        pids = {int(lock[4]) for lock in locks if lock[1] == "FLOCK" and lock[5].endswith(f":{inode}")}
+        return min(self.pids() & pids, default=None)
 
     def is_ready(self):
         time.sleep(0.1)  # each request brings a worker closer to being recycled

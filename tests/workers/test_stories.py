@@ -196,6 +196,22 @@ def test_latest_code_goes_before_that_of_a_forgotten_shell():
 
 
 @pytest.mark.contract("H11")
+def test_older_shell_that_is_refused_during_a_restart_attaches_again():
+    with scripted(1, machine=Breaking) as service:
+        site = service.sites["n1"]
+        server, shell = start(site, Breaking), start(site, First)
+        until_ready(service)
+        result(server, server.calls.propose(b"x"))
+
+        server.close()
+        service.expect("T4", lambda: shell.process.failure is None and "the older class has not been refused")
+        start(site, Breaking)
+        until_ready(service)
+
+        assert result(shell, shell.calls.propose(b"y")) == 2
+
+
+@pytest.mark.contract("H11")
 def test_old_code_holds_whatever_its_settings():
     with scripted(1, machine=First) as service:
         site = service.sites["n1"]
