@@ -372,7 +372,13 @@ class Deploys(Workload):
 
     def _wait(self, condition):
         """Run until a condition holds; return whether a member has stopped instead."""
-        self._run_until(lambda: self.refusals or condition())
+
+        def is_over():
+            for worker in self.service.workers:
+                worker.check_liveness()
+            return self.refusals or condition()
+
+        self._run_until(is_over)
         return bool(self.refusals)
 
     def _run_until(self, condition):

@@ -420,6 +420,8 @@ class Releases(Workload):
     def _why_not_ready(self, site):
         """Also restart a site whose workers have died, as its supervisor would."""
         service = self.service
+        for worker in site.workers:
+            worker.check_liveness()
         if not any(worker.release is site.release for worker in site.workers):
             delay_s = self._rng.pick((0, 0.5, 5)) * service.timeout_s
             if service.now_s() >= self._restarts_s.setdefault(site, service.now_s() + delay_s):

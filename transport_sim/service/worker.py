@@ -290,6 +290,12 @@ class Worker:
             self.process.core.close()
         self.loop.close()
 
+    def check_liveness(self) -> None:
+        """Exit if its takeover was refused. It had started by then, so it only reports a `failure`."""
+        process = self.lifecycle.process
+        if process is not None and process.owner is None and process.failure and not process.is_over:
+            self.on_over()
+
     def on_over(self) -> None:
         """Exit, now that the process has no part in the member any more."""
         failure = self.process.failure
