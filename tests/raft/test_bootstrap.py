@@ -116,12 +116,10 @@ def test_withdrawn_rejection_does_not_hide_the_next_one():
 
 
 @pytest.mark.contract("M12")
-@pytest.mark.parametrize(("cluster", "role"), [(0, "pre-candidate"), (77, "follower")])
+@pytest.mark.parametrize(("cluster", "role"), [(0, "pre-candidate"), (CLUSTER, "follower")])
 def test_bootstrap_proceeds_once_no_peer_rejects_the_member_unless_a_cluster_was_committed(cluster, role):
     member, asked = bootstrapper()
-    rejection = refusal()
-    rejection.cluster = cluster
-    member.hear(answer("c", asked), rejection)
+    member.hear(answer("c", asked), refusal(cluster))
     member.wait(10 * ELECTION_TIMEOUT_MS)
 
     member.hear(answer("b", asked))

@@ -547,6 +547,7 @@ def test_two_wiped_members_cannot_overwrite_the_last_copy_of_the_data():
     cluster.run(500)
     for id in "abc":
         cluster.crash(id)
+    cluster.run(500)  # a message in flight would tell them of the cluster
     cluster.wipe("b")
     cluster.wipe("c")
     cluster.run(5000)  # they know nothing, and elect each other
