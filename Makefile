@@ -59,6 +59,8 @@ nightly: test-extended bench-memory ## Run test-extended, bench-memory and fresh
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) deploys
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) releases
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) lives
+	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) replicas guests
+	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) visitors calls jobs leases
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers calls jobs leases
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers schedules
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers queues

@@ -76,7 +76,11 @@ def test_member_for_threads_does_not_load_asyncio(tmp_path):
 @pytest.mark.parametrize(
     ("program", "unneeded", "limit"),
     [
-        ("from quorate import Member", ("quorate.micro", "quorate.typed", "quorate.cli."), 300),
+        (
+            "from quorate import Member",
+            ("quorate.micro", "quorate.typed", "quorate.cli.", "quorate.member.guests"),
+            310,
+        ),
         (
             "from quorate.cli.main import cli; cli.main(['put', '--help'], standalone_mode=False)",
             ("quorate.micro", "quorate.client.client", "quorate.transport_zmq.wire", "quorate.raft.node"),

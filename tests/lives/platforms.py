@@ -350,6 +350,9 @@ class Replicas(Platform):
             self.close(id)
             service.run(self.rng.pick((0, 0.01, 1)))
         service.expect("H1", lambda: [site.workers for site in service.deployed_sites if site.workers])
+        if self.rng.happens(0.5):
+            addresses = self.rng.shuffle([self.addresses[id] for id in service.deployed])
+            self.addresses.update(zip(service.deployed, addresses, strict=True))
         for site in self.rng.shuffle(service.deployed_sites):
             site.deploy()
             service.pause()

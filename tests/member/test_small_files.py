@@ -75,4 +75,4 @@ def test_damaged_content_does_not_stop_a_member(launch, tmp_path):
         member.start()
 
         assert ready(member).get("k", timeout=T) == b"v"
-        assert background.call(lambda: runtime_of(member).membership._origin.known_ms) == UNKNOWN_AGE_MS, text[:99]
+        assert background.call(lambda: runtime_of(member).membership.origin.known_ms) == UNKNOWN_AGE_MS, text[:99]

@@ -332,6 +332,10 @@ class SimPeers(Peers):
     def wire_version(self) -> int:
         return version_at(self._node.feature_level)
 
+    def reached(self, member: str) -> str:
+        is_reached = member in self._addresses and self.call_route(member)
+        return self._peers[member].book.own if is_reached else ""
+
     def signature(self) -> tuple[int, int]:
         return self._node.cluster, self._node.incarnation
 
@@ -374,6 +378,8 @@ class SimPeers(Peers):
         if not self._run:
             return
         if header.kind == reports.REPORT:
+            if header.sender in self._addresses:
+                self.book.hear(header.sender, header.address, header.incarnation, header.cluster)
             self._on_report(header, reports.report_in(body))
         elif len({header.cluster, self._node.cluster} - {0}) < 2:
             self._on_call(header, calls.part_in(header.kind, body))
