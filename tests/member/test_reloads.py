@@ -33,8 +33,8 @@ NEXT = f"""{TALLY.replace("+= 1", "+= 100")}
 FORKING = f"""{TALLY}
 import multiprocessing, select
 
-def fork():
-    pid = os.fork()
+def fork(module="server"):
+    pid = eval("os.fork()", dict(os=os, __name__=module))
     if pid == 0:
         poll = select.poll()
         poll.register(0, select.POLLHUP)
@@ -124,7 +124,7 @@ def test_paused_owner_is_named(worker):
 
 def test_master_holds_nothing_up_but_a_worker_that_has_not_attached_does(worker):
     master = worker(FORKING, **QUICK)
-    idle = master("fork()")
+    idle = master(f"fork({roster.MASTER_MODULE!r})")
     new = worker(NEXT, **QUICK)
     assert names(new(NEEDS_CODE), idle)
 
@@ -139,13 +139,20 @@ def test_master_holds_nothing_up_but_a_worker_that_has_not_attached_does(worker)
 
 
 @pytest.mark.parametrize(
-    "forks", [f"{ADD}, os.kill(fork(), 9)", "multiprocessing.get_context('fork').Process().start()"], ids=["os", "pool"]
+    "forks", ["os.kill(fork(), 9)", "multiprocessing.get_context('fork').Process().start()"], ids=["os", "pool"]
 )
 def test_server_that_has_forked_a_helper_is_no_master(worker, forks):
     server = worker(FORKING, **QUICK)
     server(forks)
 
     assert names(worker(NEXT, **QUICK)(NEEDS_CODE), server.process.pid)
+
+
+def test_helper_that_outlives_its_server_holds_nothing_up(worker):
+    server = worker(FORKING, **QUICK)
+    server("fork(), member.close()")
+
+    assert worker(NEXT, **QUICK)(WAITS_FOR_CODE) == "x"
 
 
 def test_entry_of_the_roster_keeps_its_format():

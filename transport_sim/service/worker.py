@@ -345,7 +345,7 @@ class SimRoster:
         self._worker = worker
         self._site = worker.site
 
-    def role(self, *, has_written: bool) -> Role:
+    def role(self) -> Role:
         if self._worker.reloader is not None:
             return Role.RELOADED
         return Role.MASTER if self._worker.is_master else Role.WORKER

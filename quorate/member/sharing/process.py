@@ -275,7 +275,7 @@ class Process:
         is_candidate = self.health.may_own and not self.is_over
         role = None
         if (is_candidate or self.owner is not None) and not self.settings.is_guest:
-            role = roster.role(has_written=self.core.session is not None)
+            role = roster.role()
         if role is self.role:
             return
         self.role = role

@@ -143,7 +143,7 @@ class Roster(Protocol):
 
     pid: int
 
-    def role(self, *, has_written: bool) -> Role:
+    def role(self) -> Role:
         """Return what this process has turned out to be, given whether it has ever sent a command."""
 
     def reloader_pid(self) -> int | None:
@@ -168,7 +168,7 @@ class NoRoster:
 
     pid = 1
 
-    def role(self, *, has_written: bool) -> Role:
+    def role(self) -> Role:
         return Role.WORKER
 
     def reloader_pid(self) -> int | None:

@@ -23,6 +23,8 @@ from .protocol import Edition, Presence, Role
 OWNER = "owner"
 OWNER_BYTES = 256  # it is overwritten in place, which needs no free space
 MAX_TRIES = 5
+MASTER_MODULE = "gunicorn.arbiter"
+_FORK_WRAPPERS = ("gevent.", "eventlet.")
 # Django's and Flask's reloaders set these in the child that serves.
 RELOADER_VARIABLES = ("RUN_MAIN", "WERKZEUG_RUN_MAIN")
 
@@ -41,19 +43,16 @@ class FileRoster:
         self.pid = os.getpid()
         self._folder = Path(os.path.realpath(directory), PROCESSES)  # the program may change its working directory
         self._entry: _Entry | None = None
-        self._forked_by = ""  # the module that has forked workers from this process
-        self._is_worker = False  # whether a master has forked this process
+        self._is_master = False
 
     @property
     def has_folder(self) -> bool:
         return os.access(self._folder, os.W_OK)
 
-    def role(self, *, has_written: bool) -> Role:
+    def role(self) -> Role:
         if self.reloader_pid() is not None:
             return Role.RELOADED
-        # A server may fork too. To take it for a master would let any command deploy, so in doubt it holds.
-        is_idle_parent = bool(self._forked_by) and not has_written and not self._is_worker
-        return Role.MASTER if self._forked_by == "gunicorn.arbiter" or is_idle_parent else Role.WORKER
+        return Role.MASTER if self._is_master else Role.WORKER
 
     def reloader_pid(self) -> int | None:
         return os.getppid() if is_child_of_reloader() or _is_child_of_uvicorn() else None
@@ -67,7 +66,6 @@ class FileRoster:
             return
         for roster in list(_entered):
             if roster._folder == self._folder:  # this one, or the one that has stood in for it since a fork
-                self._is_worker = roster._is_worker
                 roster.withdraw()
         self._entry = entry
         _entered[self] = edition
@@ -169,18 +167,13 @@ def _sweep(path: Path) -> bool:
 
 
 def _before_fork() -> None:
-    """Note who forks. What the standard library forks, as for a pool or a subprocess, are helpers and not workers."""
+    """Note a master. A server may fork too, and to take it for one would let any command deploy."""
     frame: FrameType | None = sys._getframe().f_back
-    while frame is not None:
-        module = str(frame.f_globals.get("__name__"))
-        package, _, _ = module.partition(".")
-        if package in sys.stdlib_module_names or module.endswith("subprocess"):
-            return
-        if package not in ("gevent", "eventlet"):  # which wrap `os.fork`
-            for roster in list(_entered):
-                roster._forked_by = module
-            return
+    while frame is not None and str(frame.f_globals.get("__name__")).startswith(_FORK_WRAPPERS):
         frame = frame.f_back
+    if frame is not None and frame.f_globals.get("__name__") == MASTER_MODULE:
+        for roster in list(_entered):
+            roster._is_master = True
 
 
 def _after_fork() -> None:
@@ -190,8 +183,8 @@ def _after_fork() -> None:
     for roster, edition in inherited.items():
         roster.pid = os.getpid()
         roster._entry = None
-        if roster._forked_by:
-            roster._is_worker = True
+        if roster._is_master:
+            roster._is_master = False
             roster.enter(edition, Role.WORKER)
 
 
