@@ -18,9 +18,9 @@ _ANY_PORT = 9
 
 
 def data_directory(service: Address) -> Path:
-    """Return the default directory. A deploy may change the working directory, or the spelling of the name."""
+    """Return the default directory. Each service has its own, since processes that share one share a member."""
     state = os.environ.get("XDG_STATE_HOME") or with_home("~/.local/state")
-    return Path(state, "quorate", str(service.port))
+    return Path(state, "quorate", f"{service.host}-{service.port}")
 
 
 def member_name(directory: Path) -> str:
