@@ -224,9 +224,11 @@ class Replicas(Platform):
 
     def start(self):
         self._plan_faults()
+        is_staggered = self.rng.happens(0.4)
         for _ in range(self.seats + self.rng.pick((0, 0, 1, 3))):
             self.create()
-            self.service.pause()
+            if is_staggered:
+                self.service.pause()
         self.service.run(bool(self.dns.missing) * self.rng.pick((0, 6)) * self.service.timeout_s)
         missing = self.dns.missing
         self.dns.missing = 0  # a bootstrap needs lists that agree at last

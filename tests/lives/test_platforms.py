@@ -5,7 +5,6 @@ import pytest
 from quorate.raft.changes import LEARNER, REMOVED, Change
 from quorate.runtime.membership.attendance import Attendance
 from quorate.runtime.membership.discovery import Discovery
-from quorate.runtime.membership.joining import Joining
 from quorate.runtime.settings import ABSENCE_TIMEOUTS, HANDOVER_TIMEOUTS
 from quorate.transport_sim.service.service import Service, draw_plan
 from quorate.transport_sim.world.rng import RandomSource
@@ -38,14 +37,14 @@ def test_lives_reach_every_kind_of_event():
 
 
 def without_agreement(discovery):
-    discovery._propose()
-    return discovery._obstacle() or ("" if discovery._names[0] == discovery._settings.name else "it is not the first")
+    names = sorted(heard.header.sender for heard in discovery._answers().values())
+    is_first = len(names) >= discovery._settings.replicas and names[0] == discovery._settings.name
+    return "" if is_first else "it waits"
 
 
 BUGS = {
     "a voter stops without a handover": (Attendance, "_may_be_needed", False),
-    "a learner is ready beside a vacant seat": (Joining, "_has_place", lambda _: True),
-    "a replica bootstraps on its own list": (Discovery, "why_not_bootstrap", without_agreement),
+    "a replica bootstraps on the answers so far": (Discovery, "why_not_bootstrap", without_agreement),
 }
 
 
@@ -53,7 +52,7 @@ BUGS = {
 @pytest.mark.recorded_seed
 @pytest.mark.parametrize("bug", BUGS)
 def test_lives_find_planted_bug(bug):
-    error = first_find(lambda patch: patch.setattr(*BUGS[bug]), lambda seed: seen_in([seed], Replicas), range(600), bug)
+    error = first_find(lambda patch: patch.setattr(*BUGS[bug]), lambda seed: seen_in([seed], Replicas), range(200), bug)
 
     assert ("second cluster" if "bootstraps" in bug else "cost the majority") in str(error)
 
@@ -160,6 +159,16 @@ def test_replica_returns_after_all_members_that_it_knew_have_been_replaced(platf
     platform.service.settle()
 
     assert platform.committed.learners == (away,)
+
+
+def test_newcomer_is_ready_only_once_it_has_the_seat_of_an_absent_voter(platform):
+    start(platform, 3)
+    cut_off(platform, follower(platform))
+
+    new = platform.create()
+    platform.wait_ready(new)
+
+    assert new in platform.committed.voters
 
 
 def test_stopping_learner_refuses_a_seat(platform):

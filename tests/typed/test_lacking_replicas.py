@@ -207,7 +207,9 @@ def test_worker_keeps_a_copy_while_its_owner_lacks_a_part(source):
         until_ready(service)
         reader = start(service.sites["n1"], old)
         for id in ("n2", "n3"):
+            replaced = service.sites[id].holder
             writer = start(service.sites[id], new)
+            replaced.close()
             service.run(3)
         assert reader.site.host.replay.typed.schema.is_lacking
         attachment = reader.process.attachment

@@ -249,7 +249,9 @@ def test_changed_query_waits_for_a_slow_transfer_instead_of_asking_the_old_code(
             start(site, old)
         until_ready(service)
         site = service.sites["n3"]
+        replaced = site.holder
         start(site, new)
+        replaced.close()
         service.run(3)
         worker = site.holder if is_owner else start(site, new)
         until_ready(service)
