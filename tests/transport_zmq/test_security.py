@@ -153,6 +153,7 @@ def test_key_is_rotated_without_downtime(closing, ring, n1):
 
     address = old.address
     old.transport.release()
+    until(lambda: not n1.is_connected_to("n2"))  # or the old connection could pass for the new one
     new = closing(reopened("n2", address, security=ring.security("n2 anew")))
     until(lambda: n1.is_connected_to("n2"))
     new.transport.follow(members(n1, new))
