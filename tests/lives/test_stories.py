@@ -7,7 +7,7 @@ import pytest
 
 from quorate.actors.log import MUTED
 from quorate.actors.storage.ownership import ORIGIN
-from quorate.raft.changes import REMOVED, Change
+from quorate.raft.changes import REMOVED, VOTER, Change
 from quorate.raft.errors import InvalidChange, LastVoter, OutcomeUnknown
 from quorate.raft.features import FEATURE_LEVEL
 from quorate.raft.messages import VoteRequest
@@ -405,6 +405,9 @@ def test_member_that_joined_an_accidental_cluster_later_yields_too(life):
     start(life, ["n2", "n3"], THREE, join=False)
     life.start_member("n4", ["n2", "n3", "n4"])
     life.run(3 * E)
+    # While it waits for n1, it asks the others, and would learn of the yield from their answers.
+    life.host(life.leader(life.cluster_of("n2")).id).change([Change("n4", VOTER)], lambda *_: None)
+    life.expect("M20", "n4 is ready", lambda: life.are_ready("n4"))
 
     life.start_member("n1", THREE, False)
     life.run(YIELD_TIMEOUTS * E)
