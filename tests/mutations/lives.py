@@ -10,9 +10,14 @@ def _bug(name, file, before, after, test=_SCRIPTED):
 
 
 LIVES = (
-    _bug("silence counts as an answer", "joining", "if obstacles and not has_decided:", "if False:", _RANDOM),
-    _bug("other lists of peers are accepted", "joining", "_names(answer.configuration) != _names(initial)", "0"),
-    _bug("a restart forgets that all peers were empty", "joining", "await self._write(line)", "pass"),
+    _bug("silence counts as an answer", "bootstrap", "if obstacles and not has_decided:", "if False:", _RANDOM),
+    _bug("other lists of peers are accepted", "bootstrap", "_names(answer.configuration) != _names(initial)", "0"),
+    _bug(
+        "a restart forgets that all peers were empty",
+        "bootstrap",
+        "await self._progress.record(_BOOTSTRAP, names)",
+        "pass",
+    ),
     in_package(
         "quorate/runtime", "ready before the first level", "state", " or self._actor.awaits_first_level", "", _SCRIPTED
     ),

@@ -1,8 +1,8 @@
 """What a member does about its cluster's membership without an operator (docs/adr/0005, 0028).
 
-`discovery` finds the replicas behind a DNS name; `joining` bootstraps, joins and leaves; `seats` and `attendance` keep
-a number of voters; `absence` removes voters that have been replaced; `yielding` stops a cluster that arose by accident.
-They use only the member's loop and ports, so the simulator runs them as they are.
+`discovery` finds the replicas behind a DNS name; `bootstrap` starts a cluster; `joining` joins and leaves one; `seats`
+and `attendance` keep a number of voters; `absence` removes voters that have been replaced; `yielding` stops a cluster
+that arose by accident. They use only the member's loop and ports, so the simulator runs them as they are.
 """
 
 from __future__ import annotations

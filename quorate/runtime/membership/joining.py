@@ -1,11 +1,10 @@
-"""A member bootstraps a cluster, adds itself to one, or leaves it, through the peer ports (contract M18, M20, M21).
+"""A member adds itself to a cluster, or leaves it, through the peer ports (contract M18, M20, M21).
 
 Joining takes two membership changes. The first adds the member as a learner, and names its incarnation. The second
 promotes it once it has caught up, and names none, so the leader refuses it if the member has been removed in between. A
 file in the data directory records the step, so that a restart resumes an unfinished join, and undoes no later change.
 
-With `join="auto"` the node starts without a configuration, so it neither campaigns nor helps to bootstrap. It gets one
-when all its peers have answered that they are empty. With `replicas`, the second change is up to the leader (`seats`).
+With `replicas`, the second change is up to the leader (`seats`). A member that finds no cluster may `bootstrap` one.
 """
 
 from __future__ import annotations
@@ -35,29 +34,25 @@ from quorate.runtime.options import AUTO
 from quorate.transport_zmq.sockets.address import is_board
 
 from .attendance import Attendance
+from .bootstrap import Bootstrap
 from .census import Census, Heard
 from .discovery import Discovery
 from .origin import Parts
+from .progress import RETRY_S, Progress
 
 ANSWER_S = 1.0  # the changes are idempotent, so asking again is harmless
-RETRY_S = 0.05
 REFUSED_RETRY_S = 2.0
-GRACE_TIMEOUTS = 5  # election timeouts after which a member logs whom it waits for
 
 # The steps, as the file records them.
 _ADD = "add"
 _PROMOTE = "promote"
-_BOOTSTRAP = "bootstrap"
 _STAY_OUT = "stay out"
-
-_FOUNDING = "it has bootstrapped the cluster, and waits for the other replicas to join"
 
 
 class Joining:
     """Keeps one member in its cluster, as far as its `join` setting asks for that.
 
     Attributes:
-        problem: why the member has not joined yet; empty once it has, or if it is not joining.
         is_newcomer: whether it has asked to be added since it started, other than in place of its own lost disk.
         has_replaced: whether the leader has given it the place of an absent voter.
     """
@@ -72,17 +67,16 @@ class Joining:
         self._settings = settings
         self._transport = parts.forwarding.transport
         self._census = census
-        self._file = file
         self._attendance = attendance
         self._discovery = discovery
         self._listed = {id: at for id, at in settings.peers.items() if id != settings.name and not is_board(at)}
         self._timeout_s = settings.election_timeout_ms / 1000
+        self._progress = Progress(parts, file)
+        self._bootstrap = Bootstrap(parts, census, discovery, self._listed, self._progress)
 
-        # The line names the incarnation, so a step that another disk has recorded does not count.
-        self._recorded = file.read()
         self._step: str | None = None
         for step in (_ADD, _PROMOTE):
-            if self._recorded == self._line(step):
+            if self._progress.has_recorded(step):
                 self._step = step
         self._role = Change(settings.name, VOTER)  # what it asks for once it has been added
         self._was_member = False  # whether it has followed a leader as a member since it started
@@ -91,12 +85,9 @@ class Joining:
         self._is_replacing_itself = False  # whether it has removed the member with its own id
         self._is_held_back = False  # whether it waits as a learner, because a voter is absent
         self._stays_out = False  # whether an operator has removed it while an earlier process ran it
-        self._is_founding = False  # whether it has bootstrapped alone, and still lacks voters
         self.is_newcomer = False
         self.has_replaced = False
         self._answers: dict[str, str] = {}  # each member's last answer
-        self._logged = ""  # the last obstacle that was logged
-        self._began_s = self._loop.now_s()  # when the current step began
 
         # A daemon with --join waits for an operator to add it.
         adds_itself = settings.join is True and settings.is_embedded
@@ -105,9 +96,14 @@ class Joining:
                 self._step = _ADD
             # Before the node runs: once it has stored entries meant for its predecessor, it no longer looks new.
             with suppress(OSError):  # `run` tries again, and reports the error
-                file.write_now(self._line(self._step))
-        self.problem = "" if self._step is None else "it is joining the cluster"
+                self._progress.record_now(self._step)
+        self._progress.problem = "" if self._step is None else "it is joining the cluster"
         self._actor.signals.role.add(self._note_membership)
+
+    @property
+    def problem(self) -> str:
+        """Why the member has not joined yet; empty once it has, or if it is not joining."""
+        return self._progress.problem
 
     @property
     def may_take_seat(self) -> bool:
@@ -123,7 +119,7 @@ class Joining:
 
     def note_takeover(self) -> None:
         """Note that this process has taken the member over. Unlike a start, that undoes no removal."""
-        self._stays_out = self._recorded == self._line(_STAY_OUT)
+        self._stays_out = self._progress.has_recorded(_STAY_OUT)
 
     async def give_up(self) -> None:
         """Stop joining. A learner that was held back leaves, or it would hold back every upgrade."""
@@ -147,10 +143,10 @@ class Joining:
                         await self._join()
                         continue
             except OSError as error:
-                self.problem = f"it cannot record its progress in joining the cluster: {error}"
-                self._warn(self.problem)
-            is_settled = (self._was_member and not self._is_founding) or self._settings.join != AUTO
-            await self._loop.sleep(self._timeout_s if is_settled else self._retry_s)
+                self._progress.problem = f"it cannot record its progress in joining the cluster: {error}"
+                self._progress.warn(self._progress.problem)
+            is_settled = (self._was_member and not self._bootstrap.is_founding) or self._settings.join != AUTO
+            await self._loop.sleep(self._timeout_s if is_settled else self._progress.retry_s)
 
     async def leave(self, deadline: Deadline) -> None:
         """Remove this member from its cluster; see `Member.leave`."""
@@ -195,8 +191,7 @@ class Joining:
         """Return whether this member has to ask a cluster to add it. If there is none, bootstrap one when it may."""
         actor = self._actor
         name = self._settings.name
-        self._is_founding &= len(actor.committed[1].voters) < self._settings.replicas
-        self.problem = _FOUNDING if self._is_founding else ""
+        self._progress.problem = self._bootstrap.check_founding()
         if self._is_vindicated:
             part = LEARNER if name in actor.configuration.learners else VOTER
             self._role = Change(name, part, priority=actor.configuration.priority(name))
@@ -206,26 +201,25 @@ class Joining:
             return False
         if self._is_bound(actor.configuration) and not self._is_outside:
             self._note_membership()
-            if self._listed:
-                self._census.survey(())  # ends that of `_misnamed`
+            self._bootstrap.end_survey()
             if self._settings.replicas and not actor.hears_leader:
                 self._find_clusters()  # all members that it knows may have been replaced
             return False
         if self._is_bound(actor.configuration) and self._other_disk:  # it was rolled back, copied or replaced
-            self.problem = self._settings.spelled(f"its id belongs to another data directory; {ADD_AGAIN}")
+            self._progress.problem = self._settings.spelled(f"its id belongs to another data directory; {ADD_AGAIN}")
             return False
         if self._was_member or self._is_outside:
             return self._may_return
         clusters = self._find_clusters()
         if clusters:
-            self.problem = "it waits for the leader of its cluster"  # who binds an initial member by itself
+            self._progress.problem = "it waits for the leader of its cluster"  # who binds an initial member by itself
             return not all(self._is_bound(each) or self._is_awaited(each) for each in clusters)
         now_s = self._loop.now_s()
         unanswered = [seen_s for id, seen_s in self._census.seen_s.items() if id in self._listed]
         if any(now_s > seen_s + 2 * self._timeout_s for seen_s in unanswered):
             return True  # a peer has a cluster, but does not answer: members of earlier releases send no reports
         if not actor.configuration.members:
-            await self._bootstrap()
+            await self._bootstrap.attempt()
         return False
 
     def _find_clusters(self) -> list[Configuration]:
@@ -243,86 +237,6 @@ class Joining:
     @property
     def _peer_answers(self) -> dict[str, Heard]:
         return {id: self._census.answers[id] for id in self._peers if id in self._census.answers}
-
-    async def _bootstrap(self) -> None:
-        """Give the node its initial configuration, unless a cluster may exist."""
-        if not self._settings.may_bootstrap:
-            self._wait("it finds no cluster to join; to bootstrap a new, empty one, unset QUORATE_JOIN")
-        elif misnamed := self._misnamed():
-            self._wait(misnamed)
-        elif self._census.holder:
-            self._wait(
-                f"it has heard of a cluster from {self._census.holder}, so it bootstraps no other; start the members "
-                "of that cluster or, if all their data is gone, restart this one"
-            )
-        elif self._discovery is None:
-            await self._bootstrap_with_peers()
-        elif obstacle := self._discovery.why_not_bootstrap() or self._parts.why_not_bootstrap():
-            self._wait(obstacle)
-        else:
-            name = self._settings.name
-            logger.warning("{} bootstraps a new cluster, since all replicas that it finds are empty", name)
-            self._is_founding = True
-            self.problem = _FOUNDING
-            self._began_s = self._loop.now_s()
-            self._actor.bootstrap(Configuration((name,), addresses={name: self._transport.book.own}))
-            self._actor.skip_election_timeout()
-
-    async def _bootstrap_with_peers(self) -> None:
-        """Bootstrap, unless a peer has not answered that it is empty."""
-        initial = self._census.initial
-        name = self._settings.name
-        if initial is None:
-            peers = ", ".join(self._peers)
-            self._wait(f"it waits for a cluster to join at {peers}, as it is not among its peers")
-            return
-        line = f"{self._line(_BOOTSTRAP)} {_names(initial)!a}"
-        findings = [self._obstacle(id, initial) for id in initial.members if id != name]
-        obstacles = [text for text in findings if text]
-        # Once an election has begun, the answers hold across a restart: a member must be able to vote again.
-        has_decided = self._recorded == line and self._actor.status().term > 0
-        if obstacles and not has_decided:
-            reasons = ", ".join(obstacles)
-            self._wait(f"it bootstraps a cluster only when all peers answer that they are empty: {reasons}")
-            return
-        problem = "" if has_decided else self._parts.why_not_bootstrap()
-        if problem:
-            self.problem = f"it refuses to bootstrap a cluster: {problem}"
-            self._warn(self.problem)
-            return
-        await self._write(line)  # before the node can vote, so that `has_decided` holds after any crash
-        if self._census.holder:
-            return
-        # Each member's entry for itself is the one that it listens at; another's may have a typo.
-        addresses = dict(initial.addresses)
-        for id, answer in self._peer_answers.items():
-            addresses[id] = answer.configuration.addresses.get(id) or addresses[id]
-        self._actor.bootstrap(initial.replaced(addresses=addresses))
-
-    def _obstacle(self, id: str, initial: Configuration) -> str:
-        """Return how a peer keeps this member from bootstrapping, or "". Silence is never an answer (contract M18)."""
-        answer = self._census.answers.get(id)
-        if id not in self._peers:
-            return f"{id} is a board, which cannot answer (bootstrap without QUORATE_JOIN)"
-        if answer is None:
-            return f"{id} {self._parts.why_unreachable(id) or 'has not answered'}"
-        if _names(answer.configuration) != _names(initial):
-            return f"{id} lists other peers or witnesses"
-        return ""
-
-    def _misnamed(self) -> str:
-        """Ask who is at the addresses of silent peers; describe the first that has another name, or return ""."""
-        if not self._listed or self._loop.now_s() < self._began_s + self._timeout_s:
-            return ""
-        silent = {at: id for id, at in self._listed.items() if id not in self._census.answers}
-        self._census.survey(silent)
-        for address, answer in self._census.surveyed.items():
-            if answer.header.sender != silent[address]:
-                return (
-                    f"the member at {address} is called {answer.header.sender}, not {silent[address]}, so correct "
-                    "QUORATE_PEERS or, for the name of a service, set QUORATE_DISCOVER instead"
-                )
-        return ""
 
     def _note_membership(self) -> None:
         actor = self._actor
@@ -390,7 +304,7 @@ class Joining:
     async def _join(self) -> None:
         """Take the steps that are left. Each is recorded before it begins, so that a restart resumes it."""
         name = self._settings.name
-        self.problem = "it is joining the cluster"
+        self._progress.problem = "it is joining the cluster"
         if self._step != _PROMOTE:
             await self._record(_ADD)
             was_added = await self._add()
@@ -405,7 +319,7 @@ class Joining:
         self._is_held_back = False
         if was_promoted:
             await self._record(None)
-            self.problem = ""
+            self._progress.problem = ""
             self._note_membership()
             self._is_replacing_itself = False
             part = VOTER if name in self._actor.configuration.voters else LEARNER
@@ -468,15 +382,15 @@ class Joining:
         """Return True once this member has its role, or False if it has to be added again."""
         actor = self._actor
         self._answers.clear()
-        self.problem = "it has been added to the cluster, and is catching up"
+        self._progress.problem = "it has been added to the cluster, and is catching up"
         while True:
-            await self._loop.sleep(REFUSED_RETRY_S if actor.is_removed else self._retry_s)
+            await self._loop.sleep(REFUSED_RETRY_S if actor.is_removed else self._progress.retry_s)
             if self._is_leaving:
                 return False
             if self._is_dropped() and (self._may_return or self._has_removed_itself):
                 return False
             if actor.is_removed:
-                self.problem = self._settings.spelled(WAS_REMOVED)
+                self._progress.problem = self._settings.spelled(WAS_REMOVED)
                 await self._record_removal()
             if actor.leader is None or not self._is_added:
                 continue
@@ -487,7 +401,7 @@ class Joining:
 
     def _is_dropped(self) -> bool:
         """Whether it may have been removed again. A leader may forget a learner before any entry has reached it."""
-        is_overdue = self._loop.now_s() > self._began_s + self._timeout_s
+        is_overdue = self._progress.waited_s > self._timeout_s
         if self._settings.replicas and is_overdue and not self._actor.hears_leader:
             self._find_clusters()
             return not self._is_added
@@ -498,7 +412,9 @@ class Joining:
         absent = self._attendance.call_roll()
         is_voter = self._settings.name in self._actor.configuration.voters
         if absent and not is_voter:
-            self._wait(f"it is a learner, and waits for an answer from {', '.join(absent)}, or else for a seat")
+            self._progress.note_obstacle(
+                f"it is a learner, and waits for an answer from {', '.join(absent)}, or else for a seat"
+            )
             return False
         return self._attendance.is_placed
 
@@ -509,7 +425,7 @@ class Joining:
             self.has_replaced |= self._is_held_back
         elif not self._is_replacing_itself and (absent := self._attendance.call_roll()):
             self._is_held_back = True
-            self._wait(HELD_BACK.format(", ".join(absent)))
+            self._progress.note_obstacle(HELD_BACK.format(", ".join(absent)))
             return False
         self._is_held_back = False
         error = await self._ask(leader, self._role)  # even if its log has the role, which may predate a removal
@@ -534,9 +450,9 @@ class Joining:
         """A member has not granted a step. Keep its answer in `problem`, where a readiness check shows it."""
         self._answers[member] = "no answer" if isinstance(error, TimedOut) else str(error)
         answers = "; ".join(f"{id}: {answer}" for id, answer in sorted(self._answers.items()))
-        self.problem = f"it has not joined the cluster yet ({answers})"
+        self._progress.problem = f"it has not joined the cluster yet ({answers})"
         if self._step == _ADD and not isinstance(error, ChangeRefused):
-            self.problem += (
+            self._progress.problem += (
                 "; check that a majority of the members is running, that they and this member can reach each other, "
                 f"and that no member at another address is named {self._settings.name}"
             )
@@ -544,53 +460,25 @@ class Joining:
     async def _pause(self, error: Exception | None) -> None:
         """Pause after a request that has failed: for longer, and with a warning, if the leader objects to it."""
         if _is_refusal(error):
-            self._warn(str(error))
+            self._progress.warn(str(error))
             await self._loop.sleep(REFUSED_RETRY_S)
         elif error is not None:
-            await self._loop.sleep(self._retry_s)
-
-    @property
-    def _retry_s(self) -> float:
-        """A pause that grows with the wait, which may last for days."""
-        waited_s = self._loop.now_s() - self._began_s
-        return max(RETRY_S, min(waited_s / 10, self._timeout_s / 2))
-
-    def _wait(self, obstacle: str) -> None:
-        """Show an obstacle in the readiness check at once, and in the log if it lasts."""
-        self.problem = obstacle
-        if self._loop.now_s() > self._began_s + GRACE_TIMEOUTS * self._timeout_s:
-            self._warn(obstacle)
-
-    def _warn(self, obstacle: str) -> None:
-        if obstacle != self._logged:
-            self._logged = obstacle
-            logger.warning("{} cannot join the cluster yet: {}", self._settings.name, obstacle)
+            await self._loop.sleep(self._progress.retry_s)
 
     async def _record(self, step: str | None) -> None:
         """Durably record the next step, or with None that the member has joined."""
-        await self._write("joined" if step is None else self._line(step))
+        await self._progress.record(step)
         self._step = step
-        self._began_s = self._loop.now_s()
+        self._progress.begin_step()
 
     async def _record_removal(self) -> None:
         """Record for a takeover that an operator has removed this member, or has added it again."""
-        is_recorded = self._recorded == self._line(_STAY_OUT)
+        is_recorded = self._progress.has_recorded(_STAY_OUT)
         if is_recorded and self._is_added and self._actor.hears_leader:
             self._stays_out = False
             await self._record(None)
         elif not is_recorded and self._settings.join == AUTO and self._actor.is_removed and not self._may_return:
-            await self._write(self._line(_STAY_OUT))
-
-    async def _write(self, line: str) -> None:
-        await self._file.write(line)
-        self._recorded = line
-
-    def _line(self, step: str) -> str:
-        return f"{step} {self._actor.incarnation:x}"
-
-
-def _names(configuration: Configuration) -> tuple[tuple[str, ...], ...]:
-    return configuration.members, configuration.witnesses
+            await self._progress.record(_STAY_OUT)
 
 
 def _is_refusal(error: Exception | None) -> bool:

@@ -1,0 +1,144 @@
+"""A member that has found no cluster to join bootstraps one (contract M18, M23).
+
+With `join="auto"` the node starts without a configuration, so it neither campaigns nor helps to bootstrap. It gets one
+when all its peers have answered that they are empty, or when `discovery` makes it the founder.
+"""
+
+from __future__ import annotations
+
+from quorate.actors.log import logger
+from quorate.raft.membership import Configuration
+
+from .census import Census
+from .discovery import Discovery
+from .origin import Parts
+from .progress import Progress
+
+_BOOTSTRAP = "bootstrap"  # the step, as the file records it
+_FOUNDING = "it has bootstrapped the cluster, and waits for the other replicas to join"
+
+
+class Bootstrap:
+    """Decides whether one member may bootstrap, and says why not.
+
+    Args:
+        listed: the addresses of the other members in `peers`, except boards.
+
+    Attributes:
+        is_founding: whether it has bootstrapped alone, and still lacks voters.
+    """
+
+    def __init__(
+        self, parts: Parts, census: Census, discovery: Discovery | None, listed: dict[str, str], progress: Progress
+    ) -> None:
+        self.is_founding = False
+        self._parts = parts
+        self._actor = parts.actor
+        self._settings = parts.settings
+        self._census = census
+        self._discovery = discovery
+        self._listed = listed
+        self._progress = progress
+
+    async def attempt(self) -> None:
+        """Give the node its initial configuration, unless a cluster may exist."""
+        if not self._settings.may_bootstrap:
+            self._progress.note_obstacle(
+                "it finds no cluster to join; to bootstrap a new, empty one, unset QUORATE_JOIN"
+            )
+        elif misnamed := self._misnamed():
+            self._progress.note_obstacle(misnamed)
+        elif self._census.holder:
+            self._progress.note_obstacle(
+                f"it has heard of a cluster from {self._census.holder}, so it bootstraps no other; start the members "
+                "of that cluster or, if all their data is gone, restart this one"
+            )
+        elif self._discovery is None:
+            await self._bootstrap_with_peers()
+        elif obstacle := self._discovery.why_not_bootstrap() or self._parts.why_not_bootstrap():
+            self._progress.note_obstacle(obstacle)
+        else:
+            self._bootstrap_alone()
+
+    def check_founding(self) -> str:
+        """Update `is_founding`, and return what a founder waits for, or ""."""
+        _, committed = self._actor.committed
+        self.is_founding &= len(committed.voters) < self._settings.replicas
+        return _FOUNDING if self.is_founding else ""
+
+    def end_survey(self) -> None:
+        """Stop asking who is at the addresses of silent peers."""
+        if self._listed:
+            self._census.survey(())
+
+    def _bootstrap_alone(self) -> None:
+        name = self._settings.name
+        logger.warning("{} bootstraps a new cluster, since all replicas that it finds are empty", name)
+        self.is_founding = True
+        self._progress.problem = _FOUNDING
+        self._progress.begin_step()
+        self._actor.bootstrap(Configuration((name,), addresses={name: self._parts.forwarding.transport.book.own}))
+        self._actor.skip_election_timeout()
+
+    async def _bootstrap_with_peers(self) -> None:
+        """Bootstrap, unless a peer has not answered that it is empty."""
+        initial = self._census.initial
+        name = self._settings.name
+        if initial is None:
+            peers = ", ".join(self._listed)
+            self._progress.note_obstacle(f"it waits for a cluster to join at {peers}, as it is not among its peers")
+            return
+        names = ascii(_names(initial))
+        findings = [self._obstacle(id, initial) for id in initial.members if id != name]
+        obstacles = [text for text in findings if text]
+        # Once an election has begun, the answers hold across a restart: a member must be able to vote again.
+        has_decided = self._progress.has_recorded(_BOOTSTRAP, names) and self._actor.status().term > 0
+        if obstacles and not has_decided:
+            reasons = ", ".join(obstacles)
+            self._progress.note_obstacle(
+                f"it bootstraps a cluster only when all peers answer that they are empty: {reasons}"
+            )
+            return
+        problem = "" if has_decided else self._parts.why_not_bootstrap()
+        if problem:
+            self._progress.problem = f"it refuses to bootstrap a cluster: {problem}"
+            self._progress.warn(self._progress.problem)
+            return
+        await self._progress.record(_BOOTSTRAP, names)  # before the node can vote, for `has_decided` after a crash
+        if self._census.holder:
+            return
+        # Each member's entry for itself is the one that it listens at; another's may have a typo.
+        addresses = dict(initial.addresses)
+        for id in self._listed:
+            if answer := self._census.answers.get(id):
+                addresses[id] = answer.configuration.addresses.get(id) or addresses[id]
+        self._actor.bootstrap(initial.replaced(addresses=addresses))
+
+    def _obstacle(self, id: str, initial: Configuration) -> str:
+        """Return how a peer keeps this member from bootstrapping, or "". Silence is never an answer (contract M18)."""
+        answer = self._census.answers.get(id)
+        if id not in self._listed:
+            return f"{id} is a board, which cannot answer (bootstrap without QUORATE_JOIN)"
+        if answer is None:
+            return f"{id} {self._parts.why_unreachable(id) or 'has not answered'}"
+        if _names(answer.configuration) != _names(initial):
+            return f"{id} lists other peers or witnesses"
+        return ""
+
+    def _misnamed(self) -> str:
+        """Ask who is at the addresses of silent peers; describe the first that has another name, or return ""."""
+        if not self._listed or self._progress.waited_s < self._settings.election_timeout_ms / 1000:
+            return ""
+        silent = {at: id for id, at in self._listed.items() if id not in self._census.answers}
+        self._census.survey(silent)
+        for address, answer in self._census.surveyed.items():
+            if answer.header.sender != silent[address]:
+                return (
+                    f"the member at {address} is called {answer.header.sender}, not {silent[address]}, so correct "
+                    "QUORATE_PEERS or, for the name of a service, set QUORATE_DISCOVER instead"
+                )
+        return ""
+
+
+def _names(configuration: Configuration) -> tuple[tuple[str, ...], ...]:
+    return configuration.members, configuration.witnesses
