@@ -41,7 +41,7 @@ def test_mistyped_name_is_reported_and_correcting_it_is_enough(launch):
     mistyped = {name.replace("n3", "n33"): address for name, address in peers.items()}
     first, second, third = launch("n1", peers, **AUTO), launch("n2", mistyped, **AUTO), launch("n3", peers, **AUTO)
     says(first, "n2 lists other peers or witnesses")
-    says(second, "n1 lists other peers or witnesses")
+    says(second, "is called n3, not n33, so correct QUORATE_PEERS")
     second.close()
 
     bound(ready(first, launch("n2", peers, **AUTO), third), *peers)
