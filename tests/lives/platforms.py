@@ -337,11 +337,15 @@ class Replicas(Platform):
         ids = [self.create(release=release, is_listed=False) for _ in range(number)]
         if self.rng.happens(0.7):
             self.wait_ready(*ids)
+        vacates_seats = self.seats > 2 and self.rng.happens(0.4)
+        if vacates_seats:
+            self._drain()
+            service.seen["one-off processes with a seat"] += sum(map(self.committed.votes, ids))
         for id in ids:
             service.pause()
             self.delete(id)
         service.settle()
-        if not self._has_faults and self._in_force() != before:
+        if not (self._has_faults or vacates_seats) and self._in_force() != before:
             raise InvariantError("M22", f"the one-off processes {ids} have changed the voters or the code in force")
         service.seen["one-off processes"] += number
 

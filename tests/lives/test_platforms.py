@@ -30,6 +30,7 @@ def test_lives_reach_every_kind_of_event():
         "scale-downs that stop all voters",
         "addresses that a gone voter gives up",
         "one-off processes",
+        "one-off processes with a seat",
         "restarts of all replicas",
     }
 
