@@ -6,6 +6,7 @@ An empty variable counts as unset, except for a token or secret: there it is an 
 from __future__ import annotations
 
 import os
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from quorate.actors.paths import with_home
@@ -13,6 +14,7 @@ from quorate.transport_zmq.errors import InvalidSecret
 from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.security.tokens import Token
 
+PREFIX = "QUORATE_"
 ENDPOINTS = "QUORATE_ENDPOINTS"
 KEY_FILE = "QUORATE_CLIENT_KEY_FILE"
 SERVER_KEY = "QUORATE_SERVER_KEY"
@@ -23,6 +25,7 @@ MESH = "QUORATE_MESH"  # only for the command line
 VARIABLES = (ENDPOINTS, KEY_FILE, SERVER_KEY, TOKEN, SECRET, SECRET_FILE, MESH)
 
 DEFAULT_ENDPOINTS = "127.0.0.1:7201"
+MIN_SIMILARITY = 0.8  # minimum similarity for a name to count as a misspelling
 
 
 def endpoints() -> str:
@@ -67,3 +70,19 @@ def secrets() -> Secrets | None:
     if os.environ.get(SECRET_FILE) == "":
         raise InvalidSecret(SECRET_FILE, "the path is empty; set it, or unset the variable")
     return Secrets.load(Path(with_home(os.environ[SECRET_FILE]))) if SECRET_FILE in os.environ else None
+
+
+def misspelt(known: Iterable[str]) -> Iterator[str]:
+    """Yield a warning for each environment variable that looks like a misspelling of a Quorate variable.
+
+    Only similar names count: other variables may belong to another program, or to Kubernetes, which sets QUORATE_*
+    variables for a service of that name.
+    """
+    known = set(known)
+    for name in sorted(os.environ):
+        if name.startswith(PREFIX) and name not in known:
+            from difflib import get_close_matches
+
+            ours = [each.removeprefix(PREFIX) for each in known]
+            for near in get_close_matches(name.removeprefix(PREFIX), ours, n=1, cutoff=MIN_SIMILARITY):
+                yield f"unknown environment variable {name}; did you mean {PREFIX}{near}?"

@@ -10,6 +10,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from quorate.actors.log import logger
+from quorate.client.environment import VARIABLES, misspelt
 from quorate.raft.errors import InvalidConfig
 from quorate.runtime.errors import InvalidSetting, MissingSetting, SettingsError, variable
 from quorate.runtime.options import AUTO, BY_NAME, OFF, OPTIONS, PATHS, Unreadable, as_keywords, flag
@@ -44,7 +46,10 @@ def settings_from(
     """
     for keyword in keywords:
         _check_is_known(keyword)
-    environment = os.environ if environment is None else environment
+    if environment is None:
+        environment = os.environ
+        for problem in misspelt([*map(variable, [*_KEYWORDS, *BY_NAME]), *VARIABLES]):
+            logger.warning("{}", problem)
     with in_python_terms():
         texts = _as_texts(keywords)
         given = _gather(texts, environment)

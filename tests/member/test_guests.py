@@ -173,11 +173,19 @@ def test_guest_without_the_secret_opens_no_port(start, secret):
 
     with (
         Member(guest=True, peers=peers_of(member), secret=secret) as guest,
-        pytest.raises(Unavailable, match="another secret"),
+        pytest.raises(Unavailable, match="another secret" if secret else "set QUORATE_SECRET"),
     ):
         guest.get("key", T)
 
     socket.create_server(guest_port_of(member)).close()
+
+
+def test_misspelt_variable_gets_a_warning(monkeypatch, caplog, tmp_path):
+    monkeypatch.setenv("QUORATE_GEST", "1")
+
+    Member(dev=True, data_dir=tmp_path)
+
+    until(lambda: "unknown environment variable QUORATE_GEST; did you mean QUORATE_GUEST?" in caplog.text)
 
 
 def test_open_guest_port_needs_the_secret_too(start, monkeypatch):

@@ -8,7 +8,7 @@ import json
 import os
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from functools import wraps
 from pathlib import Path
@@ -43,10 +43,8 @@ UNAVAILABLE = 3  # no node served the request in time; it had no effect
 UNKNOWN = 4  # the request may have taken effect, or may still do so
 REFUSED = 5  # the request was refused, and a retry would be refused too
 
-PREFIX = "QUORATE_"
 MEMBER_KEY_FILE = "QUORATE_KEY_FILE"
 SERVER_OPTIONS = ("endpoints", "token_file", "secret_file", "key_file", "server_key", "no_discover")
-MIN_SIMILARITY = 0.8  # minimum similarity for a name to count as a misspelling
 
 
 def asks(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -159,7 +157,7 @@ def credentials() -> dict[str, Any]:
     has_token_flag = _has_token_flag()
     if not has_token_flag and bool(key_file) != bool(server_key):
         raise click.UsageError("--key-file (the client's key) and --server-key (the nodes' keys) must be used together")
-    for problem in misspelt(environment.VARIABLES):
+    for problem in environment.misspelt(environment.VARIABLES):
         complain(problem)
     if key_file is None and not has_token_flag and (own := _own_member_key()):
         return {"keys": own, "server_keys": own.public}
@@ -201,22 +199,6 @@ def uses_default_endpoints() -> bool:
     """Whether neither the command line nor the environment names any endpoint."""
     source = click.get_current_context().get_parameter_source("endpoints")
     return source is ParameterSource.DEFAULT and not environment.names_endpoints()
-
-
-def misspelt(known: Iterable[str]) -> Iterator[str]:
-    """Yield a warning for each environment variable that looks like a misspelling of a Quorate variable.
-
-    Only similar names count: other variables may belong to another program, or to Kubernetes, which sets QUORATE_*
-    variables for a service of that name.
-    """
-    known = set(known)
-    for name in sorted(os.environ):
-        if name.startswith(PREFIX) and name not in known:
-            from difflib import get_close_matches
-
-            ours = [each.removeprefix(PREFIX) for each in known]
-            for near in get_close_matches(name.removeprefix(PREFIX), ours, n=1, cutoff=MIN_SIMILARITY):
-                yield f"unknown environment variable {name}; did you mean {PREFIX}{near}?"
 
 
 def with_key(function: Callable[..., Any]) -> Callable[..., Any]:

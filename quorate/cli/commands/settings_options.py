@@ -10,12 +10,10 @@ import click
 from click.shell_completion import CompletionItem
 
 from quorate.cli.output import exit_with_error
-from quorate.client.environment import VARIABLES
+from quorate.client.environment import VARIABLES, misspelt
 from quorate.runtime.errors import WRONG_SETTINGS, SettingsError, variable
 from quorate.runtime.options import LOG_FORMATS, LOG_LEVELS, OPTIONS, Option, flag, flag_or_auto
 from quorate.runtime.settings import Given, gather
-
-from .asking import misspelt
 
 _PATHS = {"DIR": "dir", "FILE": "file"}
 _WORDS = {"log-level": LOG_LEVELS, "log-format": LOG_FORMATS, "sync": ("always", "interval(", "never")}

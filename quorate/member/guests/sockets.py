@@ -214,6 +214,8 @@ class SystemDialer:
                     if was_let_in:
                         await GEVENT.sleep(OPENING_S)
                         return await _connect(network, guest_address(address), key, timeout_s, resources)
+        if security is None:
+            raise NotReached("it has hung up, as a member does that has a secret; set QUORATE_SECRET")
         raise NotReached("it has hung up, as a member does that has another secret")
 
 
