@@ -38,6 +38,7 @@ def port_numbers():
     worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
     workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
     numbers = [port for port in range(10_000, 32_000) if port // 10 % workers == worker]
+    numbers = [port for port in numbers if port // 400 % 2]  # the others are for guest ports, 400 above a peer port
     begin = random.SystemRandom().randrange(len(numbers))  # another test run may be running
     return itertools.cycle([*numbers[begin:], *numbers[:begin]])
 
