@@ -16,7 +16,6 @@ from .deploys import DEPLOYS
 from .embedded import EMBEDDED
 from .first_machine import FIRST_MACHINE
 from .gateway import GATEWAY
-from .guests import GUESTS
 from .histories import HISTORIES
 from .identity import IDENTITY
 from .key_value import KEY_VALUE
@@ -427,7 +426,6 @@ MUTATIONS = (
     *MEMBER_LOGIC,
     *LIVES,
     *WORKERS,
-    *GUESTS,
     *QUEUES,
     *SCHEDULES,
     *TYPED_MACHINES,

@@ -15,6 +15,7 @@ from quorate.transport_sim.simulation import Simulation
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.programs import LATEST
 from tests.support.scenario import Scenario
+from tests.support.seeds import reach_all
 
 pytestmark = pytest.mark.contract("M10")
 
@@ -130,24 +131,22 @@ def test_adding_a_member_fails_without_a_level_report():
 
 
 @pytest.mark.long
+@pytest.mark.recorded_seed
 def test_random_runs_upgrade_their_members():
     """Of the runs with different programs some raise the level more than once, and some meet a program too old."""
-    rises = set()
-    too_old = 0
-    for seed in range(400):
+    levels = {f"level {level}" for level in (1, 2, 3, LATEST)}
+
+    def events_of(seed):
         run = Simulation(seed, 5, seconds=5)
         if not run.cluster.programs.differ:
             run.close()
-            continue
-        result = run.run()
-        result.check()
-        too_old += result.faults["old-program"]
-        rises |= {membership.feature_level for membership in run.checker.memberships.all}
-        if len(rises) == 4 and too_old:
-            break
+            return set()
+        faults = run.run().check().faults
+        reached = {f"level {membership.feature_level}" for membership in run.checker.memberships.all}
+        assert reached <= levels
+        return reached | {kind for kind, count in faults.items() if count}
 
-    assert rises == {1, 2, 3, LATEST}
-    assert too_old
+    reach_all({*levels, "old-program"}, events_of, range(400), record="every upgrade")
 
 
 @pytest.mark.long

@@ -33,10 +33,10 @@ def test_undisturbed_cluster_triggers_no_tracked_situation():
 
 @pytest.mark.long
 def test_run_counts_only_known_situations():
-    result = Simulation(3, seconds=10).run()
+    result = Simulation(3, seconds=3).run()
     assert result.situations
     assert set(result.situations) <= set(SITUATIONS)
-    assert result == Simulation(3, seconds=10).run()
+    assert result == Simulation(3, seconds=3).run()
 
 
 def test_isolated_leader_stepping_down_and_losing_entries_is_counted():

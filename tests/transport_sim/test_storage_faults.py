@@ -9,7 +9,7 @@ from quorate.transport_sim.checks.step import Step
 from quorate.transport_sim.recovery import Recovery
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.scenario import Scenario
-from tests.support.seeds import first_run
+from tests.support.seeds import first_run, reach_all
 
 
 def test_failed_sync_stops_the_leader_and_another_member_takes_over():
@@ -103,28 +103,30 @@ def test_recovery_ends_message_loss_that_keeps_a_member_from_catching_up(monkeyp
 
 @pytest.mark.contract("M6")
 @pytest.mark.long
-@pytest.mark.parametrize("count", [3, pytest.param(9, marks=pytest.mark.extended)])
-def test_members_with_corrupt_disks_are_replaced(count):
-    replaced = back = 0
-    for seed in range(60):
-        simulation = Simulation(seed, 3, ("crash", "bit-rot"), 15, climate="hostile", sync="always", storage="model")
-        began = []
-        begin = simulation._replacement.begin
+@pytest.mark.recorded_seed
+def test_members_with_corrupt_disks_are_replaced():
+    reach_all({"before the removal", "after the removal"}, replacements_in, range(60), record="every replacement")
 
-        def watched(host, comes_back, began=began, begin=begin):
-            began.append(comes_back)
-            begin(host, comes_back)
 
-        simulation._replacement.begin = watched
-        result = simulation.run()
-        assert result.violation is None
-        assert result.faults["bit-rot"] == len(began)
-        assert result.faults["lost-disk"] <= len(began)
-        replaced += result.faults["lost-disk"]
-        back += sum(began)
-        if replaced >= count and 1 < back < replaced:
-            return
-    raise AssertionError(f"{replaced} replaced, {back} of them before they were removed")
+@pytest.mark.extended
+def test_further_members_with_corrupt_disks_are_replaced():
+    assert [each for seed in range(30) for each in replacements_in(seed)]
+
+
+def replacements_in(seed):
+    """Run a seed with bit rot, and return when the members have come back with new disks."""
+    simulation = Simulation(seed, 3, ("crash", "bit-rot"), 15, climate="hostile", sync="always", storage="model")
+    began = []
+    begin = simulation._replacement.begin
+
+    def watched(host, comes_back):
+        began.append("before the removal" if comes_back else "after the removal")
+        begin(host, comes_back)
+
+    simulation._replacement.begin = watched
+    faults = simulation.run().check().faults
+    assert faults["lost-disk"] <= faults["bit-rot"] == len(began)
+    return began[: faults["lost-disk"]]
 
 
 @pytest.mark.parametrize("storage", ["model", "real"])

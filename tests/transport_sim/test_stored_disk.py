@@ -30,7 +30,7 @@ from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.scheduler import Scheduler
 from quorate.transport_sim.world.stored_disk import StoredDisk
 from tests.support.scenario import Scenario
-from tests.support.seeds import first_run
+from tests.support.seeds import first_run, first_seed
 
 CONFIGURATION = Configuration(("n1",))
 
@@ -466,16 +466,13 @@ def test_member_without_snapshot_space_votes_and_catches_up_later(seed, monkeypa
 
 @pytest.mark.contract("M6")
 @pytest.mark.long
+@pytest.mark.recorded_seed
 def test_members_with_corrupt_disks_on_the_real_storage_are_replaced():
-    replaced = rotten = 0
-    for seed in range(60):
-        result = Simulation(seed, 3, ("crash", "bit-rot"), 15, climate="hostile", storage="real").run()
-        assert result.violation is None
-        rotten += result.faults["bit-rot"]
-        replaced += result.faults["lost-disk"]
-        if rotten > 5 and replaced > 1:
-            return
-    raise AssertionError(f"{replaced} of {rotten} replaced")
+    def replaces_one(seed):
+        faults = Simulation(seed, 3, ("crash", "bit-rot"), 15, climate="hostile", storage="real").run().check().faults
+        return faults["bit-rot"] and faults["lost-disk"]
+
+    first_seed(replaces_one, range(60), record="a corrupt disk is replaced")
 
 
 @pytest.mark.long

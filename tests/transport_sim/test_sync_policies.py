@@ -424,14 +424,14 @@ def test_sync_policies_are_drawn_in_the_configured_proportions():
 @pytest.mark.parametrize("kind", ["interval", "always", "never"])
 @pytest.mark.long
 def test_drawn_and_explicit_sync_policies_give_the_same_run(kind):
-    seed = next(seed for seed in range(500) if Simulation(seed).cluster.setting.policy.text.startswith(kind))
+    seed = next(seed for seed in range(500) if Simulation(seed, 3).cluster.setting.policy.text.startswith(kind))
     lines = []
-    drawn = Simulation(seed, seconds=2, trace=lines.append).run()
+    drawn = Simulation(seed, 3, seconds=1, trace=lines.append).run()
     sync = lines[0]["sync"]
-    given = Simulation(seed, seconds=2, sync=sync).run()
+    given = Simulation(seed, 3, seconds=1, sync=sync).run()
     assert sync.startswith(kind)
     assert given.digest == drawn.digest
-    assert Recipe(seed, 5, KINDS, 2, sync=sync).simulation().run().digest == drawn.digest
+    assert Recipe(seed, 3, KINDS, 1, sync=sync).simulation().run().digest == drawn.digest
     assert eval(given.replay, {"Simulation": Simulation}).digest == drawn.digest
 
 

@@ -19,7 +19,7 @@ from transport_zmq import Client, KeyPair
 
 CLIENTS = 3
 TIMEOUT_S = 20.0
-PAUSE_S = 0.06
+PAUSE_S = 0.18
 EPOCH_S = 5  # keys are used for so long only, so that each is judged by itself
 
 
