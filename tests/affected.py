@@ -13,6 +13,7 @@ the whole lazy package, and so would select nearly every test.
 
 import argparse
 import ast
+import os
 import re
 import subprocess
 import sys
@@ -181,11 +182,16 @@ def _git(root, *arguments):
     return subprocess.check_output(["git", "-c", "core.quotePath=false", *arguments], cwd=root, text=True).splitlines()
 
 
-def changed_files(root, base=""):
-    """Return the files that differ from where HEAD has left `base`: by default, the upstream branch, or else main."""
+def fork_point(root, base=""):
+    """Return where HEAD has left `base`: by default, the upstream branch, or else main."""
     [branch] = _git(root, "rev-parse", "--symbolic-full-name", "HEAD")
     upstream = "".join(_git(root, "for-each-ref", "--format=%(upstream)", branch))
     [fork] = _git(root, "merge-base", "HEAD", base or upstream or "main")
+    return fork
+
+
+def changed_files(root, base=""):
+    fork = fork_point(root, base)
     edited = _git(root, "diff", "--name-only", "--no-renames", fork, "--")
     return edited + _git(root, "ls-files", "--others", "--exclude-standard")
 
@@ -211,6 +217,7 @@ def main():
     if options.list or not tests:
         print(*tests, sep="\n")
         return
+    os.environ["QUORATE_BASE"] = fork_point(ROOT, options.base)  # the tiers depend on what has changed, too
     for tier in options.tiers:
         command = [sys.executable, "-m", "pytest", "--tier", tier, *options.for_pytest, *tests]
         code = subprocess.call(command, cwd=ROOT)

@@ -10,12 +10,11 @@ import shlex
 import subprocess
 import sys
 from itertools import accumulate
-from pathlib import Path
 from typing import NamedTuple
 
-ROOT = Path(__file__).resolve().parents[1]
+from tests.recent import ROOT, changed_files, committed_s
+
 DAY_S = 86_400
-RECENT_S = 3 * 3600  # a fresh clone does not know which of its commits are new
 BUDGET_MINUTES = 6
 
 
@@ -63,6 +62,7 @@ SCENARIOS = (
     Scenario(2, ("bench",), ("bench/",)),
     Scenario(5, ("transport_sim/test_many_seeds.py",)),
     Scenario(3, ("deploys",)),
+    Scenario(6, ("mutations",)),
     Scenario(6, ("upgrade",)),
     Scenario(6, ("lives", "workers")),
     Scenario(6, ("transport_sim",), keywords="test_scenarios or test_simulation or test_storage_faults"),
@@ -83,14 +83,8 @@ def choose(changed, day):
     return wanted[:fitting], wanted[fitting:]
 
 
-def git(*arguments):
-    return subprocess.check_output(["git", *arguments], cwd=ROOT, text=True).strip()
-
-
 def main(base=""):
-    committed_s = int(git("log", "-1", "--format=%ct"))
-    base = base or git("rev-list", "-1", f"--before=@{committed_s - RECENT_S}", "HEAD") or "HEAD"
-    chosen, left_out = choose(git("diff", "--name-only", base, "--").splitlines(), committed_s // DAY_S)
+    chosen, left_out = choose(changed_files(base), committed_s() // DAY_S)
     for each in left_out:
         print("No time for this, although its files have changed:", shlex.join(each.command), flush=True)
     for each in chosen:

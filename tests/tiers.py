@@ -6,7 +6,8 @@ Every test is in exactly one tier, the slowest one that these rules give it:
 2. a marker: `system`, `long` or `extended`;
 3. a fixture that starts MicroPython or a browser makes it a system test, and so does the marker `real_time`;
 4. in a sweep, a test with a parameter `seed`, all seeds but the first are extended;
-5. so are the `FURTHER_VARIANTS` of slow scenarios.
+5. so are the `FURTHER_VARIANTS` of slow scenarios;
+6. and so are slow tests with few `INPUTS`, unless they or their inputs have changed (`tests/recent.py`).
 
 Without `--tier`, pytest runs every test that it is given.
 """
@@ -16,6 +17,8 @@ import re
 from pathlib import Path
 
 import pytest
+
+from tests.recent import has_changed
 
 TESTS = Path(__file__).resolve().parent
 TIERS = FAST, SYSTEM, LONG, EXTENDED = "fast", "system", "long", "extended"
@@ -126,6 +129,27 @@ FURTHER_VARIANTS = {
     "upgrade/test_who_is_who.py": r"\[(n3|n1 and n3)\]",
 }
 
+# By the beginning of a test's id. The test's own folder is an input too.
+BOARDS = ("raft/", "micro/", "examples/boards/", "tests/micro/", "tests/micropython/")
+INPUTS = {
+    "firmware/test_digest.py": BOARDS,
+    "firmware/test_memory.py": BOARDS,
+    "firmware/test_stack.py": BOARDS,
+    "micro/test_flash.py::test_power_loss_at_any_flash_write": BOARDS,
+    "micro/test_load.py": BOARDS,
+    "terraform/test_modules.py::test_checkov": ("ops/terraform/",),
+    "terraform/test_modules.py::test_module_passes": ("ops/terraform/",),
+}
+
+
+def is_unaffected(id):
+    """Whether a test is listed in `INPUTS`, and none of them has changed."""
+    for beginning, inputs in INPUTS.items():
+        if id.startswith(f"tests/{beginning}"):
+            folder = beginning.partition("/")[0]
+            return not has_changed([f"tests/{folder}/", *inputs])
+    return False
+
 
 def listed_path(file):
     """Return the most specific entry of `PATHS` that covers a file, or None."""
@@ -156,6 +180,8 @@ def tiers_of(items):
                 tiers.append(EXTENDED)
         variants = FURTHER_VARIANTS.get(item.nodeid.partition("::")[0].removeprefix("tests/"))
         if variants and re.search(variants, item.name):
+            tiers.append(EXTENDED)
+        if is_unaffected(item.nodeid):
             tiers.append(EXTENDED)
         yield max(tiers, key=TIERS.index)
 

@@ -4,6 +4,7 @@ import pytest
 
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import recorded_test, remembered, search
+from tests.recent import has_changed
 
 RECORDS = remembered()
 
@@ -11,7 +12,9 @@ RECORDS = remembered()
 def case(mutation):
     test, _ = recorded_test(mutation)
     if mutation.test or test:
-        return pytest.param(mutation, id=mutation.name)
+        inputs = [(test or mutation.test).partition("::")[0], *(file for file, _, _ in mutation.edits)]
+        is_due = not test or has_changed(inputs)
+        return pytest.param(mutation, id=mutation.name, marks=[] if is_due else [pytest.mark.extended])
     # A worker runs each seed once without a bug, so the bugs that share a seed share a worker.
     group = pytest.mark.xdist_group(f"seed {RECORDS.get(mutation.name)}")
     return pytest.param(mutation, id=mutation.name, marks=[pytest.mark.background, group])
