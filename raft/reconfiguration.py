@@ -264,6 +264,11 @@ class Reconfiguration:
             self._leader.node.answer(ticket, error, None)
             self._leader.node.tracer.change_ended(0, error)
 
+    def withdraw(self, error: Exception) -> None:
+        """Fail the request if it is still waiting for a new voter to catch up."""
+        if self._catching_up:
+            self._fail(error)
+
     def abandon(self) -> None:
         """Fail the request with `OutcomeUnknown`: the next leader decides whether the change takes effect."""
         self._fail(OutcomeUnknown("leadership was lost during the membership change"))

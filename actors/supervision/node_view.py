@@ -6,6 +6,7 @@ from typing import Any
 
 from quorate.actors.machine_stack import ReplayGuard
 from quorate.actors.ports import Clock
+from quorate.raft.errors import ChangeRefused
 from quorate.raft.machines.revocations import Revocations
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SessionMachine
@@ -102,6 +103,13 @@ class NodeView:
         """Ask the other members now whether this node has been removed, instead of after a timeout."""
         self._node.identity.removal.ask(0)
         self._tick()
+
+    def withdraw_promotion(self) -> None:
+        """Fail the membership change in progress, if it is still waiting for a new voter to catch up."""
+        if self._node.leading is not None:
+            refusal = ChangeRefused("the promotion was withdrawn: a learner has not caught up in time")
+            self._node.leading.reconfiguration.withdraw(refusal)
+            self._tick()
 
     def bootstrap(self, configuration: Configuration) -> None:
         """Give a node that started without a configuration its initial one, unless a leader has sent it one."""

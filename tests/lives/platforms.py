@@ -301,6 +301,9 @@ class Replicas(Platform):
             ids.sort(key=self.committed.votes)
         surplus = ids[self.seats + self.rng.pick((0, 0, 2)) :]
         service.seen["scale-downs that stop all voters"] += {*self.committed.voters} <= {*surplus}
+        for id in surplus:
+            if self.is_calm and not self.committed.votes(id) and self.rng.happens(0.2):
+                service.sites[id].lose_power()
         for id in self.rng.shuffle(surplus):
             self.delete(id)
             service.run(self.rng.pick((0, 0, 0.003, 0.03)))

@@ -3,6 +3,7 @@
 import pytest
 
 from quorate.raft.changes import LEARNER, REMOVED, Change
+from quorate.raft.messages import PreVoteRequest
 from quorate.runtime.membership.attendance import Attendance
 from quorate.runtime.membership.discovery import Discovery
 from quorate.runtime.settings import ABSENCE_TIMEOUTS, HANDOVER_TIMEOUTS
@@ -250,3 +251,36 @@ def test_rollout_changes_the_number_of_voters(platform, before, after):
     platform.service.settle()
 
     assert len(platform.committed.voters) == after
+
+
+def test_learner_that_has_just_died_does_not_hold_up_a_handover(platform):
+    voters = start(platform, 3)
+    (first_in_line,) = start(platform, 1)
+    successors = start(platform, 3)
+    platform.service.sites[first_in_line].lose_power()
+
+    for id in (first_in_line, *voters):
+        platform.delete(id)
+    platform.wait_stopped()
+
+    assert {*platform.committed.voters} == {*successors}
+
+
+def test_newcomer_gets_the_old_address_of_a_leader_that_has_that_of_a_gone_voter(platform):
+    moved, other, gone = start(platform, 3)
+    service = platform.service
+    for site in service.deployed_sites:
+        site.lose_power()
+    platform.delete(gone)
+    platform.addresses[moved] = platform.addresses[gone]
+    platform.wait_stopped()
+    service.network.filter = lambda sender, receiver, message: sender != other or type(message) is not PreVoteRequest
+    for id in (moved, other):
+        service.sites[id].deploy()
+    platform.wait_ready(moved, other)
+    assert service.cluster.leader().id == moved
+
+    new = platform.create()
+
+    assert platform.committed.addresses[moved] == f"{platform.addresses[new]}:7000"
+    platform.wait_ready(new)

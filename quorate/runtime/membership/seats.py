@@ -36,13 +36,15 @@ class Seats:
         self._now_s = parts.loop.now_s
         self._timeout_s = parts.settings.election_timeout_ms / 1000
         self._led_s = math.inf  # since when this member leads
-        self._is_changing = False
+        self._asked_s: float | None = None  # when it asked for the change that is in flight
         self._failed = ""  # the last change that has failed
         self._queue: list[str] = []  # the learners, in the order in which they get seats
         self._actor.signals.role.add(self._follow_role)
 
     def look(self) -> None:
         """Make the next change, if one is due."""
+        if self._asked_s is not None and self._now_s() > self._asked_s + self._timeout_s:
+            self._actor.withdraw_promotion()  # the node would wait for a dead learner for longer than a handover lasts
         if self._settings.replicas and self.may_change and (changes := self._plan()):
             self.change(changes)
 
@@ -50,7 +52,7 @@ class Seats:
     def may_change(self) -> bool:
         """Whether this member leads, and no change is in flight."""
         actor = self._actor
-        if actor.leader != self._settings.name or not actor.is_current or self._is_changing:
+        if actor.leader != self._settings.name or not actor.is_current or self._asked_s is not None:
             return False
         _, committed = actor.committed
         return actor.configuration == committed and not committed.joint
@@ -87,7 +89,7 @@ class Seats:
         described = ", ".join(f"{each.member} ({each.part})" for each in changes)
 
         def done(error: Exception | None, _: object) -> None:
-            self._is_changing = False
+            self._asked_s = None
             if error is not None:
                 tried = {each.member for each in changes}
                 self._queue.sort(key=tried.__contains__)
@@ -99,7 +101,7 @@ class Seats:
             else:
                 logger.info("changed the members: {}", described)
 
-        self._is_changing = True
+        self._asked_s = self._now_s()
         self._actor.actor_ref.tell(ChangeMembership(changes, done))
 
     # Which change
@@ -130,12 +132,15 @@ class Seats:
             return [Change(id, REMOVED) for id in gone]
         since_s = self._now_s() - self._timeout_s
         newcomers = [heard.header for heard in self._census.latest.values() if heard.at_s >= since_s]
+        addresses = {each.sender: each.address for each in newcomers}
+        addresses[self._settings.name] = self._forwarding.transport.book.own  # the leader may have moved too
         for id in filter(self._is_gone, configuration.voters):
             for newcomer in newcomers:
                 if newcomer.sender == id and configuration.incarnations.get(id) not in (None, newcomer.incarnation):
                     return [Change(id, REMOVED)]
-                if newcomer.sender != id and newcomer.address and newcomer.address == configuration.addresses.get(id):
-                    return [Change(id, VOTER, address="")]  # it keeps its seat, and may return at another address
+            taken = {address for user, address in addresses.items() if address and user != id}
+            if configuration.addresses.get(id) in taken:
+                return [Change(id, VOTER, address="")]  # it keeps its seat, and may return at another address
         return []
 
     # Who is there
