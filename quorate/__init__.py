@@ -53,6 +53,7 @@ _EXPORTS = {
     "quorate.member.leadership": "Lead",
     "quorate.member.member": "Member",
     "quorate.member.schedule": "AsyncTick Tick",
+    "quorate.queues.hooks": "after_job before_job",
     "quorate.queues.queue": "AsyncQueue DeadLetter Queue",
     "quorate.queues.worker": "Job",
     "quorate.recipes.barrier": "AsyncBarrier Barrier",

@@ -39,6 +39,8 @@ from quorate.member.leadership import Lead as Lead
 from quorate.member.member import Member as Member
 from quorate.member.schedule import AsyncTick as AsyncTick
 from quorate.member.schedule import Tick as Tick
+from quorate.queues.hooks import after_job as after_job
+from quorate.queues.hooks import before_job as before_job
 from quorate.queues.queue import AsyncQueue as AsyncQueue
 from quorate.queues.queue import DeadLetter as DeadLetter
 from quorate.queues.queue import Queue as Queue

@@ -1,0 +1,95 @@
+"""Hooks around each job and tick, with which frameworks renew their connections."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from inspect import isawaitable, iscoroutine
+from typing import Any, TypeVar
+
+from quorate.raft.errors import InvalidConfig
+
+from .failures import one_line, report
+
+Hook = Callable[[Any], object]
+H = TypeVar("H", bound=Hook)
+
+_before: list[Hook] = []
+_after: list[Hook] = []
+
+
+def before_job(hook: H) -> H:
+    """Call a function with the `Job` or `Tick` before each one that this process runs, in the same thread or task.
+
+    Hooks run in the order of their declaration. If one raises, the attempt fails. An `async def` hook runs only for
+    asynchronous jobs and ticks.
+    """
+    _check(hook)
+    _before.append(hook)
+    return hook
+
+
+def after_job(hook: H) -> H:
+    """Call a function with the `Job` or `Tick` after each one that this process runs, even one that has failed.
+
+        @after_job
+        def release_session(job):
+            Session.remove()
+
+    Hooks run in the reverse order of their declaration. If one raises, the error is logged, and the job's outcome
+    stands. An `async def` hook runs only for asynchronous jobs and ticks.
+    """
+    _check(hook)
+    _after.append(hook)
+    return hook
+
+
+async def before(subject: object, *, is_async: bool, is_borrowed: bool = False) -> None:
+    """Prepare for a job or a tick. Call `after` in the same thread or task, even if this raises.
+
+    Args:
+        is_async: whether the job runs on an asyncio loop. Otherwise this never suspends.
+        is_borrowed: whether the thread or task is the user's, as in a `take` block.
+    """
+    if _uses_django():
+        from . import django_connections
+
+        await django_connections.before(is_async=is_async, is_borrowed=is_borrowed)
+    for hook in _before:
+        await _call(hook, subject, is_async)
+
+
+async def after(subject: object, *, is_async: bool, is_borrowed: bool = False) -> None:
+    """Clean up after a job or a tick, and log any errors."""
+    for hook in reversed(_after):
+        try:
+            await _call(hook, subject, is_async)
+        except Exception as error:
+            report(f"the after_job hook {getattr(hook, '__name__', hook)} raised {one_line(error)}", error)
+    if _uses_django():
+        try:
+            from . import django_connections
+
+            await django_connections.after(is_async=is_async, is_borrowed=is_borrowed)
+        except Exception as error:
+            report(f"closing Django's connections raised {one_line(error)}", error)
+
+
+def _check(hook: object) -> None:
+    if not callable(hook):
+        raise InvalidConfig("hook", hook, "a function that takes the job or tick")
+
+
+async def _call(hook: Hook, subject: object, is_async: bool) -> None:
+    result = hook(subject)
+    if is_async and isawaitable(result):
+        await result
+    elif iscoroutine(result):
+        result.close()  # a blocking job has no loop to run it
+
+
+def _uses_django() -> bool:
+    if "django.db" not in sys.modules:
+        return False
+    settings = getattr(sys.modules.get("django.conf"), "settings", None)
+    return settings is not None and bool(settings.configured)
