@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, TypeGuard, cast
 from quorate.actors.log import logger
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.raft.errors import InvalidConfig, QuorateError
-from quorate.runtime.schedules import MAX_SCHEDULES, PREFIX, Progress, as_datetime
+from quorate.runtime.schedules import MAX_SCHEDULES, PREFIX, Progress
 
 from .leadership import AnyLead, BaseJobs, Job, Lost, Routine
 
@@ -178,7 +178,7 @@ class Schedule(Routine):
 
     def _new_tick(self, at_ms: int, lead: AnyLead) -> Tick:
         kind = Tick if isinstance(lead.lost, Lost) else AsyncTick
-        return kind(as_datetime(at_ms, self._timetable.zone), lead.token, cast(Lost, lead.lost))
+        return kind(self._timetable.moment(at_ms), lead.token, cast(Lost, lead.lost))
 
     def _finished(self, claim: Progress, *, has_failed: bool) -> Progress:
         """Return the progress after the claimed tick. An exception finishes it too, so it holds up no later one."""
