@@ -1,4 +1,4 @@
-"""Compares Quorate with etcd and PySyncObj in interleaved runs.
+"""Compares Quorate with etcd, PySyncObj and Dramatiq in interleaved runs.
 
 python -m bench.peers --help
 """
@@ -11,7 +11,9 @@ import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
+from itertools import chain
 from pathlib import Path
+from types import ModuleType
 from typing import Any, TypeVar
 
 import click
@@ -23,11 +25,12 @@ from quorate.cli.options import NumberRange, PathType
 from quorate.daemon.local_daemons import signals_as_exceptions
 from quorate.raft.errors import RaftError
 
-from . import embedded, etcd, floor, gateways, pysyncobj, quorate, report
+from . import embedded, etcd, floor, gateways, jobs, pysyncobj, quorate, report
 from .comparison import Show, Speeds, in_turns
 from .system import VALUE_BYTES, Footprint, Growth, Load, System, home
 
-PARTS = ("writes", "reads", "unsynced", "failover", "idle", "embedded", "gateway", "growth")
+DEFAULT_PARTS = ("writes", "reads", "unsynced", "failover", "idle", "embedded", "gateway")
+PARTS = (*DEFAULT_PARTS, "growth", "jobs")
 FAILED, INTERRUPTED = 1, 130
 QUORATE, ETCD, PYSYNCOBJ = "Quorate", "etcd", "PySyncObj"
 MEMBER, LOCAL, CLIENT = "Member", "member.local", "Client"
@@ -161,6 +164,10 @@ def _beside_best(name: str, speeds: Speeds) -> Speeds:
               help="Duration of each measurement, after a warm-up of a fifth of that.")  # fmt: skip
 @click.option("--keys", type=click.IntRange(FEWEST_KEYS, 100_000_000), default=1_000_000, show_default=True,
               help="Number of new keys for growth.")  # fmt: skip
+@click.option("--workers", callback=depths, default="1,64", show_default=True, metavar="N,...",
+              help="Number of worker threads for jobs; one measurement for each number.")  # fmt: skip
+@click.option("--case", "cases", type=click.Choice(jobs.CASES), multiple=True, default=jobs.DEFAULT_CASES,
+              help="Measure only this case of jobs; repeatable.  [default: all but follower]")  # fmt: skip
 @click.option("--dir", "folder", type=PathType(exists=True, file_okay=False), metavar="DIR",
               help="Directory for all data; its disk is measured.  "
                    "[default: the directory for temporary files]")  # fmt: skip
@@ -172,10 +179,12 @@ def main(
     rounds: int,
     seconds: float,
     keys: int,
+    workers: list[int],
+    cases: tuple[str, ...],
     folder: Path | None,
     as_json: bool,
 ) -> None:
-    """Compare Quorate with etcd and PySyncObj in interleaved runs.
+    """Compare Quorate with etcd, PySyncObj and Dramatiq in interleaved runs.
 
     Each system runs as three processes. The load comes from a client process or, for a library, from the leader's
     process. Only ratios within one run are meaningful: absolute numbers depend on the machine.
@@ -189,6 +198,7 @@ def main(
       embedded  members inside a program: writes and reads at the leader, local reads, and the cost of an idle member
       gateway   synced puts over 64 HTTP connections, compared with etcd's JSON gateway
       growth    a million new keys, compared with etcd; minutes for each round, so only when named
+      jobs      the work queue, compared with Dramatiq on one Redis, and its idle costs; minutes, so only when named
 
     \b
     Exit codes:
@@ -203,8 +213,14 @@ def main(
     answer: dict[str, Any] = {"value_bytes": VALUE_BYTES, "rounds": rounds, "seconds": seconds}
     try:
         with home() as programs, console.status("starting") as status:
-            peers = Peers(_client(programs, console), rounds, status.update)
-            for name, found, lines in _measure(peers, parts or PARTS[:-1], outstanding, seconds, keys):
+            sections = []
+            if set(parts) != {"jobs"}:
+                peers = Peers(_client(programs, console), rounds, status.update)
+                sections.append(_measure(peers, parts or DEFAULT_PARTS, outstanding, seconds, keys))
+            if "jobs" in parts:
+                _report_if_missing("Dramatiq", jobs, console)
+                sections.append(jobs.measure(cases, workers, rounds, seconds, status.update))
+            for name, found, lines in chain(*sections):
                 answer[name] = found
                 if not as_json:
                     print(*lines, "", sep="\n", flush=True)
@@ -221,9 +237,13 @@ def main(
 def _client(programs: Path, console: Console) -> str | None:
     """Build etcd's load generator if possible, and print how to install any missing system."""
     for name, module in ((ETCD, etcd), (PYSYNCOBJ, pysyncobj), ("The gateway", gateways)):
-        if not module.is_installed():
-            console.print(f"{name} is left out. To install it: {module.INSTALL}", markup=False, soft_wrap=True)
+        _report_if_missing(name, module, console)
     return etcd.build(programs) if etcd.is_installed() else None
+
+
+def _report_if_missing(name: str, module: ModuleType, console: Console) -> None:
+    if not module.is_installed():
+        console.print(f"{name} is left out. To install it: {module.INSTALL}", markup=False, soft_wrap=True)
 
 
 def _measure(

@@ -35,21 +35,27 @@ class Hosts:
 
     def measure(self, load: Load, seconds: float, request: list[Any]) -> Measured:
         """Have the leader's host generate a load."""
-        found = self._ask(self.leader(), request, seconds + TIMEOUT_S)
+        found = self.ask(self.leader(), request, seconds + TIMEOUT_S)
         return measured(load, Histogram(found["buckets"]), seconds, found["failed"])
 
     def leader(self) -> Host:
         """Wait until all members are ready and one of them leads, and return its host."""
         until_s = time.monotonic() + TIMEOUT_S
         while time.monotonic() < until_s:
-            statuses = [(host, self._ask(host, [], TIMEOUT_S)) for host in self._processes]
+            statuses = [(host, self.ask(host, [], TIMEOUT_S)) for host in self._processes]
             leaders = [host for host, status in statuses if status["leads"]]
             if len(leaders) == 1 and all(status["ready"] for _, status in statuses):
                 return leaders[0]
             gevent.sleep(0.02)
         raise BenchmarkFailed(f"{self._name} has no leader")
 
-    def _ask(self, host: Host, request: list[Any], timeout_s: float) -> Any:
+    def follower(self) -> Host:
+        """Like `leader`, but return another host."""
+        leader = self.leader()
+        return next(host for host in self._processes if host is not leader)
+
+    def ask(self, host: Host, request: list[Any], timeout_s: float) -> Any:
+        """Return a host's answer; raise `BenchmarkFailed` if it has none, or reports an error."""
         assert host.stdin is not None
         assert host.stdout is not None
         failed = BenchmarkFailed(f"a member of {self._name} has failed")
@@ -61,7 +67,10 @@ class Hosts:
         wait_read(host.stdout.fileno(), timeout_s, BenchmarkFailed(f"a member of {self._name} does not respond"))
         if not (line := host.stdout.readline()):
             raise failed
-        return json.loads(line)
+        answer = json.loads(line)
+        if "error" in answer:
+            raise BenchmarkFailed(f"{self._name} has failed: {answer['error']}")
+        return answer
 
 
 @contextmanager
