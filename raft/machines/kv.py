@@ -1,7 +1,7 @@
 """The built-in state machine: a key-value store with put, get, delete, compare-and-set, transactions and leases.
 
 A get can be sent as a query, which needs no log entry, or applied as a command like the others. Other queries ask for a
-range of keys, or wait for changes.
+range of keys, or wait for changes. `kv_queues` has the commands and queries for work queues.
 
 From feature level 5 on, every store counts revisions, and has puts with a TTL, range deletion and a quota. Below that
 level, or if it is never told the level because another machine wraps it, the store behaves as in release 0.1: it starts
@@ -24,6 +24,9 @@ from .kv_commands import (
     MAX_VALUE_BYTES,
     PUT,
     PUT_WITH_TTL,
+    QUEUE_LEVEL,
+    QUEUE_PREFIX,
+    QUEUE_ROOT,
     RANGE,
     REVOKE,
     TRANSACTION,
@@ -54,6 +57,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
     from typing import Any
 
+    from .kv_queues import Queues
     from .kv_transactions import Condition, Operation
 
 _OUTCOMES = (DONE, CONFLICT, INVALID, NO_LEASE, CROWDED, COMPACTED)
@@ -65,6 +69,7 @@ _ENCODED_DONE = _CODES[DONE]
 
 # The first command of a new cluster: a transaction without operations, which every release can apply.
 _FIRST_COMMAND = kv_transactions.encode([(kv_transactions.ABSENT, b"quorate.new-cluster", None)], [], [])
+_AFTER_QUEUES = QUEUE_ROOT[:-1] + b"0"  # two comparisons are faster than `startswith`
 _MAX_PUT_BYTES = KEY_OVERHEAD_BYTES + MAX_KEY_BYTES + MAX_VALUE_BYTES
 
 
@@ -80,6 +85,7 @@ class KeyValue:
     comparable = True
 
     _entry_level = 0  # the feature level of the current entry; unlike `_level`, `__init__` and `restore` leave it alone
+    _work_queues: "Queues | None" = None  # until a queue is used
 
     def use_version(self, version: int) -> None:
         """Do nothing: the store has only one version."""
@@ -93,6 +99,7 @@ class KeyValue:
         self._leases = Leases()
         self._history = History(FIRST_REVISION + 1)
         self._views: list[View] = []  # snapshots that are being read
+        self._replace_queues(None)
         self._now_ms = 0
         self._level = 0  # the highest feature level so far; 0 if the store was never told
         self._key_bytes = 0  # what the keys and values count for, see `kv_quota`
@@ -117,6 +124,10 @@ class KeyValue:
     def quota_bytes(self) -> "int | None":
         """The size beyond which the store refuses to grow; None if it has no quota."""
         return None if self._quota_bytes in (UNSET, UNLIMITED) else self._quota_bytes
+
+    def queue_counts(self) -> "list[tuple[bytes, int, int, int, int, int]]":
+        """Return each work queue's name with its `QueueIndex.counts`, sorted."""
+        return [] if self._work_queues is None else self._work_queues.counts()
 
     # Hooks for `SessionMachine`
 
@@ -181,6 +192,8 @@ class KeyValue:
             put(key, value)
 
     def _apply_other(self, command: bytes) -> Result:
+        if command[:2] == QUEUE_PREFIX and self._entry_level >= QUEUE_LEVEL:
+            return self._get_queues().apply(self, command)
         if command and TRANSACTION <= command[0] <= REVOKE:
             return self._apply_counted(command)
         if command and self._level >= COUNTING_LEVEL:
@@ -359,12 +372,14 @@ class KeyValue:
                 self._has_uncounted_changes = True
                 self._history.wake_all()
             self._values[key] = value + UNCOUNTED
-            return
-        self.revision += 1
-        self._values[key] = value + self.revision.to_bytes(8, "big")
-        self._history.add(key, value, held and held[:-8])
-        if key in self._leases.of:
-            self._leases.detach(key)
+        else:
+            self.revision += 1
+            self._values[key] = value + self.revision.to_bytes(8, "big")
+            self._history.add(key, value, held and held[:-8])
+            if key in self._leases.of:
+                self._leases.detach(key)
+        if QUEUE_ROOT <= key < _AFTER_QUEUES:
+            self._get_queues().follow(key, 1 if held is None else 0)
 
     def _delete(self, key: bytes) -> None:
         if self._views:
@@ -376,6 +391,17 @@ class KeyValue:
             self.revision += 1
             self._history.add(key, None, held[:-8])
             self._leases.detach(key)
+        if QUEUE_ROOT <= key < _AFTER_QUEUES:
+            self._get_queues().follow(key, -1)
+
+    def _renew_lease_of(self, key: bytes) -> bool:
+        """Renew a key's lease, and return whether it has one."""
+        return self._leases.keep_alive(self._leases.of.get(key, 0), self._now_ms) is not None
+
+    def _get_queues(self) -> "Queues":
+        if self._work_queues is None:
+            self._work_queues = _new_queues(self._values)
+        return self._work_queues
 
     def _keep(self, key: bytes) -> None:
         """Copy on write: save a key's old state for the snapshots that are being read."""
@@ -411,6 +437,8 @@ class KeyValue:
                 return Result(DONE, self._leases.page(first, last, first_key, self._now_ms))
             if len(query) == 1 and query[0] == USAGE:
                 return Result(DONE, (self.used_bytes, len(self._values), self.lease_count, self.quota_bytes))
+            if query and query[:2] == QUEUE_PREFIX:
+                return self._get_queues().read(query)
             decoded = decode(query)
         except MalformedCommand as error:
             return Result(INVALID, None, str(error))
@@ -441,6 +469,8 @@ class KeyValue:
         may match are gone, the result is `COMPACTED` with the oldest revision still available.
         """
         try:
+            if query and query[:2] == QUEUE_PREFIX:
+                return self._get_queues().watcher(self, query)
             if not query or query[0] != CHANGES:
                 raise MalformedCommand("only changes can be waited for")
             key, flags, revision = kv_history.decode(query)
@@ -524,6 +554,7 @@ class KeyValue:
         leases, history = Leases(), History(FIRST_REVISION + 1)
         values: dict[bytes, bytes] = {}
         order = Order(values)
+        queues = None
         quota_bytes = None
         key_bytes = 0
         has_uncounted = False
@@ -536,6 +567,7 @@ class KeyValue:
             for keys, held in runs:
                 order.add_next(keys)
                 values.update(zip(keys, held))
+                queues = _indexed(queues, keys, values)
                 key_bytes += (KEY_OVERHEAD_BYTES - 8) * len(keys) + sum(map(len, keys)) + sum(map(len, held))
                 if oldest == FIRST_REVISION + 1 and not has_uncounted:
                     has_uncounted = any(value.endswith(FIRST_SUFFIX) for value in held)
@@ -544,6 +576,7 @@ class KeyValue:
             for keys, found, _ in decode_runs(chunks, 0, 0):
                 order.add_next(keys)
                 values.update(zip(keys, [value + UNCOUNTED for value in found]))
+                queues = _indexed(queues, keys, values)
                 key_bytes += KEY_OVERHEAD_BYTES * len(keys) + sum(map(len, keys)) + sum(map(len, found))
             has_uncounted = True
             self.revision = 0
@@ -557,6 +590,7 @@ class KeyValue:
         self._order = order
         self._leases = leases
         self._replace_history(history)
+        self._replace_queues(queues)
         self._views = []  # existing views keep the old contents, which no longer change
 
     def skip_numbers(self, count: int, floor: int = 0) -> None:
@@ -583,6 +617,27 @@ class KeyValue:
     def _replace_history(self, history: History) -> None:
         replaced, self._history = self._history, history
         replaced.wake_all()
+
+    def _replace_queues(self, queues: "Queues | None") -> None:
+        if self._work_queues is not None:
+            self._work_queues.wake_all()
+        self._work_queues = queues
+
+
+def _new_queues(values: "dict[bytes, bytes]") -> "Queues":
+    from .kv_queues import Queues  # imported lazily, because most stores have no queue
+
+    return Queues(values)
+
+
+def _indexed(queues: "Queues | None", keys: "list[bytes]", values: "dict[bytes, bytes]") -> "Queues | None":
+    """Pass a sorted run of restored keys to the queues, and return those."""
+    if keys[0] < _AFTER_QUEUES and keys[-1] >= QUEUE_ROOT:
+        for key in keys:
+            if key.startswith(QUEUE_ROOT):
+                queues = queues or _new_queues(values)
+                queues.follow(key, 1)
+    return queues
 
 
 def _begin_of(chunks: "Iterable[bytes]") -> "tuple[bytes, Iterator[bytes]]":

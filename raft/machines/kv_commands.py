@@ -34,6 +34,12 @@ USAGE = 15  # a query without fields
 
 COUNTING_LEVEL = 5  # the feature level from which every store counts revisions, and has the operations above
 
+# See `kv_queue_commands`. To earlier releases and levels, these are transactions with too many conditions. A new
+# operation could clash with one that a user's subclass of the store has added.
+QUEUE_PREFIX = bytes([TRANSACTION, 255])
+QUEUE_LEVEL = 7  # for the commands; the queries need no level
+QUEUE_ROOT = b"quorate/queues/"
+
 MAX_KEY_BYTES = 1024  # keys stay in memory and appear in every listing; longer data belongs in values
 MAX_VALUE_BYTES = 1024 * 1024  # so that one command never delays replication for long
 

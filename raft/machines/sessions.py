@@ -302,7 +302,7 @@ class SessionMachine:
         return reply
 
     def _store_reply(self, side: SideStore, command: "Command", entry: "Entry") -> Reply:
-        encoded = side.apply(command.payload, entry.stamp_ms)
+        encoded = side.apply(command.payload, entry.stamp_ms, self._level_at(entry.index))
         if self._timed_store is None:
             self._follow_store()
         if encoded is not self._usual.value:

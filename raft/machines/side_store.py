@@ -66,9 +66,10 @@ class SideStore:
         self.active_level: Callable[[], int] = lambda: FEATURE_LEVEL
         self._initial = b"".join(store.snapshot())
 
-    def apply(self, command: bytes, now_ms: int) -> bytes:
-        """Apply a command at a log time. From the first one on, the caller must pass log time to the store."""
+    def apply(self, command: bytes, now_ms: int, level: int = STORE_LEVEL) -> bytes:
+        """Apply a command at a log time and level. From the first on, the caller must pass log time to the store."""
         store = self.store
+        store.__quorate_level__(level)
         if not self.is_used:
             self.is_used = True
             store.pass_time(now_ms)

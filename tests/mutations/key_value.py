@@ -32,7 +32,12 @@ KEY_VALUE = (
         "            if kind == PUT and lease and lease not in self._leases:\n"
         "                [self._operate(*operation) for operation in operations[:at]]\n",
     ),
-    _in_store("put leaves a key on its lease", "kv", "\n        if key in self._leases.of:\n", "\n        if False:\n"),
+    _in_store(
+        "put leaves a key on its lease",
+        "kv",
+        "\n            if key in self._leases.of:\n                self._leases.detach",
+        "\n            if False:\n                self._leases.detach",
+    ),
     _in_store("lease expires a millisecond early", "kv_leases", "return until_ms + 1  #", "return until_ms  #"),
     _in_store(
         "expired lease leaves a key behind",

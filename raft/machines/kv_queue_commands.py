@@ -1,0 +1,228 @@
+"""The encoding of the commands and queries for work queues, which `kv_queues` resolves.
+
+Each is `QUEUE_PREFIX`, a 1-byte kind and the queue's name, followed by the fixed-size and then the variable-size fields
+of its kind. Strings are encoded as the keys and values of `kv_commands`. `wall_ms` is the sender's wall clock.
+"""
+
+import struct
+
+from .kv_commands import (
+    QUEUE_PREFIX,
+    MalformedCommand,
+    check_end,
+    key_field,
+    take_key,
+    take_number,
+    take_value,
+    value_field,
+)
+from .kv_transactions import MAX_TTL_MS, MIN_TTL_MS
+
+# Commands
+ADD = 1
+EXCHANGE = 2
+CANCEL = 3
+REQUEUE = 4
+# Queries
+COUNT = 5
+WAIT = 6
+
+# What a worker reports about a job that it has claimed.
+RUNNING = 1  # renew its lease
+FINISHED = 2
+RETRY = 3
+DEAD = 4
+
+MAX_BATCH = 256  # reports, and claims, in one exchange, so that one entry cannot stall the members
+MAX_WAITED = 4096  # queues in one `wait`
+MAX_NAME_BYTES = 800
+MAX_ERROR_BYTES = 300
+MAX_WALL_MS = 1 << 46  # with any delay, it fits the 14 digits in a key
+
+_ADD = ">QQI"
+_EXCHANGE = ">QQQIHBH"
+_REPORT = ">QBIIQ"
+
+
+class Report:
+    """The state of a claimed job, according to its worker.
+
+    Attributes:
+        ticket: that of the exchange which claimed the job. The report is ignored if another has claimed it since.
+        state: `RUNNING`, `FINISHED`, `RETRY` or `DEAD`.
+        attempts, cutoffs: the job's counts from now on. They are absolute, so that a report can be repeated.
+        delay_ms: the time until a retry.
+        error: the printable text of a dead letter.
+    """
+
+    __slots__ = ("attempts", "cutoffs", "delay_ms", "error", "id", "state", "ticket")
+
+    def __init__(
+        self, id: bytes, ticket: int, state: int, attempts: int, cutoffs: int, delay_ms: int = 0, error: bytes = b""
+    ) -> None:
+        self.id = id
+        self.ticket = ticket
+        self.state = state
+        self.attempts = attempts
+        self.cutoffs = cutoffs
+        self.delay_ms = delay_ms
+        self.error = error
+
+
+class Exchange:
+    """One round trip of a process's workers: they report on the jobs that they hold, and claim more.
+
+    Attributes:
+        ticket: a random number that marks the jobs which this exchange claims.
+        ttl_ms: that of their leases.
+        max_attempts: a job whose lease has expired after this many attempts becomes a dead letter.
+        wanted: how many jobs to claim.
+        is_undo: whether to return the jobs with this ticket, because the result of their claim was lost.
+    """
+
+    def __init__(
+        self,
+        wall_ms: int,
+        ticket: int,
+        ttl_ms: int,
+        max_attempts: int,
+        wanted: int,
+        is_undo: bool,
+        reports: "list[Report]",
+    ) -> None:
+        self.wall_ms = wall_ms
+        self.ticket = ticket
+        self.ttl_ms = ttl_ms
+        self.max_attempts = max_attempts
+        self.wanted = wanted
+        self.is_undo = is_undo
+        self.reports = reports
+
+
+def add(name: bytes, wall_ms: int, delay_ms: int, limit: int, key: bytes, value: bytes) -> bytes:
+    """Encode a command that adds a job. An empty key stands for none."""
+    numbers = struct.pack(_ADD, wall_ms, delay_ms, limit)
+    return _head(ADD, name) + numbers + key_field(key, 0) + value_field("value", value)
+
+
+def exchange(name: bytes, request: Exchange) -> bytes:
+    """Encode an `Exchange`."""
+    numbers = struct.pack(
+        _EXCHANGE,
+        request.wall_ms,
+        request.ticket,
+        request.ttl_ms,
+        request.max_attempts,
+        request.wanted,
+        request.is_undo,
+        len(request.reports),
+    )
+    parts = [_head(EXCHANGE, name), numbers]
+    for each in request.reports:
+        numbers = struct.pack(_REPORT, each.ticket, each.state, each.attempts, each.cutoffs, each.delay_ms)
+        parts += (numbers, key_field(each.id), key_field(each.error, 0))
+    return b"".join(parts)
+
+
+def cancel(name: bytes, id: bytes) -> bytes:
+    """Encode a command that deletes a job, unless it is running or dead."""
+    return _head(CANCEL, name) + key_field(id)
+
+
+def requeue(name: bytes, id: bytes) -> bytes:
+    """Encode a command that gives a dead letter fresh attempts, unless another job has its key."""
+    return _head(REQUEUE, name) + key_field(id)
+
+
+def count(name: bytes) -> bytes:
+    """Encode a query for the result of `QueueIndex.counts`."""
+    return _head(COUNT, name)
+
+
+def wait(names: "list[bytes]") -> bytes:
+    """Encode a blocking query for those of these queues that have a job ready."""
+    return _head(WAIT, names[0]) + b"".join([key_field(name) for name in names[1:]])
+
+
+# The functions below raise `MalformedCommand`.
+
+
+def decode_head(data: bytes) -> "tuple[int, bytes, int]":
+    """Return the kind, the queue's name, and the position of the other fields."""
+    kind, at = take_number(data, len(QUEUE_PREFIX), 1, "kind")
+    name, at = take_key(data, at)
+    if len(name) > MAX_NAME_BYTES or b"/" in name:
+        raise MalformedCommand(f"the name of a queue must have at most {MAX_NAME_BYTES} bytes, and no slash")
+    return kind, name, at
+
+
+def decode_add(data: bytes, at: int) -> "tuple[int, int, int, bytes, bytes]":
+    """Return the arguments of `add` after the name."""
+    (wall_ms, delay_ms, limit), at = _take_numbers(data, at, _ADD)
+    _check("wall clock", wall_ms, 0, MAX_WALL_MS)
+    _check("delay", delay_ms, 0, MAX_TTL_MS)
+    key, at = take_key(data, at, 0)
+    value, at = take_value(data, at)
+    check_end(data, at)
+    return wall_ms, delay_ms, limit, key, value
+
+
+def decode_exchange(data: bytes, at: int) -> Exchange:
+    """Return the request of `exchange`."""
+    (wall_ms, ticket, ttl_ms, max_attempts, wanted, undo, length), at = _take_numbers(data, at, _EXCHANGE)
+    _check("wall clock", wall_ms, 0, MAX_WALL_MS)
+    _check("ttl", ttl_ms, MIN_TTL_MS, MAX_TTL_MS)
+    _check("number of claims", wanted, 0, MAX_BATCH)
+    _check("undo flag", undo, 0, 1)
+    _check("number of reports", length, 0, MAX_BATCH)
+    reports = []
+    for _ in range(length):
+        report, at = _take_report(data, at)
+        reports.append(report)
+    check_end(data, at)
+    return Exchange(wall_ms, ticket, ttl_ms, max_attempts, wanted, undo == 1, reports)
+
+
+def decode_id(data: bytes, at: int) -> bytes:
+    """Return the id in `cancel` or `requeue`."""
+    id, at = take_key(data, at)
+    check_end(data, at)
+    return id
+
+
+def decode_wait(data: bytes) -> "list[bytes]":
+    """Return the names in `wait`, sorted and without duplicates."""
+    kind, name, at = decode_head(data)
+    _check("kind", kind, WAIT, WAIT)
+    names = [name]
+    while at < len(data):
+        name, at = take_key(data, at)
+        names.append(name)
+        _check("number of queues", len(names), 1, MAX_WAITED)
+    return sorted(set(names))
+
+
+def _head(kind: int, name: bytes) -> bytes:
+    return QUEUE_PREFIX + bytes([kind]) + key_field(name)
+
+
+def _take_report(data: bytes, at: int) -> "tuple[Report, int]":
+    (ticket, state, attempts, cutoffs, delay_ms), at = _take_numbers(data, at, _REPORT)
+    _check("state", state, RUNNING, DEAD)
+    _check("delay", delay_ms, 0, MAX_TTL_MS)
+    id, at = take_key(data, at)
+    error, at = take_key(data, at, 0)
+    _check("length of the error", len(error), 0, MAX_ERROR_BYTES)
+    return Report(id, ticket, state, attempts, cutoffs, delay_ms, error), at
+
+
+def _take_numbers(data: bytes, at: int, layout: str) -> "tuple[tuple[int, ...], int]":
+    end = at + struct.calcsize(layout)
+    if end > len(data):
+        raise MalformedCommand("it ends within its numbers")
+    return struct.unpack_from(layout, data, at), end
+
+
+def _check(field: str, number: int, least: int, most: int) -> None:
+    if not least <= number <= most:
+        raise MalformedCommand(f"the {field} is {number}; it must be {least} to {most}")

@@ -1,0 +1,271 @@
+"""What the store derives from the keys of a work queue, whose layout `quorate.queues.stored` defines.
+
+Any client may write those keys, and those of release 0.3 do. So the index follows the writes, not the commands.
+Snapshots omit it. Every answer must therefore depend only on the current keys, whatever they hold and in whichever
+order they came.
+"""
+
+import heapq
+
+READY = b"jobs/ready/"
+HELD = b"jobs/held/"
+TAKEN = HELD + b"00000000000000/"
+LEASE = b"/lease"
+DEAD = b"dead/"
+SLOTS = b"slots/"
+VALUES = b"values/"
+RESERVE = b"reserve"
+RESERVE_BYTES = 4096
+
+_HEX = b"0123456789abcdef"
+_MAX_ID_BYTES = 64
+_MAX_DIGITS = 14
+_SPARE = 64  # stale heap entries allowed before a rebuild
+
+
+class Record:
+    """The state of a job: the JSON array `[id, slot, put_ms, attempts, worker, error]`, and `cutoffs` unless it is 0.
+
+    The core has no JSON parser, so it accepts only the spelling that every release writes.
+    """
+
+    __slots__ = ("attempts", "cutoffs", "id", "put_ms", "slot", "worker")
+
+    def __init__(self, id: bytes, slot: int, put_ms: int, attempts: int = 0) -> None:
+        self.id = id
+        self.slot = slot
+        self.put_ms = put_ms
+        self.attempts = attempts
+        self.worker = b""
+        self.cutoffs = 0
+
+    @staticmethod
+    def decode(key: bytes, value: bytes) -> "Record | None":
+        """Return the record that a key holds, without its error; None if it holds something else."""
+        fields = value[:-1].split(b", ", 6)
+        if len(fields) < 6:
+            return None
+        id = fields[0][2:-1]
+        if not 0 < len(id) <= _MAX_ID_BYTES or id.strip(_HEX) or id != _id_in(key):
+            return None
+        if not (_is_number(fields[1]) and _is_number(fields[2]) and _is_number(fields[3])):
+            return None
+        record = Record(id, int(fields[1]), int(fields[2]), int(fields[3]))
+        record.worker = fields[4][1:-1]
+        if len(fields) == 7 and _is_number(fields[6]):
+            record.cutoffs = int(fields[6])
+        return record
+
+    def encode(self, worker: bytes = b"", error: bytes = b"") -> bytes:
+        """Return the record of a job that this worker holds, or that has died of this error."""
+        if error:
+            error = error.replace(b"\\", b"\\\\").replace(b'"', b'\\"')
+        numbers = f'", {self.slot}, {self.put_ms}, {self.attempts}, "'.encode()
+        end = f'", {self.cutoffs}]'.encode() if self.cutoffs else b'"]'
+        return b"".join((b'["', self.id, numbers, worker, b'", "', error, end))
+
+
+class QueueIndex:
+    """The jobs of one queue by state.
+
+    Args:
+        prefix: that of the queue's keys.
+        values: the store's table; see `KeyValue`.
+
+    Attributes:
+        key_count: how many keys the queue has; kept by the caller.
+        taken: the keys of the records that name a worker, whose lease may have ended.
+    """
+
+    def __init__(self, prefix: bytes, values: "dict[bytes, bytes]") -> None:
+        self.prefix = prefix
+        self.key_count = 0
+        self.taken: set[bytes] = set()
+        self._values = values
+        self._ready = _MinSet()
+        self._released = _MinSet()  # held records without a lease, which count as ready
+        self._running: set[bytes] = set()
+        self._delayed: set[bytes] = set()
+        self._held_by_id: dict[bytes, set[bytes]] = {}
+        self._dead: dict[bytes, bytes] = {}  # the key of each dead letter's slot
+        self._dead_by_slot: dict[bytes, set[bytes]] = {}
+        self._job_keys: dict[bytes, bytes] = {}  # by the key of the slot
+        self._live_by_job_key: dict[bytes, set[bytes]] = {}  # the keys of slots, without those of dead letters
+        self._unseen_slot = 0
+        self._freed_slots = _MinSet()  # the keys of the free slots below `_unseen_slot`
+
+    # Questions
+
+    @property
+    def has_ready(self) -> bool:
+        """Whether a job waits for a worker."""
+        return bool(self._ready.members or self._released.members)
+
+    def counts(self) -> "tuple[int, int, int, int, int]":
+        """Return how many jobs are ready, delayed, running and dead, and since when the next has been due, or 0."""
+        ready = len(self._ready.members) + len(self._released.members)
+        key = self.next_key()
+        due_ms = 0 if key is None else self._due_ms(key)
+        return ready, len(self._delayed), len(self._running), len(self._dead), due_ms
+
+    def next_key(self) -> "bytes | None":
+        """Return the key of the record to claim next. This alone decides the order of jobs."""
+        ready = self._ready.first()
+        released = self._released.first()
+        if ready is None or released is None:
+            return ready or released
+        return ready if self.held_key(b"", self._due_ms(ready)) < released else released
+
+    def waiting_key(self, id: bytes) -> "bytes | None":
+        """Return the key of a job's record, if the job is ready or delayed."""
+        key = self.prefix + READY + id
+        if key in self._values:
+            return key
+        for key in sorted(self._held_by_id.get(id, ())):
+            if key not in self._running:
+                return key
+        return None
+
+    def record_at(self, key: bytes) -> "Record | None":
+        """Return the record at a key, if it has one."""
+        held = self._values.get(key)
+        return None if held is None else Record.decode(key, held[:-8])
+
+    def job_key_of(self, record: Record) -> bytes:
+        """Return the `key` with which a job was put; empty if it had none."""
+        return self._job_keys.get(self.slot_key(record.slot), b"")
+
+    def id_with(self, job_key: bytes) -> "bytes | None":
+        """Return the id of the waiting or running job that was put with this `key`."""
+        slots = self._live_by_job_key.get(job_key)
+        return None if slots is None else self._values[min(slots)].split(b"/", 1)[0]
+
+    def free_slot(self) -> int:
+        """Return the lowest free slot."""
+        freed = self._freed_slots.first()
+        if freed is not None:
+            return int(freed[-8:], 16)
+        while self.slot_key(self._unseen_slot) in self._values:
+            self._unseen_slot += 1
+        return self._unseen_slot
+
+    def slot_key(self, slot: int) -> bytes:
+        """Return the key of a slot."""
+        return self.prefix + SLOTS + f"{slot:08x}".encode()
+
+    def held_key(self, id: bytes, due_ms: int) -> bytes:
+        """Return the key of a delayed job's record."""
+        return self.prefix + HELD + f"{due_ms:014d}/".encode() + id
+
+    def _due_ms(self, key: bytes) -> int:
+        due = key.split(b"/")[-2]
+        if _is_number(due) and int(due):
+            return int(due)
+        record = self.record_at(key)
+        return 0 if record is None else record.put_ms
+
+    # Writes
+
+    def follow(self, key: bytes, path: bytes) -> None:
+        """Take note of a key that was written or deleted. `path` is its part after the prefix."""
+        if path.startswith(READY):
+            _include(self._ready, key, key in self._values)
+        elif path.startswith(HELD):
+            self._follow_held(key[: -len(LEASE)] if path.endswith(LEASE) else key)
+        elif path.startswith(SLOTS):
+            self._follow_slot(key, path[len(SLOTS) :])
+        elif path.startswith(DEAD):
+            self._follow_dead(key)
+
+    def _follow_held(self, key: bytes) -> None:
+        start = len(self.prefix)
+        if key.endswith(LEASE) or not key.startswith(HELD, start):
+            return  # the lease of something that cannot be a record
+        exists = key in self._values
+        has_lease = key + LEASE in self._values
+        if key.startswith(TAKEN, start):
+            _include(self.taken, key, exists)
+            _include(self._running, key, exists and has_lease)
+        else:
+            _include(self._delayed, key, exists and has_lease)
+        _include(self._released, key, exists and not has_lease)
+        _group(self._held_by_id, _id_in(key), key, exists)
+
+    def _follow_slot(self, key: bytes, number: bytes) -> None:
+        if len(number) != 8 or number.strip(_HEX):
+            return
+        held = self._values.get(key)
+        if int(number, 16) < self._unseen_slot:
+            _include(self._freed_slots, key, held is None)
+        if key in self._job_keys:
+            _group(self._live_by_job_key, self._job_keys.pop(key), key, False)
+        fields = [] if held is None else held[:-8].split(b"/", 1)
+        if len(fields) == 2 and fields[1]:
+            self._job_keys[key] = fields[1]
+            self._update_liveness(key)
+
+    def _follow_dead(self, key: bytes) -> None:
+        if key in self._dead:
+            slot = self._dead.pop(key)
+            _group(self._dead_by_slot, slot, key, False)
+            self._update_liveness(slot)
+        record = self.record_at(key)
+        if record is not None:
+            slot = self.slot_key(record.slot)
+            self._dead[key] = slot
+            _group(self._dead_by_slot, slot, key, True)
+            self._update_liveness(slot)
+
+    def _update_liveness(self, slot: bytes) -> None:
+        if slot in self._job_keys:
+            _group(self._live_by_job_key, self._job_keys[slot], slot, slot not in self._dead_by_slot)
+
+
+class _MinSet:
+    """A set of keys that knows its least."""
+
+    def __init__(self) -> None:
+        self.members: set[bytes] = set()
+        self._heap: list[bytes] = []  # it may have former members, but not at its top
+
+    def first(self) -> "bytes | None":
+        return self._heap[0] if self._heap else None
+
+    def add(self, key: bytes) -> None:
+        if key not in self.members:
+            self.members.add(key)
+            heapq.heappush(self._heap, key)
+
+    def discard(self, key: bytes) -> None:
+        if key not in self.members:
+            return
+        self.members.remove(key)
+        if len(self._heap) > 2 * len(self.members) + _SPARE:
+            self._heap = sorted(self.members)
+        while self._heap and self._heap[0] not in self.members:
+            heapq.heappop(self._heap)
+
+
+def _include(keys: "set[bytes] | _MinSet", key: bytes, is_member: bool) -> None:
+    if is_member:
+        keys.add(key)
+    else:
+        keys.discard(key)
+
+
+def _group(groups: "dict[bytes, set[bytes]]", name: bytes, key: bytes, is_member: bool) -> None:
+    """Add a key to a named set, or remove it. Empty sets are dropped."""
+    if is_member:
+        groups.setdefault(name, set()).add(key)
+    elif name in groups:
+        groups[name].discard(key)
+        if not groups[name]:
+            del groups[name]
+
+
+def _id_in(key: bytes) -> bytes:
+    return key[key.rfind(b"/") + 1 :]
+
+
+def _is_number(text: bytes) -> bool:
+    return len(text) <= _MAX_DIGITS and text.isdigit()

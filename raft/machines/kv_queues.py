@@ -1,0 +1,312 @@
+"""Resolves the commands and queries of `kv_queue_commands`.
+
+A command makes the writes that a client of release 0.3 makes with reads and transactions, so both can share a queue.
+Only `ADD` is subject to the quota: workers must be able to drain a full store.
+"""
+
+from . import kv_queue_commands as commands
+from .kv_commands import DELETE, PUT, PUT_WITH_TTL, QUEUE_ROOT, MalformedCommand, check_end
+from .kv_outcomes import CROWDED, DONE, Result
+from .kv_queue_index import DEAD, LEASE, READY, RESERVE, RESERVE_BYTES, TAKEN, VALUES, QueueIndex, Record
+from .kv_quota import LEASE_OVERHEAD_BYTES, size_of
+from .kv_transactions import MIN_TTL_MS
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
+    from .kv_queue_commands import Exchange, Report
+    from .kv_transactions import Operation
+    from .protocols import QueueStore
+
+    # A job's id and value, its attempts including this one, its cutoffs, and the revision of its claim.
+    Claimed = tuple[bytes, bytes, int, int, int]
+
+MAX_CLAIMED_BYTES = 256 * 1024  # a result ends with the value that reaches this size
+ABANDONED = b"its worker died or lost its lease"
+
+
+class Queues:
+    """The index of each queue that has keys, and the queries that wait for a job at this member.
+
+    Args:
+        values: the store's table.
+    """
+
+    def __init__(self, values: "dict[bytes, bytes]") -> None:
+        self._values = values
+        self._indexes: dict[bytes, QueueIndex] = {}
+        self._watchers: dict[bytes, list[ReadyWatcher]] = {}
+
+    def __getstate__(self) -> "dict[str, Any]":
+        return dict(self.__dict__, _watchers={})  # nobody waits on a copy
+
+    def follow(self, key: bytes, added: int) -> None:
+        """Take note of a write under `QUEUE_ROOT`. `added` is 1 for a new key, -1 for a deleted one, and else 0."""
+        end = key.find(b"/", len(QUEUE_ROOT))
+        if end < 0:
+            return
+        name = key[len(QUEUE_ROOT) : end]
+        index = self._indexes.get(name)
+        if index is None:
+            index = self._index(name)
+            self._indexes[name] = index
+        index.follow(key, key[end + 1 :])
+        index.key_count += added
+        if not index.key_count:
+            del self._indexes[name]
+        if name in self._watchers and index.has_ready:
+            self._wake(name)
+
+    def apply(self, store: "QueueStore", command: bytes) -> Result:
+        """Apply a command, or raise `MalformedCommand`. The methods of `_Queue` describe the results."""
+        kind, name, at = commands.decode_head(command)
+        queue = _Queue(store, self._index(name))
+        if kind == commands.ADD:
+            return queue.add(*commands.decode_add(command, at))
+        if kind == commands.EXCHANGE:
+            return Result(DONE, queue.exchange(commands.decode_exchange(command, at)))
+        if kind == commands.CANCEL:
+            return Result(DONE, queue.cancel(commands.decode_id(command, at)))
+        if kind == commands.REQUEUE:
+            return Result(DONE, queue.requeue(commands.decode_id(command, at)))
+        raise MalformedCommand(f"a queue has no command {kind}")
+
+    def read(self, query: bytes) -> Result:
+        """Answer a query, or raise `MalformedCommand`."""
+        kind, name, at = commands.decode_head(query)
+        if kind != commands.COUNT:
+            raise MalformedCommand(f"a queue has no query {kind}")
+        check_end(query, at)
+        return Result(DONE, self._index(name).counts())
+
+    def counts(self) -> "list[tuple[bytes, int, int, int, int, int]]":
+        """Return each queue's name with its `QueueIndex.counts`, sorted."""
+        return [(name,) + self._indexes[name].counts() for name in sorted(self._indexes)]
+
+    def watcher(self, store: "QueueStore", query: bytes) -> "ReadyWatcher":
+        """Return the function that answers a blocking query, or raise `MalformedCommand`."""
+        return ReadyWatcher(store, commands.decode_wait(query))
+
+    def has_ready(self, name: bytes) -> bool:
+        """Whether a queue has a job that waits for a worker."""
+        return name in self._indexes and self._indexes[name].has_ready
+
+    def subscribe(self, name: bytes, watcher: "ReadyWatcher") -> None:
+        """Wake a watcher once, when a queue next has a job ready."""
+        self._watchers.setdefault(name, []).append(watcher)
+
+    def unsubscribe(self, name: bytes, watcher: "ReadyWatcher") -> None:
+        """Undo `subscribe`, if it is still in effect."""
+        watchers = self._watchers.get(name, [])
+        if watcher in watchers:
+            watchers.remove(watcher)
+            if not watchers:
+                del self._watchers[name]
+
+    def wake_all(self) -> None:
+        """Wake all watchers, because the store replaces this object."""
+        for name in sorted(self._watchers):
+            self._wake(name)
+
+    def _wake(self, name: bytes) -> None:
+        for watcher in self._watchers.pop(name):
+            assert watcher.wake is not None
+            watcher.wake()
+
+    def _index(self, name: bytes) -> QueueIndex:
+        return self._indexes.get(name) or QueueIndex(QUEUE_ROOT + name + b"/", self._values)
+
+
+class ReadyWatcher:
+    """Answers with those of some queues that have a job ready, once there is one; see `blocking_queries`."""
+
+    def __init__(self, store: "QueueStore", names: "list[bytes]") -> None:
+        self.wake: Callable[[], None] | None = None
+        self._store = store
+        self._names = names
+
+    def __call__(self) -> "Result | None":
+        """Return the names, or None if there is nothing to report."""
+        queues = self._store._get_queues()
+        ready = [name for name in self._names if queues.has_ready(name)]
+        if ready:
+            return Result(DONE, ready)
+        if self.wake is not None:
+            for name in self._names:
+                queues.unsubscribe(name, self)
+                queues.subscribe(name, self)
+        return None
+
+    def start_waking(self, wake: "Callable[[], None]") -> None:
+        """After each call that returns None, call `wake` once there may be something to report."""
+        self.wake = wake
+
+    def stop_waking(self) -> None:
+        """Undo `start_waking`."""
+        self.wake = None
+        queues = self._store._get_queues()
+        for name in self._names:
+            queues.unsubscribe(name, self)
+
+
+class _Queue:
+    """One queue during one command.
+
+    A record is written before its old key is deleted: a queue that lost its last key in between would lose its index.
+    """
+
+    def __init__(self, store: "QueueStore", index: QueueIndex) -> None:
+        self._store = store
+        self._index = index
+        self._prefix = index.prefix
+
+    def add(self, wall_ms: int, delay_ms: int, limit: int, job_key: bytes, value: bytes) -> Result:
+        """Return the id of the new job, or of the one that has its key; `CROWDED` if the queue is full."""
+        store = self._store
+        existing = self._index.id_with(job_key)
+        if existing is not None:
+            return Result(DONE, existing)
+        slot = self._index.free_slot()
+        if slot >= limit:
+            return Result(CROWDED, limit)
+        id = f"{store.revision:016x}{wall_ms:012x}".encode()
+        writes: list[Operation] = [
+            (PUT, self._index.slot_key(slot), id + b"/" + job_key if job_key else b"", 0),
+            (PUT, self._prefix + VALUES + id, value, 0),
+        ]
+        if not store._revision_of(self._prefix + RESERVE):
+            writes.append((PUT, self._prefix + RESERVE, b" " * RESERVE_BYTES, 0))
+        writes += self._enqueuing(Record(id, slot, wall_ms), wall_ms, delay_ms)
+        growth_bytes = sum([size_of(write[1], write[2]) for write in writes])
+        if delay_ms:
+            growth_bytes += LEASE_OVERHEAD_BYTES
+        refusal = store._refusal(growth_bytes)
+        if refusal is not None:
+            return refusal
+        self._write(writes)
+        return Result(DONE, id)
+
+    def exchange(self, request: "Exchange") -> "tuple[bytes, list[Claimed], list[bytes], bytes | None, bool]":
+        """Apply the reports, and then claim jobs.
+
+        Returns:
+            For each report, a byte that says whether it was accepted; the claimed jobs; the ids of those that turned
+            out to be dead; the key that blocks the queue because it holds no record, or None; and whether more jobs are
+            ready.
+        """
+        index = self._index
+        worker = _worker_with(request.ticket)
+        accepted = bytes([self._report(report, request.wall_ms) for report in request.reports])
+        if request.is_undo:
+            self._undo(worker)
+        claimed: list[Claimed] = []
+        buried: list[bytes] = []
+        size_bytes = 0
+        while len(claimed) + len(buried) < request.wanted and size_bytes < MAX_CLAIMED_BYTES:
+            key = index.next_key()
+            if key is None:
+                break
+            record = index.record_at(key)
+            if record is None:
+                return accepted, claimed, buried, key, True
+            if key in index.taken and record.attempts >= request.max_attempts:
+                self._bury(key, record, ABANDONED)
+                buried.append(record.id)
+            else:
+                claimed.append(self._claim(key, record, worker, request.ttl_ms))
+                size_bytes += len(claimed[-1][1])
+        return accepted, claimed, buried, None, index.has_ready
+
+    def cancel(self, id: bytes) -> bool:
+        """Return whether the job was waiting, and is now gone."""
+        key = self._index.waiting_key(id)
+        record = None if key is None else self._index.record_at(key)
+        if key is None or record is None:
+            return False
+        self._forget(key, record)
+        return True
+
+    def requeue(self, id: bytes) -> "bytes | None":
+        """Return the id of the job that now stands for a dead letter: its own, or that of another with its key."""
+        key = self._prefix + DEAD + id
+        record = self._index.record_at(key)
+        if record is None:
+            return None
+        existing = self._index.id_with(self._index.job_key_of(record))
+        if existing is not None:
+            return existing
+        self._retry(key, Record(record.id, record.slot, record.put_ms))
+        return id
+
+    def _claim(self, key: bytes, record: Record, worker: bytes, ttl_ms: int) -> "Claimed":
+        store = self._store
+        taken = self._prefix + TAKEN + record.id
+        record.attempts += 1  # it counts from now on, in case the job kills its worker
+        store._operate(PUT_WITH_TTL, taken + LEASE, worker, ttl_ms)
+        store._put(taken, record.encode(worker))
+        if key != taken:
+            store._delete(key)
+        value = store._value_of(self._prefix + VALUES + record.id) or b""
+        return record.id, value, record.attempts, record.cutoffs, store.revision
+
+    def _report(self, report: "Report", wall_ms: int) -> bool:
+        key = self._prefix + TAKEN + report.id
+        record = self._index.record_at(key)
+        if record is None or record.worker != _worker_with(report.ticket):
+            return False
+        if report.state == commands.FINISHED:
+            has_lease = self._store._value_of(key + LEASE) is not None
+            if has_lease:
+                self._forget(key, record)
+            return has_lease
+        is_refunded = report.attempts != record.attempts
+        record.attempts = report.attempts
+        record.cutoffs = report.cutoffs
+        if report.state == commands.RUNNING:
+            if is_refunded:
+                self._store._put(key, record.encode(record.worker))
+            return self._store._renew_lease_of(key + LEASE)
+        if report.state == commands.RETRY:
+            self._retry(key, record, wall_ms, report.delay_ms)
+        else:
+            self._bury(key, record, report.error)
+        return True
+
+    def _undo(self, worker: bytes) -> None:
+        for key in sorted(self._index.taken):
+            record = self._index.record_at(key)
+            if record is not None and record.worker == worker:
+                record.attempts = max(record.attempts - 1, 0)
+                self._retry(key, record)
+
+    def _retry(self, key: bytes, record: Record, wall_ms: int = 0, delay_ms: int = 0) -> None:
+        self._write(self._enqueuing(record, wall_ms, delay_ms))
+        self._delete(key, key + LEASE)
+
+    def _bury(self, key: bytes, record: Record, error: bytes) -> None:
+        self._store._put(self._prefix + DEAD + record.id, record.encode(error=error))
+        self._delete(key, key + LEASE)
+
+    def _forget(self, key: bytes, record: Record) -> None:
+        self._delete(key, key + LEASE, self._prefix + VALUES + record.id, self._index.slot_key(record.slot))
+
+    def _enqueuing(self, record: Record, wall_ms: int, delay_ms: int) -> "list[Operation]":
+        if not delay_ms:
+            return [(PUT, self._prefix + READY + record.id, record.encode(), 0)]
+        key = self._index.held_key(record.id, wall_ms + delay_ms)
+        # The lease comes first, or the job would be ready for a moment, and wake the watchers.
+        return [(PUT_WITH_TTL, key + LEASE, b"", max(delay_ms, MIN_TTL_MS)), (PUT, key, record.encode(), 0)]
+
+    def _write(self, operations: "list[Operation]") -> None:
+        for operation in operations:
+            self._store._operate(*operation)
+
+    def _delete(self, *keys: bytes) -> None:
+        for key in keys:
+            self._store._operate(DELETE, key, None, 0)
+
+
+def _worker_with(ticket: int) -> bytes:
+    return f"{ticket:016x}".encode()

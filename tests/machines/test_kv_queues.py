@@ -1,0 +1,164 @@
+"""The store's commands for work queues, and the index that it derives from any write."""
+
+import json
+from random import Random
+
+import pytest
+
+from quorate.raft.machines import kv_commands, kv_queue_commands, kv_ranges
+from quorate.raft.machines.kv import CROWDED, INVALID, KeyValue
+from quorate.raft.machines.kv_queue_commands import DEAD, FINISHED, RETRY, RUNNING, Exchange, Report
+
+pytestmark = pytest.mark.contract("Q1", "Q2", "Q4")
+
+PREFIX = b"quorate/queues/q/"
+
+
+def new_store(level=7):
+    store = KeyValue()
+    store.__quorate_level__(level)
+    return store
+
+
+def add(key=b"", delay_ms=0, limit=1000, value=b"value"):
+    return kv_queue_commands.add(b"q", 5000, delay_ms, limit, key, value)
+
+
+def exchange(*reports, ticket=1, wanted=0, is_undo=False):
+    return kv_queue_commands.exchange(b"q", Exchange(5000, ticket, 1000, 2, wanted, is_undo, list(reports)))
+
+
+def claim(store, ticket=1, wanted=1):
+    """Return the id and the attempts of each claimed job."""
+    return [(id, attempts) for id, _, attempts, *_ in store.apply(exchange(ticket=ticket, wanted=wanted)).value[1]]
+
+
+def is_accepted(store, report):
+    return store.apply(exchange(report)).value[0] == b"\x01"
+
+
+def counts(store):
+    return store.read(kv_queue_commands.count(b"q")).value[:4]
+
+
+def test_commands_are_refused_below_level_7_as_by_earlier_releases():
+    store = new_store(6)
+    assert store.apply(add()).problem == "there are 255 parts; there must be at most 128"
+    assert counts(store) == (0, 0, 0, 0)
+
+
+def test_only_the_holder_of_the_lease_finishes_a_job():
+    store = new_store()
+    id = store.apply(add()).value
+    assert (claim(store), claim(store, 2)) == ([(id, 1)], [])
+    store.pass_time(900)
+    assert is_accepted(store, Report(id, 1, RUNNING, 1, 0))
+    store.pass_time(1900)
+    assert counts(store) == (0, 0, 1, 0)
+
+    store.pass_time(1901)
+    assert not is_accepted(store, Report(id, 1, FINISHED, 1, 0))
+    assert not is_accepted(store, Report(id, 1, RUNNING, 1, 0))
+    assert claim(store, 2) == [(id, 2)]
+    assert not is_accepted(store, Report(id, 1, FINISHED, 1, 0))
+    assert is_accepted(store, Report(id, 2, FINISHED, 2, 0))
+    assert (len(store), store.lease_count) == (1, 0)
+
+
+def test_undo_returns_only_the_jobs_of_its_ticket_with_their_attempts():
+    store = new_store()
+    ids = [store.apply(add()).value for _ in range(3)]
+    claim(store, 1, wanted=2)
+    claim(store, 2)
+
+    store.apply(exchange(ticket=1, is_undo=True))
+
+    assert claim(store, 3, wanted=3) == [(ids[0], 1), (ids[1], 1)]
+
+
+def test_dead_letter_keeps_its_slot_but_not_its_key():
+    store = new_store()
+    id = store.apply(add(b"a/b")).value
+    claim(store)
+    assert store.apply(add(b"a/b", limit=1)).value == id
+    error = 'a "b", \\, 7'
+    store.apply(exchange(Report(id, 1, DEAD, 1, 0, error=error.encode())))
+
+    assert json.loads(dict(store.items())[PREFIX + b"dead/" + id]) == [id.decode(), 0, 5000, 1, "", error]
+    assert store.apply(add(limit=1)).outcome == CROWDED
+    other = store.apply(add(b"a/b")).value
+    assert store.apply(kv_queue_commands.requeue(b"q", id)).value == other != id
+    assert store.apply(kv_queue_commands.cancel(b"q", other)).value
+    assert store.apply(kv_queue_commands.requeue(b"q", id)).value == id
+    assert store.apply(add(b"a/b")).value == id
+
+
+def test_large_values_are_claimed_one_at_a_time():
+    store = new_store()
+    for _ in range(2):
+        store.apply(add(value=bytes(kv_commands.MAX_VALUE_BYTES)))
+    assert len(claim(store, wanted=2)) == 1
+
+
+def test_watcher_wakes_only_for_a_ready_job_also_across_a_restore():
+    store, woken = new_store(), []
+    watcher = store.watcher(kv_queue_commands.wait([b"other", b"q"]))
+    watcher.start_waking(lambda: woken.append(1))
+    assert watcher() is None
+    store.apply(add(delay_ms=100))
+    assert not woken
+
+    store.restore(list(store.snapshot()))
+    assert woken
+    assert watcher() is None
+    woken.clear()
+    store.pass_time(101)
+
+    assert woken
+    assert watcher().value == [b"q"]
+
+
+def random_command(rng, store):
+    """Return a queue's command, a damaged one, or a stray write that mixes up the keys and values of jobs."""
+    items = store.items() or [(PREFIX + b"0", b"")]
+    key, value = rng.choice(items)
+    id = key.rpartition(b"/")[2] or b"0"
+    report = Report(id, rng.randrange(2), rng.choice((RUNNING, FINISHED, RETRY, DEAD)), 1, 1, rng.choice((0, 300)))
+    valid = [
+        add(rng.choice((b"", b"a", b"b")), rng.choice((0, 300)), rng.choice((3, 8))),
+        exchange(report, ticket=rng.randrange(2), wanted=rng.randrange(3), is_undo=rng.random() < 0.2),
+        kv_queue_commands.cancel(b"q", id),
+        kv_queue_commands.requeue(b"q", id),
+    ]
+    damaged = bytearray(rng.choice(valid))
+    damaged[rng.randrange(len(damaged))] = rng.randrange(256)
+    folder = rng.choice((b"dead/", b"jobs/ready/", b"jobs/held/", b"jobs/held/7/", b"slots/"))
+    stray = [
+        bytes(damaged),
+        bytes(damaged[: rng.randrange(len(damaged))]),
+        kv_commands.delete(key),
+        kv_commands.put(key, rng.choice(items)[1]),
+        kv_commands.put(key + b"/lease", b""),
+        kv_commands.put(key.rpartition(b"/")[0] or key, value),
+        kv_commands.put(PREFIX + folder + id, value),
+        kv_ranges.delete_between(key, None, 3),
+    ]
+    return rng.choice(valid if rng.random() < 0.7 else stray)
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_restored_store_decides_as_one_that_has_seen_every_write(seed):
+    rng, store = Random(seed), new_store()
+    for now_ms in range(0, 10_000, 100):
+        restored = new_store()
+        restored.restore(list(store.snapshot()))
+        command = random_command(rng, store)
+        store.pass_time(now_ms)
+        restored.pass_time(now_ms)
+        before = store.items()
+
+        result = store.apply(command)
+
+        assert restored.apply(command) == result
+        assert (restored.items(), restored.queue_counts()) == (store.items(), store.queue_counts())
+        assert result.outcome != INVALID or store.items() == before
