@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, tzinfo
-from operator import itemgetter
 from typing import Any, NamedTuple
 
 from quorate.raft.machines import kv_ranges
@@ -18,6 +17,7 @@ PREFIX = b"quorate/schedules/"
 MAX_SCHEDULES = kv_ranges.MAX_LIMIT
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _END_MS = 10**14  # in the year 5138
+_OPTIONAL = ("succeeded_ms", "holder", "attempts", "cut_offs")
 
 
 class Progress(NamedTuple):
@@ -26,10 +26,13 @@ class Progress(NamedTuple):
     Attributes:
         when: describes the timetable.
         next_ms: the earliest tick that has neither finished nor been skipped.
-        token: that of the latest tenure that has written this.
-        has_begun: whether that tick has begun, so that it must run again unless it finishes.
-        is_running: whether it may still be running in that tenure.
-        last_ms, has_failed: the last tick that has finished, or 0, and whether it raised.
+        token: the shared token when that tick was claimed.
+        has_begun: whether that tick has begun, so that it must run again unless it finishes or is given up.
+        is_running: whether its function may still be running.
+        last_ms, has_failed: the last tick that has finished, or 0, and whether it raised or was given up.
+        succeeded_ms: when a tick last returned without an error, or 0. Release 0.3 drops this field and the next ones.
+        holder: identifies the latest claim of the tick that has begun.
+        attempts, cut_offs: how many of its claims count against it, and how many were given back.
     """
 
     when: str
@@ -39,17 +42,24 @@ class Progress(NamedTuple):
     is_running: bool = False
     last_ms: int = 0
     has_failed: bool = False
+    succeeded_ms: int = 0
+    holder: str = ""
+    attempts: int = 0
+    cut_offs: int = 0
 
     def encode(self) -> bytes:
-        return json.dumps(self._asdict(), separators=(",", ":")).encode()
+        fields = {name: value for name, value in self._asdict().items() if value or name not in _OPTIONAL}
+        return json.dumps(fields, separators=(",", ":")).encode()
 
     @classmethod
     def decode(cls, value: bytes | None) -> Progress | None:
         """Return None unless the value is valid: any client can write the key."""
         with suppress(ValueError, TypeError, KeyError, RecursionError):
-            found = cls(*itemgetter(*cls._fields)(json.loads(value or b"")))
+            fields = json.loads(value or b"")
+            found = cls(**{name: fields[name] for name in cls._fields if name not in _OPTIONAL or name in fields})
             if list(map(type, found)) == list(map(type, cls("", 0))) and found.when.isprintable():
-                return found if 0 <= found.next_ms < _END_MS and 0 <= found.last_ms < _END_MS else None
+                numbers = found.next_ms, found.last_ms, found.succeeded_ms, found.attempts, found.cut_offs
+                return found if min(numbers) >= 0 and max(numbers) < _END_MS else None
         return None
 
 
@@ -57,18 +67,27 @@ def as_datetime(at_ms: int, zone: tzinfo = UTC) -> datetime:
     return (_EPOCH + timedelta(milliseconds=at_ms)).astimezone(zone)
 
 
+def progress_in(store: KeyValue) -> dict[str, Progress]:
+    """Return each schedule's progress, by name."""
+    _, items, _ = KeyValue.read(store, kv_ranges.between(PREFIX, kv_ranges.after_prefix(PREFIX), MAX_SCHEDULES)).value
+    return {
+        key.removeprefix(PREFIX).decode(errors="replace"): progress
+        for key, value, *_ in items
+        if (progress := Progress.decode(value))
+    }
+
+
 def schedules_in(store: KeyValue) -> list[dict[str, Any]]:
     """Return each schedule's last and next run, as JSON objects."""
-    _, items, _ = KeyValue.read(store, kv_ranges.between(PREFIX, kv_ranges.after_prefix(PREFIX), MAX_SCHEDULES)).value
     return [
         {
-            "name": key.removeprefix(PREFIX).decode(errors="replace"),
+            "name": name,
             "when": progress.when,
             "last": as_datetime(progress.last_ms).isoformat() if progress.last_ms else None,
             "failed": progress.has_failed,
             "next": as_datetime(progress.next_ms).isoformat(),
             "running": progress.is_running,
+            "succeeded": as_datetime(progress.succeeded_ms).isoformat() if progress.succeeded_ms else None,
         }
-        for key, value, *_ in items
-        if (progress := Progress.decode(value))
+        for name, progress in progress_in(store).items()
     ]
