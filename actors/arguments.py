@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable
+from contextlib import suppress
+from functools import partial
+from typing import Any
 
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.kv_commands import OutOfBounds
@@ -52,3 +55,20 @@ def disjoint_groups(groups: Iterable[object], member: Callable[[object], str]) -
         taken.update(part)
         parts.append(part)
     return parts
+
+
+def check_function(name: str, function: Any, argument: str, *, is_async: bool, async_class: str) -> None:
+    """Raise `InvalidConfig` unless calling a function with one argument, and awaiting it if `is_async`, runs it."""
+    import inspect  # imported lazily: the command line does not need it
+
+    is_function = inspect.isroutine(function) or isinstance(function, partial)
+    call = function if is_function else type(function).__call__  # `inspect` does not look into a callable object
+    is_generator = inspect.isgeneratorfunction(call) or inspect.isasyncgenfunction(call)
+    if not callable(function) or is_generator or inspect.iscoroutinefunction(call) != is_async:
+        kind = "an `async def` function" if is_async else f"a plain function ({async_class} runs `async def` jobs)"
+        raise InvalidConfig(name, function, f"{kind} without `yield`")
+    try:
+        with suppress(ValueError):  # it has no signature
+            inspect.signature(function).bind(None)
+    except TypeError:
+        raise InvalidConfig(name, function, f"a function that takes one argument, the {argument}") from None

@@ -83,6 +83,12 @@ def spawn(function: Callable[[], object]) -> Stop:
     return work.abandon
 
 
+def call_soon(function: Callable[[], object]) -> None:
+    """Have the background thread's loop call a function that does not block. Calls keep their order."""
+    if not sys.is_finalizing():
+        _running().queue(lambda _: function(), None)
+
+
 def is_here() -> bool:
     """Whether the caller runs in the background thread."""
     return bool(_current) and _current[0].hub is get_hub_if_exists()

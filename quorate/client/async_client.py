@@ -88,8 +88,14 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         raise TypeError("cannot pickle an AsyncClient, which is bound to its event loop; create one in each process")
 
     async def close(self) -> None:
-        """Close all connections. Writes in flight raise `OutcomeUnknown`. Calling it again does nothing."""
+        """Drain the workers of its queues, and close all connections. See `Client.close`."""
         self._dispatcher.here()  # raises `WrongLoop` if called from another loop
+        try:
+            await self._dispatcher.drain_workers()
+        finally:
+            await self._disconnect()
+
+    async def _disconnect(self) -> None:
         if not self._core.closed:
             self._core.leave()
             if self._uses_background:

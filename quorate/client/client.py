@@ -108,11 +108,14 @@ class Client(KeyValueCalls, DeprecatedAdmin):
         self._attach(ThreadDispatcher(self._new_core(), closes_itself=True))
 
     def close(self) -> None:
-        """Close all connections. Writes in flight raise `OutcomeUnknown`.
+        """Drain the workers of its queues, and close all connections. Writes in flight raise `OutcomeUnknown`.
 
         Any thread may call this, more than once. In a forked child it leaves the parent's connections open.
         """
-        self._dispatcher.close()
+        try:
+            run(self._dispatcher.drain_workers())
+        finally:
+            self._dispatcher.close()
 
     def pipeline(self) -> Pipeline:
         """Return a pipeline, which sends requests without waiting for each response.

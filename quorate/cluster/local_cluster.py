@@ -215,7 +215,10 @@ class LocalCluster(KeyValueCalls):
 
         It is safe to call again, for example after Ctrl-C has interrupted it. In a forked child it does nothing.
         """
-        self._dispatcher.close()
+        try:
+            run(self._dispatcher.drain_workers())
+        finally:
+            self._dispatcher.close()
         log_queue.flush()
 
     # Status

@@ -166,7 +166,7 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
         await self.close()
 
     async def close(self) -> None:
-        """Cancel the leader-only jobs, hand over leadership, and release the data and the ports. See `Member.close`."""
+        """Finish or cancel all jobs, hand over leadership, and release the data and the ports. See `Member.close`."""
         self._lifecycle.cancel_start()
         if not self._lifecycle.is_open:
             return
@@ -174,6 +174,8 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
             steps.push_async_callback(self._loop.run_blocking, self._lifecycle.stop)
             steps.callback(self._dispatcher.close)
             steps.push_async_callback(self._changes.stop)
+            steps.push_async_callback(self._dispatcher.drain_workers)
+            self._dispatcher.stop_workers()
             await self._jobs.stop()
 
     def _defer(self) -> None:
@@ -190,3 +192,4 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
         self._lifecycle.started()  # a forked child attaches first
         self._changes.start()
         self._jobs.start()
+        self._dispatcher.start_workers()

@@ -35,6 +35,9 @@ class MemberDispatcher(BackgroundDispatcher[MemberLinks]):
         self.core.check_open()
         return self
 
+    def may_run_workers(self) -> bool:
+        return self._lifecycle.is_open and not self._lifecycle.settings.is_guest
+
     def close(self) -> None:
         """Refuse further calls, and have the core closed. This does not wait, as the thread may be blocked."""
         self.core.links.is_closing = True

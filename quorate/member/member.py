@@ -204,7 +204,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
         self.close()
 
     def close(self) -> None:
-        """Stop the leader-only jobs, hand over leadership, sync the data, and release the ports and the directory.
+        """Finish or stop all jobs, hand over leadership, sync the data, and release the ports and the directory.
 
         Writes in flight raise `OutcomeUnknown`. Any thread may call this, more than once. Other processes that share
         the member carry on. A closed member can be started again.
@@ -216,11 +216,14 @@ class Member(BaseMember[M_co], KeyValueCalls):
             steps.callback(self._lifecycle.stop)
             steps.callback(self._dispatcher.close)  # after the jobs and the callbacks, which may still make calls
             steps.callback(self._changes.stop)
+            steps.callback(lambda: run(self._dispatcher.drain_workers()))
+            self._dispatcher.stop_workers()
             self._jobs.stop()
 
     def _start_threads(self) -> None:
         self._changes.start()
         self._jobs.start()
+        self._dispatcher.start_workers()
 
     def _on_first_use(self) -> None:
         self._start_threads()

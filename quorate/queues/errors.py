@@ -28,5 +28,5 @@ class JobLost(NoEffect):
     def __init__(self, name: str, id: str) -> None:
         super().__init__(
             f"job {id} of the queue {name!r} was not marked done: its lease ended because the cluster did not respond "
-            "or this process stalled; if this happens often, raise the queue's ttl"
+            "or this process stalled or stopped; if this happens often, raise the queue's ttl or grace"
         )

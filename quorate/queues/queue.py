@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager, closing, contextmanager, suppress
+import sys
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Generic, TypeVar
 
+from quorate.actors.arguments import check_function
 from quorate.actors.client.deadline import Deadline
+from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import run
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
 from quorate.client.store.results import ttl_in_ms
-from quorate.raft.errors import InvalidConfig, QuorateError
+from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.kv_commands import MAX_KEY_BYTES
 from quorate.raft.machines.kv_leases import MAX_TTL_MS
 from quorate.recipes.clients import awaitable, coroutines_of
 from quorate.recipes.wait_queue import TTL_S
@@ -21,18 +25,29 @@ from quorate.typed.encoding import VALUE_2, Misfit
 from quorate.typed.errors import InvalidMachine, WrongArgument
 from quorate.typed.packing import pack
 
+from . import hooks, operations
+from .claims import MAX_BACKOFF_S, MAX_COUNT, Policy
+from .consumer import Consumer
+from .pool import Pool, holders_on, is_asyncio
 from .stored import StoredJobs
-from .worker import MAX_BACKOFF_S, Crew, Job, Worker
+from .worker import Job, Worker, decode
+from .workforce import Workforce
 
 T = TypeVar("T")
+F = TypeVar("F", bound=Callable[[Any], object])
+AsyncF = TypeVar("AsyncF", bound=Callable[[Any], Awaitable[object]])
 
-MAX_COUNT = 1_000_000_000
+TAKE_ATTEMPTS = 5
+WORKER_ATTEMPTS = 13  # with the default backoff, the last comes after 68 minutes
+GRACE_S = 15.0  # half of what gunicorn and Kubernetes allow a process by default
+MAX_CONCURRENCY = 10_000
+MAX_SECONDS = MAX_TTL_MS / 1000
 _ANY: Any = Any
 
 
 @dataclass(frozen=True)
 class DeadLetter(Generic[T]):
-    """A job that has used up its attempts, or could not be decoded.
+    """A job that has used up its attempts.
 
     Attributes:
         value: None if this program cannot decode it.
@@ -50,10 +65,12 @@ class DeadLetter(Generic[T]):
 class Queue(Generic[T]):
     """A first-in, first-out work queue, which gives each job to one worker at a time.
 
-        mail = Queue(member, "mail", Email, attempts=5)
+        mail = Queue(member, "mail", Email)
+
+        @mail.worker(concurrency=8)
+        def send(job): ...
+
         mail.put(Email(to="a@example.com"), delay=60)
-        with mail.take() as job:
-            send(job.value)
 
     Creating a queue sends nothing, so a module may do that before its member starts. Threads, greenlets and forked
     children may share the object. The settings are not stored: give all users of a queue the same ones.
@@ -62,10 +79,13 @@ class Queue(Generic[T]):
         client: a `Member`, a `Client` or a `LocalCluster`.
         name: 1 to 200 characters, without a slash.
         value_type: any annotation that a typed command accepts. By default, the values are those of JSON.
-        attempts: how often a job is taken before it becomes a dead letter.
+        attempts: how often a job is taken before it becomes a dead letter. By default, that is 13 times with `worker`,
+            which spans more than an hour, and 5 times with `take`.
         backoff: the seconds before the first retry. They double with each retry, up to an hour.
         limit: how many jobs the queue may hold, including those that are delayed, running or dead.
         ttl: the seconds after which the job of a crashed worker returns. It does not limit how long a job may run.
+        grace: the seconds for which `close` and the program's exit wait for a running job, before they cut it off.
+        warn_after: log a warning about each job that runs for more than this many seconds.
     """
 
     def __init__(
@@ -74,35 +94,65 @@ class Queue(Generic[T]):
         name: str,
         value_type: type[T] = _ANY,
         *,
-        attempts: int = 5,
+        attempts: int | None = None,
         backoff: float = 1.0,
         limit: int = 100_000,
         ttl: float = TTL_S,
+        grace: float = GRACE_S,
+        warn_after: float | None = None,
     ) -> None:
         self._client = client
         self._queue = AsyncQueue(
-            coroutines_of(client), name, value_type, attempts=attempts, backoff=backoff, limit=limit, ttl=ttl
+            coroutines_of(client),
+            name,
+            value_type,
+            attempts=attempts,
+            backoff=backoff,
+            limit=limit,
+            ttl=ttl,
+            grace=grace,
+            warn_after=warn_after,
         )
 
     def __repr__(self) -> str:
         return repr(self._queue).removeprefix("Async")
 
-    def put(self, value: T, *, delay: float = 0.0, timeout: float = 5.0) -> str:
+    def put(self, value: T, *, delay: float = 0.0, key: str | None = None, timeout: float = 5.0) -> str:
         """Add a job exactly once, and return its id. No worker gets it for `delay` seconds, at most a year.
+
+        If a waiting or running job has the same `key`, nothing is added, and the id is that job's.
 
         Raises:
             WrongArgument, OutOfBounds: the value has the wrong type, or exceeds 1 MiB. Nothing was added.
             QueueFull, StoreFull, Unavailable: nothing was added.
+            CommandRefused: there is a `key`, and the cluster is below feature level 7. Nothing was added.
             OutcomeUnknown: the job may have been added, or still may be, at most once.
         """
-        return run(self._queue.put(value, delay=delay, timeout=timeout))
+        return run(self._queue.put(value, delay=delay, key=key, timeout=timeout))
+
+    def cancel(self, id: str, timeout: float = 5.0) -> bool:
+        """Delete a job that is ready or delayed. Return False if it is running, done or dead. Needs feature level 7."""
+        return run(self._queue.cancel(id, timeout))
+
+    def worker(self, concurrency: int = 1) -> Callable[[F], F]:
+        """Return a decorator that has a function called with each `Job`, in up to `concurrency` threads at once.
+
+        A job is done when the function returns. An exception is logged, and the job is retried or becomes a dead
+        letter. The workers start with the member, unless it is a guest, or at once with a client. When that closes or
+        the program exits, they get `grace` seconds to finish their jobs.
+
+        Raises:
+            InvalidConfig: the function is `async def` or does not take one argument, or the queue has one already.
+        """
+        return self._queue._declaring(concurrency)
 
     @contextmanager
     def take(self, timeout: float | None = None) -> Iterator[Job[T]]:
         """Return a context manager that waits for a job, and marks it done at the end of the block.
 
-        If the block raises, the exception propagates, and the job is retried or becomes a dead letter. After an
-        interruption such as `KeyboardInterrupt` or a cancellation, the retry has no backoff.
+        If the block raises, the exception propagates, and the job is retried or becomes a dead letter. A cancellation
+        or `SystemExit` is retried without backoff. It uses no attempt if the member or client closes, or the program
+        exits, within 2 seconds; nor does Ctrl-C.
 
         Without a timeout this waits indefinitely, even while the cluster is unavailable. A timeout limits the wait
         for a job to become ready. The call outlasts it while earlier workers are served, or a request is in flight: a
@@ -110,22 +160,24 @@ class Queue(Generic[T]):
 
         Raises:
             QueueEmpty: no job was ready within `timeout` seconds.
-            JobLost: at the end of the block, the job's lease had ended. The attempt counts as failed.
+            JobLost: at the end of the block, the job's lease had ended, or a stop had cut the job off.
             Unavailable, OutcomeUnknown: the cluster did not respond in time. After the block, the job may run again.
         """
-        with closing(Worker(self._queue._crew)) as worker:
-            job = None
+        worker = self._queue._new_worker()
+        job = run(worker.take(timeout))
+        try:
             try:
-                job = self._client.run_here(worker.take(timeout))
+                run(hooks.before(job, is_async=False, is_borrowed=True))
                 yield job
-            except BaseException as error:
-                with suppress(QuorateError):  # the lease expires instead
-                    self._client.run_here(worker.cancel() if job is None else worker.finish(error))
-                raise
-            run(worker.finish(None))
+            finally:
+                run(hooks.after(job, is_async=False, is_borrowed=True))
+        except BaseException as error:
+            run(worker.finish(job, error))
+            raise
+        run(worker.finish(job, None))
 
     def length(self, timeout: float = 5.0) -> int:
-        """Count the jobs that are ready, delayed or running. This reads them in pages, so it is not a snapshot."""
+        """Count the jobs that are ready, delayed or running."""
         return run(self._queue.length(timeout))
 
     def dead_letters(self, timeout: float = 5.0) -> list[DeadLetter[T]]:
@@ -133,7 +185,10 @@ class Queue(Generic[T]):
         return run(self._queue.dead_letters(timeout))
 
     def requeue(self, id: str | None = None, timeout: float = 5.0) -> int:
-        """Give a dead letter, or all of them, fresh attempts ahead of newer jobs. Return how many there were."""
+        """Give a dead letter, or all of them, fresh attempts ahead of newer jobs. Return how many were requeued.
+
+        One whose key another job now has stays dead, with a warning.
+        """
         return run(self._queue.requeue(id, timeout))
 
     def discard(self, id: str | None = None, timeout: float = 5.0) -> int:
@@ -155,75 +210,150 @@ class AsyncQueue(Generic[T]):
         name: str,
         value_type: type[T] = _ANY,
         *,
-        attempts: int = 5,
+        attempts: int | None = None,
         backoff: float = 1.0,
         limit: int = 100_000,
         ttl: float = TTL_S,
+        grace: float = GRACE_S,
+        warn_after: float | None = None,
     ) -> None:
         self._jobs = StoredJobs(awaitable(client), name)
-        for setting, count in (("attempts", attempts), ("limit", limit)):
-            if type(count) is not int or not 1 <= count <= MAX_COUNT:
-                raise InvalidConfig(setting, count, f"a whole number from 1 to {MAX_COUNT:,}")
+        self._client = client
+        if attempts is not None:
+            _check_count("attempts", attempts, MAX_COUNT)
+        _check_count("limit", limit, MAX_COUNT)
         _check_seconds("backoff", backoff, MAX_BACKOFF_S)
+        _check_seconds("grace", grace, MAX_SECONDS)
+        if warn_after is not None:
+            _check_seconds("warn_after", warn_after, MAX_SECONDS)
         kinds = Kinds()
         try:
-            kind = kinds.of(value_type)
+            self._kind = kinds.of(value_type)
             kinds.finish()
         except InvalidMachine as error:
             raise InvalidConfig("value_type", value_type, f"a type that can be stored: {error}") from None
         self._limit = limit
-        self._crew = Crew(self._jobs, kind, attempts, backoff, ttl_in_ms(ttl) / 1000)
+        ttl = ttl_in_ms(ttl) / 1000
+        self._take_policy = Policy(name, attempts or TAKE_ATTEMPTS, backoff, ttl, grace, warn_after, is_pool=False)
+        self._pool_policy = self._take_policy._replace(attempts=attempts or WORKER_ATTEMPTS, is_pool=True)
+        self._workforce = Workforce.of(client)
+        self._consumer: Consumer | None = None  # kept alive, for what it has learned about the queue
 
     def __repr__(self) -> str:
         return f"AsyncQueue({self._jobs.name!r})"
 
-    async def put(self, value: T, *, delay: float = 0.0, timeout: float = 5.0) -> str:
+    async def put(self, value: T, *, delay: float = 0.0, key: str | None = None, timeout: float = 5.0) -> str:
         """Add a job exactly once, and return its id. A cancelled call may still add it."""
-        _check_seconds("delay", delay, MAX_TTL_MS / 1000)
+        _check_seconds("delay", delay, MAX_SECONDS)
         try:
-            data = pack(self._crew.kind.encode(value, VALUE_2))
+            data = pack(self._kind.encode(value, VALUE_2))
         except Misfit as misfit:
             raise WrongArgument(misfit.describe("value")) from None
         except UnicodeEncodeError:
             raise WrongArgument("value has a string with surrogates, which UTF-8 cannot encode") from None
-        return await self._jobs.put(data, delay, self._limit, Deadline(timeout))
+        job_key = b"" if key is None else _encoded("key", key)
+        return await operations.put(self._jobs, data, delay, job_key, self._limit, Deadline(timeout))
+
+    async def cancel(self, id: str, timeout: float = 5.0) -> bool:
+        """Delete a job that is ready or delayed. Return False if it is running, done or dead."""
+        return await operations.cancel(self._jobs, _encoded("id", id), Deadline(timeout))
+
+    def worker(self, concurrency: int = 1) -> Callable[[AsyncF], AsyncF]:
+        """Like `Queue.worker`, for an `async def` function. Each job is a task, which a cutoff cancels."""
+        return self._declaring(concurrency)
 
     @asynccontextmanager
     async def take(self, timeout: float | None = None) -> AsyncIterator[Job[T]]:
         """Return a context manager that waits for a job, and marks it done at the end of the block."""
-        with closing(Worker(self._crew)) as worker:
-            job = None
+        worker = self._new_worker()
+        is_async = is_asyncio(self._client.loop)
+        job = await worker.take(timeout)
+        try:
             try:
-                job = await worker.take(timeout)
+                await hooks.before(job, is_async=is_async, is_borrowed=True)
                 yield job
-            except GeneratorExit:
-                raise  # a coroutine that is being closed cannot wait
-            except BaseException as error:
-                with suppress(QuorateError):  # the lease expires instead
-                    await (worker.cancel() if job is None else worker.finish(error))
-                raise
-            await worker.finish(None)
+            finally:
+                if not isinstance(sys.exception(), GeneratorExit):  # a coroutine that is being closed cannot wait
+                    await hooks.after(job, is_async=is_async, is_borrowed=True)
+        except BaseException as error:
+            await worker.finish(job, error)
+            raise
+        await worker.finish(job, None)
 
     async def length(self, timeout: float = 5.0) -> int:
         """Count the jobs that are ready, delayed or running."""
-        return sum(map(len, (await self._jobs.records(timeout)).values()))
+        return await operations.length(self._jobs, timeout)
 
     async def dead_letters(self, timeout: float = 5.0) -> list[DeadLetter[T]]:
         """Return the dead letters, oldest first."""
         letters = []
         for record in await self._jobs.dead(timeout):
             if data := await self._jobs.value(record.id, timeout):
-                value, _ = self._crew.decode(data)
+                value, _ = decode(self._kind, data)
                 letters.append(DeadLetter(record.id, value, record.put_at, record.attempts, record.error))
         return letters
 
     async def requeue(self, id: str | None = None, timeout: float = 5.0) -> int:
-        """Give a dead letter, or all of them, fresh attempts ahead of newer jobs. Return how many there were."""
-        return await self._jobs.clear_dead(id, timeout, requeue=True)
+        """Give a dead letter, or all of them, fresh attempts ahead of newer jobs. Return how many were requeued."""
+        return await operations.requeue(self._jobs, id, timeout)
 
     async def discard(self, id: str | None = None, timeout: float = 5.0) -> int:
         """Delete a dead letter, or all of them. Return how many there were."""
         return await self._jobs.clear_dead(id, timeout, requeue=False)
+
+    def _new_worker(self) -> Worker:
+        consumer = self._workforce.consumer(self._take_policy)
+        self._consumer = consumer
+        return Worker(consumer, self._kind, holders_on(self._client.loop))
+
+    def _declaring(self, concurrency: int) -> Callable[[F], F]:
+        if callable(concurrency):
+            raise InvalidConfig("concurrency", concurrency, "a number; write @queue.worker() with the parentheses")
+        _check_count("concurrency", concurrency, MAX_CONCURRENCY)
+        loop = self._client.loop
+
+        def declare(function: F) -> F:
+            check_function("worker", function, "job", is_async=loop is not GEVENT, async_class="AsyncQueue")
+            if has_workers(self):
+                bound = f"the only one of the queue {self._jobs.name!r}; use a queue for each kind of job"
+                raise InvalidConfig("worker", function, bound)
+            self._workforce.add(Pool(function, concurrency, self._pool_policy, self._kind, loop))
+            return function
+
+        return declare
+
+
+# For `quorate work`
+
+
+def client_of(queue: Queue[Any] | AsyncQueue[Any]) -> KeyValueCalls | AsyncKeyValueCalls:
+    """Return the member or client with which a queue was created."""
+    return queue._client
+
+
+def has_workers(queue: Queue[Any] | AsyncQueue[Any]) -> bool:
+    """Whether a function has been declared with `worker`."""
+    inner = queue._queue if isinstance(queue, Queue) else queue
+    return inner._workforce.has_pool(inner._jobs.name)
+
+
+def start_workers(queue: Queue[Any] | AsyncQueue[Any]) -> None:
+    """Start a queue's workers, even in a guest."""
+    inner = queue._queue if isinstance(queue, Queue) else queue
+    inner._client._check_open()
+    inner._workforce.start(inner._jobs.name)
+
+
+def _encoded(name: str, text: str) -> bytes:
+    data = text.encode(errors="surrogatepass") if isinstance(text, str) else b""
+    if not 0 < len(data) <= MAX_KEY_BYTES:
+        raise InvalidConfig(name, text, f"a string of 1 to {MAX_KEY_BYTES} bytes")
+    return data
+
+
+def _check_count(name: str, count: int, most: int) -> None:
+    if type(count) is not int or not 1 <= count <= most:
+        raise InvalidConfig(name, count, f"a whole number from 1 to {most:,}")
 
 
 def _check_seconds(name: str, seconds: float, most: float) -> None:

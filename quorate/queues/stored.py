@@ -3,26 +3,31 @@
 These keys, under `quorate/queues/NAME/`, are a stored format:
 
     values/ID               a job's value, in the encoding of typed machines; written once
-    slots/NUMBER            one for each job, numbered below the limit; a counter would make all producers conflict
+    slots/NUMBER            one for each job, numbered below the limit; empty, or ID/KEY if the job has a key
     jobs/ready/ID           the `Record` of a job that waits for a worker
     jobs/held/DUE/ID        that of a job that is delayed, or taken if DUE is 0
     jobs/held/DUE/ID/lease  expires with the delay or with the worker's lease; without it, the job is ready
     dead/ID                 the record of a dead letter
-    line/WORKER             a waiting worker
-    reserve                 space that workers free in a full store, so that they can drain the queue
+    line/WORKER             a waiting worker of release 0.3
+    reserve                 space that workers free in a full store, if they use transactions
 
-A job has exactly one record, which transactions move. Its id begins with a revision that `put` has just read, so it
-sorts after those of all earlier puts. DUE is wall-clock time, which only orders the search: log time ends a delay.
+A job has exactly one record, which moves between these keys. Its id begins with the store's revision at its put, so it
+sorts after those of all earlier puts. DUE is wall-clock time, which only orders the jobs: log time ends a delay.
+Workers of release 0.3 drop what they do not know of a record, so a job's further attributes belong in its slot.
+
+From feature level 7 on, the store makes most of these writes itself; see `raft.machines.kv_queues`.
 """
 
 from __future__ import annotations
 
 import json
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import astuple, dataclass, replace
 from datetime import UTC, datetime
 from random import SystemRandom
+from typing import NamedTuple
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.runtime.loop import VIRTUAL_CLOCK
@@ -31,15 +36,17 @@ from quorate.client.store.results import in_doubt_without_result
 from quorate.client.store.transactions import AsyncTransaction
 from quorate.client.store.types import Item
 from quorate.raft.errors import InvalidConfig, UsageError
+from quorate.raft.machines.kv_commands import QUEUE_ROOT
 from quorate.raft.machines.kv_leases import MIN_TTL_MS
+from quorate.raft.machines.kv_queue_commands import MAX_WALL_MS
+from quorate.raft.machines.kv_queue_index import LEASE as LEASE
+from quorate.raft.machines.kv_queue_index import RESERVE_BYTES
 from quorate.raft.machines.kv_ranges import MAX_LIMIT, after_prefix
 
 from .errors import QueueFull
 
-ROOT = b"quorate/queues/"
-LEASE = b"/lease"
+ROOT = QUEUE_ROOT
 MAX_NAME = 200
-RESERVE_BYTES = 4096
 SLOTS_PAGE = 4  # the first page in the search for a free slot; each further one is larger
 HELD_PAGE = 128
 
@@ -63,7 +70,7 @@ class Record:
             record = cls(*json.loads(item.value)[:6])
             if list(map(type, vars(record).values())) == [str, int, int, int, str, str]:
                 return record
-        raise UsageError(f"the key {item.key!r} is among those of a queue, but holds no job; delete it")
+        raise stray_key_error(item.key)
 
     @property
     def put_at(self) -> datetime:
@@ -73,8 +80,18 @@ class Record:
         return json.dumps(astuple(self), ensure_ascii=False).encode(errors="replace")
 
 
+class Exchanged(NamedTuple):
+    """The result of an `Exchange`, as `raft.machines.kv_queues` describes it. `has_ready` may err towards True."""
+
+    accepted: bytes = b""
+    claimed: Sequence[tuple[bytes, bytes, int, int, int]] = ()
+    buried: Sequence[bytes] = ()
+    stray_key: bytes | None = None
+    has_ready: bool = True
+
+
 class StoredJobs:
-    """The keys of one queue, and the operations that need no lease."""
+    """The keys of one queue, with plain reads and transactions that work at any feature level."""
 
     def __init__(self, calls: AsyncKeyValueCalls, name: object) -> None:
         if not (isinstance(name, str) and 0 < len(name) <= MAX_NAME and name.isprintable() and "/" not in name):
@@ -94,7 +111,7 @@ class StoredJobs:
         """Add a job, and return its id."""
         while True:
             slot, revision = await self._free_slot(limit, deadline)
-            record = Record(f"{revision:016x}{random.getrandbits(48):012x}", slot, _wall_ms())
+            record = Record(f"{revision:016x}{random.getrandbits(48):012x}", slot, wall_ms())
             change = self.calls.txn().if_absent(self._slot_key(slot))
             change.put(self._slot_key(slot), b"").put(self.key(f"values/{record.id}"), value)
             if self._has_reserve:
@@ -111,7 +128,7 @@ class StoredJobs:
     def enqueue(self, change: AsyncTransaction, record: Record, delay: float) -> None:
         """Have a transaction make a job ready after `delay` seconds."""
         if delay:
-            key = self.held_key(record.id, _wall_ms() + int(1000 * delay))
+            key = self.held_key(record.id, wall_ms() + int(1000 * delay))
             change.put(key, record.encode()).put(key + LEASE, b"", ttl=max(float(delay), MIN_TTL_MS / 1000))
         else:
             change.put(self.key(f"jobs/ready/{record.id}"), record.encode())
@@ -146,21 +163,24 @@ class StoredJobs:
         """Return a job's encoded value; empty if the job is gone."""
         return await self.calls.get(self.key(f"values/{id}"), timeout) or b""
 
-    async def clear_dead(self, id: str | None, timeout: float, *, requeue: bool) -> int:
-        """Requeue or discard one dead letter, or all of them; return how many."""
+    async def find_dead(self, id: str | None, timeout: float) -> list[tuple[Item, Record]]:
+        """Return one dead letter, or all of them."""
         if id is not None and not isinstance(id, str):
             raise InvalidConfig("id", id, "the id of a dead letter, or None for all")
+        found = [(item, Record.of(item)) for item in await self._items(f"dead/{id or ''}", timeout)]
+        return [(item, record) for item, record in found if id in (None, record.id)]
+
+    async def clear_dead(self, id: str | None, timeout: float, *, requeue: bool) -> int:
+        """Requeue or discard one dead letter, or all of them; return how many."""
         count = 0
-        for item in await self._items(f"dead/{id or ''}", timeout):
-            record = Record.of(item)
-            if id in (None, record.id):
-                change = self.calls.txn().if_revision(item.key, item.revision).delete(item.key)
-                if requeue:
-                    self.enqueue(change, replace(record, attempts=0, error=""), 0)
-                else:
-                    self.forget(change, record)
-                with in_doubt_without_result():
-                    count += (await change.commit(timeout)).succeeded
+        for item, record in await self.find_dead(id, timeout):
+            change = self.calls.txn().if_revision(item.key, item.revision).delete(item.key)
+            if requeue:
+                self.enqueue(change, replace(record, attempts=0, error=""), 0)
+            else:
+                self.forget(change, record)
+            with in_doubt_without_result():
+                count += (await change.commit(timeout)).succeeded
         return count
 
     async def _items(self, path: str, timeout: float) -> list[Item]:
@@ -192,10 +212,17 @@ class StoredJobs:
             for item in page.items:
                 if not item.key.endswith(LEASE) and item.key + LEASE not in keys:
                     return item
-            if page.next_key is None or page.next_key > self.held_key("", _wall_ms() + 1):
+            if page.next_key is None or page.next_key > self.held_key("", wall_ms() + 1):
                 return None
             start = page.next_key
 
 
-def _wall_ms() -> int:
-    return int(1000 * (VIRTUAL_CLOCK.get() or time.time)())
+def stray_key_error(key: bytes) -> UsageError:
+    """Return the error for a key that should hold a record."""
+    return UsageError(f"the key {key!r} is among those of a queue, but holds no job; delete it")
+
+
+def wall_ms() -> int:
+    """Return the wall clock, within the range that the store accepts."""
+    now_ms = int(1000 * (VIRTUAL_CLOCK.get() or time.time)())
+    return min(max(now_ms, 0), MAX_WALL_MS)

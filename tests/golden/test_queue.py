@@ -30,7 +30,7 @@ def test_queue_writes_the_golden_keys(cluster, monkeypatch):
     numbers = count()
     random = SimpleNamespace(getrandbits=lambda _: next(numbers), randrange=lambda _: 10, choice=min)
     monkeypatch.setattr(stored, "random", random)
-    monkeypatch.setattr(stored, "_wall_ms", lambda: 1_700_000_000_000)
+    monkeypatch.setattr(stored, "wall_ms", lambda: 1_700_000_000_000)
     monkeypatch.setattr(worker, "LINGER_TTLS", 0.3)  # keeps a worker in line until the keys are read
     cluster.cluster.set_quota(None)  # waits for the feature level
     queue = Queue(cluster, "mail", Email, attempts=1)

@@ -67,13 +67,13 @@ def test_delay_holds_whatever_the_producers_clock_says(cluster, monkeypatch):
     queue = Queue(cluster, "q", str)
     monkeypatch.setattr(stored, "HELD_PAGE", 3)
     with monkeypatch.context() as patch:
-        patch.setattr(stored, "_wall_ms", lambda: 1)
+        patch.setattr(stored, "wall_ms", lambda: 1)
         for _ in range(4):
             queue.put("late", delay=3600)
     queue.put("soon", delay=3)
 
     assert drain(queue, 1) == []
-    monkeypatch.setattr(stored, "_wall_ms", lambda: int(1000 * (time.time() + 3)))
+    monkeypatch.setattr(stored, "wall_ms", lambda: int(1000 * (time.time() + 3)))
     assert drain(queue, 3) == ["soon"]
 
 

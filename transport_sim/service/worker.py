@@ -268,7 +268,9 @@ class Worker:
 
     def close(self) -> None:
         async def close() -> None:
+            self.calls._dispatcher.stop_workers()
             await self.jobs.stop()
+            await self.calls._dispatcher.drain_workers()
             self.process.core.close()
             await self.lifecycle.end()
 

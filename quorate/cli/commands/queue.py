@@ -103,9 +103,16 @@ def _jobs(client: Client, name: str) -> StoredJobs:
 def _clear(jobs: StoredJobs, timeout: float, as_json: bool, id: str | None, is_all: bool, verb: str) -> None:
     if is_all == (id is not None):
         raise click.UsageError("give either the ID of a dead letter or --all")
-    count = run(jobs.clear_dead(id, timeout, requeue=verb == "requeued"))
+    if verb == "requeued":
+        from quorate.queues import operations  # --help needs no client
+
+        count = run(operations.requeue(jobs, id, timeout))
+    else:
+        count = run(jobs.clear_dead(id, timeout, requeue=False))
     is_missing = not count and not is_all
     text = f"there is no dead letter {id}" if is_missing else f"{verb} {count}"
+    if is_missing and run(jobs.find_dead(id, timeout)):
+        text = f"another job has the key of dead letter {id}; discard it, or requeue it later"
     tell(as_json, {"queue": jobs.name, verb: count}, text)
     if is_missing:
         sys.exit(NO)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Coroutine
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
 from quorate.actors.client.blocking_query import Waiter
 from quorate.actors.client.deadline import Deadline
@@ -22,6 +22,16 @@ from quorate.client.links import Links
 T = TypeVar("T")
 
 
+class Workforce(Protocol):
+    """The workers of a client's queues; see `quorate.queues.workforce`."""
+
+    def reopen(self) -> None: ...
+
+    def stop(self) -> None: ...
+
+    async def join(self) -> None: ...
+
+
 class Dispatcher(Generic[L]):
     """Runs calls on a core. This base class does so directly, in the calling thread.
 
@@ -31,9 +41,11 @@ class Dispatcher(Generic[L]):
 
     Attributes:
         is_thread_safe: whether any thread may make calls.
+        workforce: set by the first queue.
     """
 
     is_thread_safe = False
+    workforce: Workforce | None = None
     caller_loop: Loop = GEVENT
 
     def __init__(
@@ -89,6 +101,34 @@ class Dispatcher(Generic[L]):
     def close(self) -> None:
         """Close the core. Idempotent."""
         self.core.close()
+
+    # Work queues
+
+    def may_run_workers(self) -> bool:
+        """Whether workers that are declared now start at once."""
+        return not self.core.closed
+
+    def leaves_work_to_others(self) -> bool:
+        """Whether declared workers should claim nothing for now, because other processes are better placed."""
+        return False
+
+    def begin_exit(self) -> None:
+        """Begin any other grace period, as the interpreter exits, so that it overlaps that of the workers."""
+
+    def start_workers(self) -> None:
+        if self.workforce is not None:
+            self.workforce.reopen()
+
+    def stop_workers(self) -> None:
+        """Have the workers claim no more jobs, and begin their grace period."""
+        if self.workforce is not None:
+            self.workforce.stop()
+
+    async def drain_workers(self) -> None:
+        """Stop the workers, and wait until their jobs are finished or returned. Call this before `close`."""
+        if self.workforce is not None:
+            self.workforce.stop()
+            await self.workforce.join()
 
 
 class DispatchedWaiter(Waiter):

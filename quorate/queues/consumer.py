@@ -1,0 +1,391 @@
+"""Claims, renews and finishes the jobs of one queue for all workers of a process.
+
+A consumer has one request in flight. Whatever its workers finish or ask for meanwhile goes into the next, so more
+workers mean fewer log entries per job. It claims jobs only for workers that are waiting.
+
+A job in an empty queue wakes one consumer in each process. One that loses the race *stands by*: when it is next woken,
+it pauses, and claims only if a read still finds a job. So each wasted claim follows a successful one.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict
+from collections.abc import Callable, Iterable
+from functools import partial
+from itertools import islice, takewhile
+
+from quorate.actors.errors import StoreFull, TookEffect, Unavailable
+from quorate.actors.log import logger
+from quorate.actors.runtime.loop import Event
+from quorate.client.store.lease_keepalive import SAFE_TTL_FRACTION
+from quorate.raft.errors import NoSpace, OutcomeUnknown, Overloaded, TooManyReads
+from quorate.raft.machines.kv_queue_commands import DEAD, FINISHED, MAX_BATCH, RETRY, RUNNING, Exchange, Report
+from quorate.raft.machines.kv_queues import ABANDONED
+
+from . import operations, stored
+from .claims import Claim, Policy, Taker
+from .errors import JobLost, QueueEmpty
+from .home import Home, Reply
+from .stored import Exchanged, StoredJobs
+from .watch import ReadyWatch
+
+CALL_S = 5.0  # the timeout of a request
+RETRY_S = 0.5
+RECHECK_S = 1.0  # how often a process that leaves the jobs to others asks whether it still should
+MIN_STANDBY_S = 0.02
+MAX_STANDBY_S = 0.5
+INTERRUPTED_S = 2.0  # a stop within this time after an interruption counts as its cause
+
+_TRANSIENT = (Unavailable, OutcomeUnknown, TookEffect, Overloaded, TooManyReads, StoreFull, NoSpace)
+
+
+class Consumers:
+    """What the consumers of one client share, from its start to its stop.
+
+    Attributes:
+        leaves_work_to_others: see `Dispatcher`.
+        active: those that have workers or jobs, as an ordered set.
+        is_stopping: whether a graceful stop has begun.
+        closing_error: what `take` raises, once the stop is complete.
+    """
+
+    def __init__(self, home: Home, leaves_work_to_others: Callable[[], bool]) -> None:
+        self.home = home
+        self.leaves_work_to_others = leaves_work_to_others
+        self.active: dict[Consumer, None] = {}
+        self.is_stopping = False
+        self.closing_error: Exception | None = None
+
+
+class Consumer:
+    """Its methods belong to the home loop, and never block. Its task runs only while there is something to do."""
+
+    def __init__(self, group: Consumers, watch: ReadyWatch, policy: Policy) -> None:
+        self.group = group
+        self.home = group.home
+        self.policy = policy
+        self.timeout_s = max(policy.ttl, CALL_S)  # of an exchange
+        self._watch = watch
+        self._woken: Event | None = None  # while the task runs
+        self._takers: OrderedDict[Taker, None] = OrderedDict()
+        self._late: dict[Taker, None] = {}  # the takers whose time is up
+        self._running: OrderedDict[Claim, float] = OrderedDict()  # when each is due for renewal, earliest first
+        self._interrupted: dict[Claim, str] = {}
+        self._reports: dict[Claim, Report] = {}  # until the store has answered them
+        self._open_ticket: int | None = None  # of a claim that is in flight, or whose result was lost
+        self._has_ready = False  # as far as is known
+        self._look_at_s = math.inf
+        self._is_standby = False
+        self._standby_s = MIN_STANDBY_S
+        self._has_warned = False  # since the last job
+
+    @property
+    def has_jobs(self) -> bool:
+        return bool(self._running)
+
+    @property
+    def has_pending_writes(self) -> bool:
+        return bool(self._reports) or self._open_ticket is not None
+
+    # Workers
+
+    def enter(self, taker: Taker) -> None:
+        """Queue a worker for the next job."""
+        self._count_interruptions()  # the program carries on
+        self._takers[taker] = None
+        self.wake()
+
+    def time_out(self, taker: Taker) -> None:
+        """Have a worker raise `QueueEmpty`, unless the store has a job for it now."""
+        if taker in self._takers:
+            self._late[taker] = None
+            self.wake()
+
+    def withdraw(self, taker: Taker) -> None:
+        """Forget a worker that no longer waits, and return the job that it has not begun."""
+        self._answer([taker])
+        if taker.claim in self._running:
+            self._end(taker.claim, taker.claim.report(RETRY, is_refund=True))
+        self.wake()
+
+    def finish(self, claim: Claim, problem: str | None, reply: Reply | None) -> None:
+        """Mark a job done, or record the problem with which its attempt has failed."""
+        if claim not in self._running:
+            if reply is not None:
+                reply.send(JobLost(self.policy.name, claim.id.decode()))
+            return
+        claim.reply = reply
+        if problem is None:
+            self._end(claim, claim.report(FINISHED))
+        elif self.group.is_stopping:  # which may have taken away what the job needs
+            self.cut_off(claim)
+        else:
+            self._end(claim, claim.failure_report(self.policy, problem))
+
+    def abandon(self, claim: Claim) -> None:
+        """Let a job's lease expire."""
+        if claim in self._running:
+            self._end(claim, None)
+
+    def interrupt(self, claim: Claim, problem: str) -> None:
+        """End an attempt that was cancelled, or has raised `SystemExit`.
+
+        That is how programs begin to stop, but also how they limit a job's time. Only what follows tells them apart.
+        """
+        if self.group.is_stopping:
+            self.cut_off(claim)
+        elif claim in self._running:
+            self._interrupted[claim] = problem
+            claim.timers.append(self.home.loop.call_later(INTERRUPTED_S, self._count_interruptions))
+
+    # Stopping
+
+    def stop(self, caller: object, grace_s: float = math.inf) -> None:
+        """Begin the grace period. `caller` is the thread or task that waits for the stop, and so cannot run a job."""
+        grace_s = min(grace_s, self.policy.grace)
+        for claim in list(self._running):
+            if caller in claim.holders or claim in self._interrupted:
+                self.cut_off(claim)
+            else:
+                # The refund comes first, since a kill or the loss of the majority may end the grace period.
+                self._reports[claim] = claim.report(RUNNING, is_refund=True)
+                claim.timers.append(self.home.loop.call_later(grace_s, partial(self.cut_off, claim)))
+        self.wake()
+
+    def cut_off(self, claim: Claim) -> None:
+        """Return a job to the queue, with its attempt."""
+        if claim not in self._running:
+            return
+        claim.cutoffs += 1
+        self._end(claim, claim.report(RETRY, is_refund=True))
+        if claim.on_cutoff is not None:
+            claim.on_cutoff()
+        if claim.cutoffs > 1:
+            self._warn(claim.id, f"was cut off by {claim.cutoffs} stops; raise the queue's grace, or split the job")
+
+    def wake(self) -> None:
+        if self.group.closing_error is not None:
+            self._give_up(self.group.closing_error)
+        elif self.group.is_stopping and self.policy.is_pool:
+            self._answer(list(self._takers), QueueEmpty(self.policy.name))
+        if self._woken is not None:
+            self._woken.set()
+        elif self._has_work():
+            self._woken = self.home.loop.event()
+            self.group.active[self] = None
+            self.home.loop.spawn(partial(self._serve, self._woken))
+
+    # The task
+
+    def _has_work(self) -> bool:
+        return bool(self._takers) or self.has_jobs or self.has_pending_writes
+
+    async def _serve(self, woken: Event) -> None:
+        while self._has_work():
+            woken.clear()
+            try:
+                await self._step(woken)
+            except Exception as error:
+                await self._recover(error)
+        self._woken = None
+        del self.group.active[self]
+        self._watch.discard(self._on_ready)
+
+    async def _step(self, woken: Event) -> None:
+        self._queue_renewals()
+        late = list(self._late)  # only a request that begins after their deadline can refuse them
+        wanted = self._wanted()
+        if self.has_pending_writes or (wanted and self._has_ready):
+            await self._exchange(wanted)
+        elif wanted and (late or self._look_at_s <= self.home.now_s()):
+            self._has_ready = await operations.has_ready(self._jobs(), CALL_S)
+            self._look_at_s = math.inf
+        elif not late:
+            await self._idle(woken, wanted)
+            return
+        if late and (self.group.is_stopping or not self._has_ready):
+            self._answer(late, QueueEmpty(self.policy.name))
+
+    def _wanted(self) -> int:
+        """Return how many jobs to claim."""
+        if self.group.is_stopping or self._open_ticket is not None:
+            return 0
+        if self.policy.is_pool and self.group.leaves_work_to_others():
+            return 0
+        return min(len(self._takers), MAX_BATCH)
+
+    async def _idle(self, woken: Event, wanted: int) -> None:
+        now_s = self.home.now_s()
+        until_s = next(iter(self._running.values()), math.inf)
+        if self._takers and not self.group.is_stopping:
+            if not self._has_ready and self._look_at_s == math.inf:
+                self._watch.add(self._on_ready, self.policy.name)
+            else:
+                until_s = min(until_s, self._look_at_s if wanted else now_s + RECHECK_S)
+        await self.home.loop.wait(woken, None if until_s == math.inf else max(until_s - now_s, 0.001))
+
+    def _on_ready(self, is_certain: bool) -> None:
+        if is_certain and self._is_standby:
+            self._look_at_s = self.home.now_s() + self._standby_s * stored.random.uniform(0.5, 1)
+        elif is_certain and self._takers:
+            self._has_ready = True
+        else:
+            self._look_at_s = self.home.now_s()
+        self.wake()
+
+    def _queue_renewals(self) -> None:
+        """Once a renewal is due, queue it with those that will be soon."""
+        now_s = self.home.now_s()
+        if next(iter(self._running.values()), math.inf) > now_s:
+            return
+        soon_s = now_s + self.policy.ttl / 6
+        for claim in list(takewhile(lambda claim: self._running[claim] <= soon_s, self._running)):
+            self._running[claim] = now_s + self.policy.ttl / 3
+            self._running.move_to_end(claim)
+            if not claim.lost:
+                self._reports[claim] = claim.report(RUNNING, is_refund=self.group.is_stopping)
+
+    async def _exchange(self, wanted: int) -> None:
+        policy = self.policy
+        sent = dict(islice(self._reports.items(), MAX_BATCH))
+        is_undo = self._open_ticket is not None
+        ticket = stored.random.getrandbits(64) if self._open_ticket is None else self._open_ticket
+        if wanted:
+            self._open_ticket = ticket
+        ttl_ms = round(1000 * policy.ttl)
+        request = Exchange(stored.wall_ms(), ticket, ttl_ms, policy.attempts, wanted, is_undo, list(sent.values()))
+        asked_s = self.home.now_s()
+        try:
+            result = await operations.exchange(self._jobs(), request, self.timeout_s)
+        except Exception:
+            for claim, report in sent.items():
+                claim.is_in_doubt = report.state != RUNNING
+            raise
+        self._open_ticket = None
+        self._has_ready = result.has_ready
+        self._look_at_s = math.inf
+        until_s = asked_s + SAFE_TTL_FRACTION * policy.ttl  # see `LeaseKeepalive`
+        for (claim, report), is_accepted in zip(sent.items(), result.accepted, strict=True):
+            self._on_answer(claim, report, bool(is_accepted), until_s)
+        for claimed in result.claimed:
+            self._hand_out(Claim(self.home, ticket, until_s, *claimed), asked_s)
+        for id in result.buried:
+            self._warn_of_dead_letter(id, ABANDONED)
+        self._adjust_standby(result, was_only_claim=bool(wanted) and not sent)
+        if result.stray_key is not None:
+            await self._refuse(stored.stray_key_error(result.stray_key))
+
+    def _on_answer(self, claim: Claim, report: Report, is_accepted: bool, until_s: float) -> None:
+        if self._reports.get(claim) is report:  # otherwise a newer one is waiting
+            del self._reports[claim]
+        if report.state == RUNNING:
+            if is_accepted:
+                claim.until_s = until_s
+            else:
+                claim.lose()
+            return
+        if report.state == DEAD and (is_accepted or claim.is_in_doubt):
+            self._warn_of_dead_letter(claim.id, report.error)
+        error: Exception | None = None
+        if not is_accepted and claim.is_in_doubt:
+            error = OutcomeUnknown("the job's outcome was sent, but its result did not arrive")
+        elif not is_accepted:
+            error = JobLost(self.policy.name, claim.id.decode())
+        if claim.reply is not None:
+            claim.reply.send(error)
+        elif isinstance(error, JobLost) and report.state == FINISHED:
+            logger.warning("{}", error)
+
+    def _hand_out(self, claim: Claim, asked_s: float) -> None:
+        if self.group.is_stopping or claim.lost or not self._takers:
+            self._reports[claim] = claim.report(RETRY, is_refund=True)
+            return
+        self._has_warned = False
+        taker = next(iter(self._takers))
+        taker.claim = claim
+        claim.holders = taker.holders
+        self._running[claim] = asked_s + self.policy.ttl / 3
+        if (limit_s := self.policy.warn_after) is not None:
+            warn = partial(self._warn, claim.id, f"is still running after {limit_s:g} s, the queue's warn_after")
+            claim.timers.append(self.home.loop.call_later(limit_s, warn))
+        self._answer([taker])
+
+    def _adjust_standby(self, result: Exchanged, *, was_only_claim: bool) -> None:
+        if result.claimed:
+            self._is_standby = False
+            self._standby_s = max(self._standby_s / 2, MIN_STANDBY_S)
+        elif was_only_claim and not result.has_ready:
+            self._is_standby = True
+            self._standby_s = min(2 * self._standby_s, MAX_STANDBY_S)
+
+    # Errors
+
+    async def _recover(self, error: Exception) -> None:
+        if isinstance(error, _TRANSIENT):
+            self._answer(list(self._late), error)
+            await self._pause(error)
+        else:
+            self._drop_jobs(error)
+            await self._refuse(error)
+
+    async def _refuse(self, error: Exception) -> None:
+        """Pass a lasting error to the callers of `take`. A pool has no caller, so it keeps trying."""
+        if not self.policy.is_pool:
+            self._answer(list(self._takers), error)
+        await self._pause(error)
+
+    async def _pause(self, error: Exception) -> None:
+        if self._takers and not self._has_warned:
+            self._has_warned = True
+            logger.warning("still waiting for a job of the queue {!r}: {}", self.policy.name, error)
+        if self._has_work():
+            await self.home.loop.sleep(min(RETRY_S, self.policy.ttl / 20))
+
+    def _give_up(self, error: Exception) -> None:
+        self._drop_jobs(error)
+        self._answer(list(self._takers), error)
+
+    def _drop_jobs(self, error: Exception) -> None:
+        """Leave all claims to their leases."""
+        for claim in list(self._running):
+            self._release(claim)
+        for claim in self._reports:
+            if claim.reply is not None:
+                claim.reply.send(OutcomeUnknown(f"the job's outcome was not confirmed: {error}"))
+        self._reports.clear()
+        self._open_ticket = None
+
+    # Bookkeeping
+
+    def _jobs(self) -> StoredJobs:
+        return StoredJobs(self.home.connect(), self.policy.name)
+
+    def _answer(self, takers: Iterable[Taker], error: Exception | None = None) -> None:
+        for taker in takers:
+            self._takers.pop(taker, None)
+            self._late.pop(taker, None)
+            taker.reply.send(error)
+
+    def _count_interruptions(self) -> None:
+        for claim, problem in list(self._interrupted.items()):
+            self._end(claim, claim.failure_report(self.policy, problem, backs_off=False))
+
+    def _end(self, claim: Claim, report: Report | None) -> None:
+        self._release(claim)
+        if report is not None:
+            self._reports[claim] = report
+        self.wake()
+
+    def _release(self, claim: Claim) -> None:
+        claim.lose()
+        del self._running[claim]
+        self._interrupted.pop(claim, None)
+        while claim.timers:
+            claim.timers.pop()()
+
+    def _warn_of_dead_letter(self, id: bytes, error: bytes) -> None:
+        self._warn(id, f"is a dead letter: {error.decode()}")
+
+    def _warn(self, id: bytes, what: str) -> None:
+        logger.warning("job {} of the queue {!r} {}", id.decode(), self.policy.name, what)
