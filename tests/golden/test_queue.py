@@ -1,17 +1,21 @@
-"""The keys of a work queue, format 1. `queue_1.json` lists each key, its value as Latin-1 and its TTL."""
+"""The keys of a work queue, format 1. `queue_1.json` lists each key, its value as Latin-1 and its TTL.
+
+`queue_level_7.json` has the store's commands for queues, each with its result, and the keys that they leave.
+"""
 
 import json
+import re
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
-from itertools import count
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
-from quorate import Queue, QueueEmpty
-from quorate.queues import stored, worker
+from quorate import Config, LocalCluster, Queue
+from quorate.queues import stored
+from quorate.raft.machines import kv_queue_commands as commands
+from quorate.raft.machines.kv import KeyValue
 from tests.support.local_fixtures import cluster, nothing_left_behind, time_lapse
 
 __all__ = ["cluster", "nothing_left_behind", "time_lapse"]
@@ -26,12 +30,20 @@ class Email:
     on: date
 
 
-def test_queue_writes_the_golden_keys(cluster, monkeypatch):
-    numbers = count()
-    random = SimpleNamespace(getrandbits=lambda _: next(numbers), randrange=lambda _: 10, choice=min)
-    monkeypatch.setattr(stored, "random", random)
+def in_outline(keys):
+    """Mask the ids, slots and workers, which may be any, and drop the line, which only release 0.3 writes."""
+    masked = re.sub(r'[0-9a-f]{28}(\\", \d+)?|[0-9a-f]{16}|(?<=slots/)\w{8}', "*", json.dumps(keys))
+    return [each for each in json.loads(masked) if "/line/" not in each[0]]
+
+
+@pytest.mark.parametrize("level", [6, 7])
+def test_queue_writes_the_golden_keys(level, monkeypatch):
     monkeypatch.setattr(stored, "wall_ms", lambda: 1_700_000_000_000)
-    monkeypatch.setattr(worker, "LINGER_TTLS", 0.3)  # keeps a worker in line until the keys are read
+    with LocalCluster(1, config=Config(feature_level=level)) as cluster:
+        assert in_outline(write_every_state(cluster)) == in_outline(json.loads(GOLDEN.read_text()))
+
+
+def write_every_state(cluster):
     cluster.cluster.set_quota(None)  # waits for the feature level
     queue = Queue(cluster, "mail", Email, attempts=1)
     queue.put(Email("dead", DAY))
@@ -41,14 +53,9 @@ def test_queue_writes_the_golden_keys(cluster, monkeypatch):
     queue.put(Email("delayed", DAY), delay=12)
 
     with queue.take():
-        with pytest.raises(QueueEmpty), queue.take(0.1):
-            pass
         queue.put(Email("ready", DAY))
         ttls = {lease.id: lease.ttl for lease in cluster.leases()}
-        keys = [[item.key.decode(), item.value.decode("latin-1"), ttls.get(item.lease)] for item in cluster.scan("")]
-
-    cluster.sleep(3)
-    assert keys == json.loads(GOLDEN.read_text())
+        return [[item.key.decode(), item.value.decode("latin-1"), ttls.get(item.lease)] for item in cluster.scan("")]
 
 
 def test_queue_reads_the_golden_keys(cluster):
@@ -63,3 +70,31 @@ def test_queue_reads_the_golden_keys(cluster):
     assert (letter.value.to, letter.put_at.year, letter.error) == ("dead", 2023, "OSError: no route to Zürich")
     assert queue.discard() == 1
     assert [item.key for item in cluster.scan("")] == [b"quorate/queues/mail/reserve"]
+
+
+def run_level_7_commands():
+    store, log = KeyValue(), []
+    store.__quorate_level__(7)
+
+    def apply(command):
+        result = store.apply(command)
+        log.append([command.hex(), store.encode_result(result).hex()])
+        return result.value
+
+    def exchange(ticket, wanted, *reports, is_undo=False):
+        apply(commands.exchange(b"q", commands.Exchange(2000, ticket, 500, 1, wanted, is_undo, list(reports))))
+
+    ids = [apply(commands.add(b"q", 1000, 0, 7, b"key %d" % number, b"value")) for number in range(8)]
+    exchange(1, 5)
+    exchange(2, 1, *[commands.Report(ids[state], 1, state, 0, 2, 900, b'"why"') for state in range(1, 5)])
+    exchange(2, 0, is_undo=True)
+    apply(commands.cancel(b"q", ids[6]))
+    apply(commands.add(b"q", 3000, 900, 7, b"", b"later"))
+    apply(commands.requeue(b"q", ids[4]))
+    store.pass_time(501)
+    exchange(3, 2)
+    return {"log": log, "keys": [[key.decode(), value.decode().strip()] for key, value in store.items()]}
+
+
+def test_commands_have_their_golden_encodings_and_effects():
+    assert run_level_7_commands() == json.loads(GOLDEN.with_name("queue_level_7.json").read_text())

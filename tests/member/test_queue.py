@@ -5,13 +5,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from quorate import AsyncMember, AsyncQueue, JobLost, Member, MemberClosed, Queue, QueueEmpty, UsageError
+from quorate import AsyncMember, AsyncQueue, JobLost, Member, MemberClosed, Queue, UsageError
 from tests.support.forked import in_a_fork
 from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("Q2", "Q3")
-
-LINE = "quorate/queues/q/line/"
 
 
 def take(queue, timeout=None):
@@ -28,7 +26,7 @@ def test_threads_share_a_queue_until_its_member_closes(tmp_path):
             queue.put(number, timeout=T)
         assert sorted(taken) == list(range(20))
         waiting = pool.submit(take, queue)
-        until(lambda: member.prefix(LINE).items)
+        until(lambda: queue._queue._consumer._takers)
 
     assert isinstance(waiting.exception(), MemberClosed)
 
@@ -39,8 +37,6 @@ def test_forked_child_takes_its_own_job_and_leaves_its_parents(tmp_path):
         queue = Queue(member, "q", int, ttl=600)
         queue.put(1, timeout=T)
         with (taking := queue.take()) as job:
-            with pytest.raises(QueueEmpty):
-                take(queue, 0.01)  # the child inherits this position
             queue.put(2, timeout=T)
 
             in_child = in_a_fork(lambda: (job.lost, taking.__exit__(None, None, None), take(queue, 0)))

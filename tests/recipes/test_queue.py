@@ -7,8 +7,29 @@ from dataclasses import dataclass
 import gevent
 import pytest
 
-from quorate import InvalidConfig, JobLost, Queue, QueueEmpty, QueueFull, StoreFull, WrongArgument
+from quorate import (
+    CommandRefused,
+    Config,
+    InvalidConfig,
+    JobLost,
+    LocalCluster,
+    Queue,
+    QueueEmpty,
+    QueueFull,
+    StoreFull,
+    WrongArgument,
+)
 from quorate.queues import stored
+from quorate.queues.claims import Claim
+
+
+@pytest.fixture(params=[6, 7], ids=["transactions", "commands"])
+def cluster(request):
+    with LocalCluster(3, config=Config(feature_level=request.param)) as cluster:
+        yield cluster
+
+
+at_level_7 = pytest.mark.parametrize("cluster", [7], indirect=True)
 
 
 @dataclass
@@ -107,16 +128,95 @@ def test_interrupted_job_returns_at_once(cluster):
 
 
 @pytest.mark.contract("Q3")
-def test_job_that_cannot_be_decoded_becomes_a_dead_letter(cluster):
-    old, new = Queue(cluster, "q", str), Queue(cluster, "q", Email)
-    old.put("a")
-    new.put(Email("b"))
+def test_job_that_cannot_be_decoded_is_left_to_others_until_its_attempts_are_used(cluster):
+    old, new = Queue(cluster, "q", Email, attempts=2), Queue(cluster, "q", str)
+    new.put("a")
+    old.put(Email("b"))
+    assert drain(old) == [Email("b")]
+    assert drain(new, 2) == ["a"]
 
-    assert drain(new) == [Email("b")]
-    (letter,) = new.dead_letters()
+    new.put("c")
+    assert drain(old, 2) == []
+
+    (letter,) = old.dead_letters()
     assert (letter.value, letter.error) == (None, "cannot be decoded: value must be Email, not str")
-    assert new.requeue() == 1
-    assert drain(old) == ["a"]
+    assert (letter.attempts, old.requeue(), drain(new)) == (2, 1, ["c"])
+
+
+@at_level_7
+@pytest.mark.contract("Q1")
+def test_key_is_taken_until_its_job_is_done_cancelled_or_dead(cluster, caplog):
+    queue = Queue(cluster, "q", int, attempts=1)
+    id = queue.put(1, key="k")
+    with queue.take(0):
+        assert (queue.put(2, key="k"), queue.cancel(id)) == (id, False)
+    id = queue.put(3, key="k", delay=60)
+    assert (queue.put(4, key="k"), queue.cancel(id), queue.cancel(id)) == (id, True, False)
+    id = queue.put(5, key="k")
+    fail(queue, OSError())
+    queue.put(6, key="k")
+
+    assert (queue.cancel(id), queue.requeue()) == (False, 0)
+    assert "another job has its key" in caplog.text
+    assert (drain(queue), queue.requeue(), drain(queue)) == ([6], 1, [5])
+
+
+@pytest.mark.parametrize("cluster", [6], indirect=True)
+def test_key_and_cancel_are_refused_below_level_7(cluster):
+    queue = Queue(cluster, "q")
+    id = queue.put(1)
+    for call in (lambda: queue.put(2, key="k", timeout=2), lambda: queue.cancel(id, 2)):
+        with pytest.raises(CommandRefused, match="needs feature level 7"):
+            call()
+    assert drain(queue) == [1]
+
+
+@pytest.mark.contract("Q3")
+def test_default_retries_span_an_hour_only_with_worker(cluster):
+    def span_s(policy):
+        claims = [Claim(None, 0, 0, b"0", b"", attempt, 0, 0) for attempt in range(1, 100)]
+        return sum(claim.failure_report(policy, "").delay_ms for claim in claims) / 1000
+
+    queue = Queue(cluster, "q")._queue
+    assert (span_s(queue._take_policy), span_s(queue._pool_policy)) == (15, 4095)
+
+
+@pytest.mark.contract("Q3")
+def test_worker_logs_overruns_failures_and_dead_letters(cluster, caplog):
+    queue = Queue(cluster, "mail", str, attempts=2, warn_after=1)
+
+    @queue.worker()
+    def send(job):
+        cluster.sleep(2 if job.attempt == 1 else 0)
+        raise SystemExit(job.value)
+
+    id = queue.put("a\nforged \x1b[0m")
+    while not queue.dead_letters():
+        cluster.sleep(1)
+    cluster.close()
+
+    about_job = [record.getMessage().partition(f"job {id} of the queue 'mail' ")[2] for record in caplog.records]
+    beginnings = sorted(text[:16] for text in about_job if text)
+    assert beginnings == ["is a dead letter", "is still running", "raised SystemExi", "raised SystemExi"]
+    assert "\nforged" not in caplog.text
+
+
+@at_level_7
+def test_unfit_worker_is_rejected(cluster):
+    async def asynchronous(job):
+        pass
+
+    queue = Queue(cluster, "q")
+    queue.worker()(print)
+    for declare, function, remedy in (
+        (queue.worker, print, "parentheses"),
+        (queue.worker, 0, "whole number"),
+        (queue.worker(), asynchronous, "AsyncQueue"),
+        (queue.worker(), lambda: None, "one argument"),
+        (queue.worker(), print, "only one"),
+    ):
+        with pytest.raises(InvalidConfig, match=remedy):
+            declare(function)
 
 
 @pytest.mark.contract("Q2")
@@ -158,11 +258,21 @@ def test_workers_drain_a_full_store(cluster):
 
         assert drain(queue, 4) == [2]
         assert queue.discard() == 1
-        cluster.sleep(1)  # until the last take has left the line
 
 
+@at_level_7
 @pytest.mark.parametrize(
-    "wrong", [{"name": "a/b"}, {"name": ""}, {"value_type": list}, {"attempts": 0}, {"limit": 1.5}, {"backoff": -1}]
+    "wrong",
+    [
+        {"name": "a/b"},
+        {"name": ""},
+        {"value_type": list},
+        {"attempts": 0},
+        {"limit": 1.5},
+        {"backoff": -1},
+        {"grace": -1},
+        {"warn_after": "1"},
+    ],
 )
 def test_invalid_setting_is_rejected(cluster, wrong):
     with pytest.raises(InvalidConfig, match=next(iter(wrong))):
@@ -175,4 +285,6 @@ def test_invalid_job_is_rejected(cluster):
         queue.put(Email(1))
     with pytest.raises(InvalidConfig, match="delay"):
         queue.put(Email("a"), delay=float("nan"))
+    with pytest.raises(InvalidConfig, match="key"):
+        queue.put(Email("a"), key=42)
     assert queue.length() == 0

@@ -1,8 +1,9 @@
-"""Producers and workers of the shipped `AsyncQueue`, which are also cancelled at any wait (Q1 to Q3)."""
+"""Producers and workers of the shipped `AsyncQueue`, which are also cancelled at any wait (Q1 to Q3, Q5)."""
 
+import json
 import types
 from asyncio import CancelledError
-from collections import defaultdict
+from collections import Counter, defaultdict
 from contextlib import suppress
 from functools import partial
 from itertools import count
@@ -10,10 +11,14 @@ from random import Random
 from unittest.mock import patch
 
 from quorate import AsyncQueue, JobLost, NoEffect, QuorateError
-from quorate.queues import stored
-from quorate.transport_sim.service.workload import Workload
+from quorate.queues import operations, stored
+from quorate.queues.workforce import FLUSH_S
+from quorate.raft.machines.kv_queues import ABANDONED
+from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.world.checker_state import InvariantError
+
+PREFIX = b"quorate/queues/q/"
 
 
 @types.coroutine
@@ -34,13 +39,28 @@ def seed_queues(service):
     service.enter_context(patch.object(stored, "random", Random(service.rng.fork("ids").unit())))
 
 
+def items_under(host, path):
+    prefix = PREFIX + path.encode()
+    items = host.machine.store.items()
+    return {key.removeprefix(prefix).decode(): value for key, value in items if key.startswith(prefix)}
+
+
 def keys_under(host, path):
-    prefix = f"quorate/queues/q/{path}".encode()
-    return {key.removeprefix(prefix).decode() for key, _ in host.machine.store.items() if key.startswith(prefix)}
+    return set(items_under(host, path))
+
+
+def changes_after(store, job):
+    """Return the revision, key and value of each change to a job's keys since this claim."""
+    assert store.history.first <= job.token
+    changes = store.history.matching(PREFIX, True, job.token + 1)
+    return [(revision, key, value) for revision, key, value, *_ in changes if job.id.encode() in key]
 
 
 class Queues(Workload):
-    """Each job's value is a number of its own, by which the attributes know it."""
+    """Each job's value is a number of its own, by which the attributes know it.
+
+    Some processes use transactions whatever the feature level is, as those of release 0.3 do.
+    """
 
     def __init__(self, service):
         super().__init__(service)
@@ -48,25 +68,57 @@ class Queues(Workload):
         self._attempts = rng.pick((1, 2, 4))
         self._limit = rng.pick((3, 12, 1000))
         self._ttl = rng.pick((0.5, 1, 3))
+        self._grace = rng.pick((0, 0.1, 0.6))
+        self._share_of_old = rng.pick((0, 0, 0.5))
         self._numbers = count()
         self._queues = {}
+        self._old = []
         self._putting = []
         self._ids = {}
         self._due_s = {}
         self._refused = set()
+        self._keys = {}
+        self._answers = {}  # the ids that puts with a key have returned, which may be those of other jobs
+        self._cancels = {}  # by id: whether a cancellation has succeeded, or None if that is unknown
         self._taken = defaultdict(list)
         self._running = {}
         self._succeeded, self._done = set(), set()  # the tokens of attempts that may have been, or were, marked done
+        self._stopped = []  # a job that ran as a stop began, the revision at its end, and whether the job outlasted it
+        self._revision = 0  # the highest that any member has reached
         seed_queues(service)
         service.enter_context(patch.object(stored, "HELD_PAGE", rng.pick((3, stored.HELD_PAGE))))
+        service.enter_context(patch.object(operations, "_try", partial(self._try, operations._try)))
+
+    async def _try(self, send, jobs, *arguments):
+        return None if jobs.calls in self._old else await send(jobs, *arguments)
 
     def begin(self, worker):
-        settings = {"attempts": self._attempts, "limit": self._limit, "ttl": self._ttl, "backoff": 0.1}
-        queue = AsyncQueue(worker.calls, "q", int, **settings)
+        if not worker.is_open:
+            return
+        settings = {"attempts": self._attempts, "limit": self._limit, "ttl": self._ttl, "grace": self._grace}
+        queue = AsyncQueue(worker.calls, "q", int, backoff=0.1, **settings)
         self._queues[worker] = queue
+        if self._rng.happens(self._share_of_old):
+            self._old.append(worker.calls)
+        self._observe_stop(worker, worker.calls._dispatcher.workforce)
         worker.loop.spawn(partial(self._produce, worker, queue))
-        for _ in range(self._rng.pick((1, 1, 2))):
-            worker.loop.spawn(partial(self._consume, worker, queue))
+        concurrency = self._rng.pick((1, 1, 3))
+        if self._rng.happens(0.5):
+            queue.worker(concurrency)(partial(self._work, worker))
+        else:
+            for _ in range(concurrency):
+                worker.loop.spawn(partial(self._consume, worker, queue))
+
+    def steps(self):
+        return [Step("rolling-restart", self._recycle)] if self.service.plan.max_workers > 1 else []
+
+    def _recycle(self):
+        """Close a process that runs a job, if its host has another like it."""
+        for worker, _ in self._running.values():
+            alike = [each for each in worker.site.workers if each.is_open and each.edition == worker.edition]
+            if worker.is_open and len(alike) > 1:
+                worker.close()
+                return
 
     def before_step(self):
         for worker, queue in self._queues.items():
@@ -77,7 +129,9 @@ class Queues(Workload):
                 worker.freeze()
 
     def _freezes(self):
-        return "pause" in self.service.plan.kinds and self.service.step_rng.strikes("freeze", 0.5)
+        return "pause" in self.service.plan.kinds and self.service.step_rng.strikes("freeze", 0.3)
+
+    # Checks
 
     def why_not_done(self):
         if (leader := self.service.cluster.leader()) is None or any(each.is_alive for each in self._putting):
@@ -90,32 +144,112 @@ class Queues(Workload):
         self.service.seen["dead letters"] += len(dead)
         if keys_under(leader, "values/") != dead or len(keys_under(leader, "slots/")) != len(dead):
             raise InvariantError("Q1", "the values or the slots are not those of the dead letters")
-        for number, id in self._ids.items():
-            jobs = sorted(self._taken[number], key=lambda job: job.token)
-            tokens = [job.token for job in jobs]
-            attempts = [job.attempt for job in jobs]
-            if number in self._refused:
-                raise InvariantError("Q1", f"job {number} ran although its put was refused")
-            if self._done.intersection(tokens if id in dead else tokens[:-1]):
-                raise InvariantError("Q2", f"job {number} lived on after it was marked done")
-            if id not in dead and not self._succeeded.intersection(tokens[-1:]):
-                raise InvariantError("Q3", f"job {number} is neither done nor dead")
-            if attempts != sorted(set(attempts)) or max(attempts, default=0) > self._attempts:
-                raise InvariantError("Q3", f"job {number} had the attempts {attempts}")
+        numbers = {id: number for number, id in self._ids.items()}
+        for number, id in self._answers.items():
+            if self._keys[numbers.setdefault(id, number)] != self._keys[number] or self._ids.get(number, id) != id:
+                raise InvariantError("Q1", f"the put of job {number} has returned a wrong id")
+            self.service.seen["puts that found their key"] += numbers[id] != number
+        for id, number in numbers.items():
+            self._check_job(number, id, id in dead)
+        for job, revision, was_cut_off in self._stopped:
+            self._check_stop(job, changes_after(leader.machine.store, job), revision, was_cut_off)
+
+    def _check_job(self, number, id, is_dead):
+        runs = sorted(self._taken[number], key=lambda run: run[1].token)
+        tokens = [job.token for _, job in runs]
+        if number in self._refused:
+            raise InvariantError("Q1", f"job {number} ran although its put was refused")
+        is_cancelled = self._cancels.get(id, False)
+        if self._done.intersection(tokens if is_dead or is_cancelled else tokens[:-1]):
+            raise InvariantError("Q2", f"job {number} lived on after it was marked done")
+        if is_dead and is_cancelled:
+            raise InvariantError("Q1", f"job {number} lived on after it was cancelled")
+        if not is_dead and is_cancelled is False and not self._succeeded.intersection(tokens[-1:]):
+            raise InvariantError("Q3", f"job {number} is neither done nor dead")
+        least = 1
+        for worker, job in runs:
+            if not least <= job.attempt <= self._attempts:
+                raise InvariantError("Q3", f"job {number} had the attempts {[job.attempt for _, job in runs]}")
+            least = job.attempt if worker.is_closing else job.attempt + 1
+
+    def _check_stop(self, job, changes, end_revision, was_cut_off):
+        """By the end of a stop, a job is gone or has its attempt back, unless another claim has come first."""
+        changes = [(key, value) for revision, key, value in changes if revision <= end_revision]
+        if was_cut_off and not any(key.endswith(b"/lease") for key, _ in changes):
+            raise InvariantError("Q5", f"{job} is still held after the stop of its process")
+        records = [json.loads(value) for key, value in changes if value and not key.endswith(b"/lease")]
+        if not records and not any(b"/values/" in key for key, _ in changes):
+            raise InvariantError("Q5", f"the stop of its process has left {job} to its lease")
+        for _, _, _, attempts, worker, error, *_ in records:
+            if (worker and attempts >= job.attempt) or error == ABANDONED.decode():
+                break
+            if attempts != job.attempt - 1:
+                raise InvariantError("Q5", f"the stop of its process has used an attempt of {job}")
+            self.service.seen["attempts refunded"] += 1
+
+    def _check_store(self, host):
+        if len(keys_under(host, "values/")) > self._limit:
+            raise InvariantError("Q1", "the queue exceeds its limit")
+        dead = keys_under(host, "dead/")
+        slots = [value.decode().split("/") for value in items_under(host, "slots/").values() if value]
+        live = [key for id, key in slots if id not in dead]
+        if len(live) != len(set(live)):
+            raise InvariantError("Q1", f"the waiting and running jobs have the keys {live}")
+        jobs = items_under(host, "jobs/")
+        states = Counter(
+            "ready" if f"{key}/lease" not in jobs else "running" if json.loads(value)[4] else "delayed"
+            for key, value in jobs.items()
+            if not key.endswith("/lease")
+        )
+        for _, *counts, _ in host.machine.store.queue_counts():
+            if counts != [states["ready"], states["delayed"], states["running"], len(dead)]:
+                raise InvariantError("Q4", f"the store counts {counts}, but has {states} and {len(dead)} dead")
+
+    def _observe_stop(self, worker, workforce):
+        """Note the jobs of a stop that the cluster has answered in time."""
+        stop, join, begun = workforce.stop, workforce.join, []
+
+        def observed_stop():
+            begun.append((self.service.now_s(), [job for each, job in self._running.values() if each is worker]))
+            stop()
+
+        async def observed_join():
+            await join()
+            began_s, jobs = begun[0]
+            if any(job.token in self._running and not job.lost for job in jobs):
+                self._violate("Q5", f"{worker} has stopped, but a job is not lost")
+            if self.service.now_s() - began_s < FLUSH_S and not worker.process.failure:
+                self._stopped += [(job, self._revision, job.token in self._running) for job in jobs]
+
+        workforce.stop, workforce.join = observed_stop, observed_join
+
+    def after_batch(self, site):
+        if not site.host.is_witness:
+            self._revision = max(self._revision, site.host.machine.store.revision)
+
+    def _violate(self, promise, message):
+        """Raise from the scheduler, since a worker would take the error for its job's."""
+
+        def fail():
+            raise InvariantError(promise, message)
+
+        self.service.scheduler.next(fail)
+
+    # Programs
 
     async def _produce(self, worker, queue):
         while worker.is_open and not self.service.is_ending:
             await self._produce_one(worker, queue)
-            await worker.loop.sleep(0.4 * worker.rng.unit() * len(self.service.workers))
+            await worker.loop.sleep(0.6 * worker.rng.unit() * len(self.service.workers))
 
     async def _produce_one(self, worker, queue):
         if not worker.rng.acts("command"):
             return
         self._putting.append(worker)
-        await self._call("put", self._put(queue, next(self._numbers)))
+        await self._call("put", self._put(queue, next(self._numbers), is_old=worker.calls in self._old))
         self._putting.remove(worker)
-        if (leader := self.service.cluster.leader()) and len(keys_under(leader, "values/")) > self._limit:
-            raise InvariantError("Q1", "the queue exceeds its limit")
+        if (leader := self.service.cluster.leader()) and not leader.is_witness:
+            self._check_store(leader)
 
     async def _consume(self, worker, queue):
         while worker.is_open:
@@ -123,41 +257,49 @@ class Queues(Workload):
             await worker.loop.sleep(self._rng.pick((0.001, 0.1)))
 
     async def _call(self, name, coroutine):
-        step = self._rng.between(1, 20) if self._rng.happens(0.15) else None
+        step = self._rng.between(1, 5) if self._rng.happens(0.15) else None
         try:
             with suppress(JobFailed):
                 await cancelled_at(step, coroutine, self._rng.happens(0.5))
         except (QuorateError, CancelledError) as error:
             self.service.seen[f"{name} raises {type(error).__name__}"] += 1
 
-    async def _put(self, queue, number):
+    async def _put(self, queue, number, is_old):
         delay = self._rng.pick((0, 0, 0, 0.2, 1))
+        key = self._keys[number] = None if is_old else self._rng.pick((None, None, None, "a", "a", "b"))
         self._due_s[number] = self.service.now_s() + 0.95 * delay  # the hosts' clocks drift
         try:
-            self._identify(number, await queue.put(number, delay=delay, timeout=self._rng.pick((0.1, 5))))
+            id = await queue.put(number, delay=delay, key=key, timeout=self._rng.pick((0.1, 1 if key else 5)))
         except NoEffect:
             self._refused.add(number)
             raise
+        if key:
+            self._answers[number] = id
+            return
+        self._identify(number, id)
+        if not is_old and self._rng.happens(0.15):
+            self._cancels[id] = None
+            self._cancels[id] = await queue.cancel(id, timeout=1)
+            self.service.seen[f"cancel returns {self._cancels[id]}"] += 1
+            if self._cancels[id] and self._is_held(id):
+                self._violate("Q2", f"job {number} was cancelled while it ran")
 
     async def _take(self, worker, queue):
         try:
             async with queue.take(self._rng.pick((None, None, 0, 0.3))) as job:
                 await self._work(worker, job)
-                if not job.lost:  # otherwise it has stopped early
-                    self._succeeded.add(job.token)
         except JobLost:
             self._succeeded.discard(job.token)
             raise
         self._done.add(job.token)
-        self.service.seen["jobs done"] += 1
 
     async def _work(self, worker, job):
         self._identify(job.value, job.id)
-        if self.service.now_s() < self._due_s[job.value]:
-            raise InvariantError("Q1", f"{job} is early")
-        if any(other.id == job.id and not other.lost for _, other in self._running.values()):
-            raise InvariantError("Q2", f"{worker} gets {job}, which another worker holds")
-        self._taken[job.value].append(job)
+        if self.service.now_s() < self._due_s[job.value] or self._cancels.get(job.id):
+            self._violate("Q1", f"{job} is early, or was cancelled")
+        if self._is_held(job.id):
+            self._violate("Q2", f"{worker} gets {job}, which another worker holds")
+        self._taken[job.value].append((worker, job))
         self._running[job.token] = worker, job
         try:
             worker.reach("job")
@@ -166,7 +308,13 @@ class Queues(Workload):
             del self._running[job.token]
         if self._rng.happens(0.2):
             raise JobFailed
+        if not job.lost:  # otherwise it has stopped early
+            self._succeeded.add(job.token)
+            self.service.seen["jobs run to their end"] += 1
+
+    def _is_held(self, id):
+        return any(job.id == id and not job.lost for _, job in self._running.values())
 
     def _identify(self, number, id):
         if self._ids.setdefault(number, id) != id:
-            raise InvariantError("Q1", f"job {number} was added twice")
+            self._violate("Q1", f"job {number} was added twice")

@@ -3,11 +3,13 @@
 from asyncio import CancelledError
 from contextlib import suppress
 from functools import partial
-from itertools import count
+from unittest.mock import patch
 
 import pytest
 
-from quorate import AsyncQueue, QueueEmpty
+from quorate import AsyncQueue, OutcomeUnknown, QueueEmpty
+from quorate.queues import operations
+from quorate.queues.workforce import WATCHES
 from quorate.transport_sim.service.environment import Plan
 from quorate.transport_sim.service.service import Service
 from quorate.transport_sim.world.rng import RandomSource
@@ -44,25 +46,31 @@ async def consume(queue, done, timeout=None):
 @pytest.mark.contract("Q4")
 @pytest.mark.parametrize(
     ("processes", "tasks", "timeout"),
-    [(1, 1, None), (1, 1, 0.3), (1, 20, 0.3), (1, 100, None), pytest.param(100, 1, None, marks=pytest.mark.long)],
+    [
+        (1, 1, None),
+        (1, 1, 0.3),
+        (1, 20, 0.3),
+        (1, 100, None),
+        (6, 2, None),
+        pytest.param(100, 1, None, marks=pytest.mark.long),
+    ],
 )
-def test_job_costs_four_entries_and_waiting_costs_none(service, processes, tasks, timeout):
+def test_job_costs_three_entries_and_waiting_costs_none(service, processes, tasks, timeout):
     workers, done, site = start(service, processes), [], service.sites["n1"]
-    users = [(worker, AsyncQueue(worker.calls, "q", ttl=600)) for worker in workers] * tasks
+    users = [(worker, AsyncQueue(worker.calls, "q")) for worker in workers] * tasks
     for worker, queue in users:
         worker.loop.spawn(partial(consume, queue, done, timeout))
-    service.run(1)
-    assert len(queues.keys_under(site.host, "line/")) == len(users)
     before = site.runtime.actor.applied_index
 
-    service.run(2)
+    service.run(4)
     assert site.runtime.actor.applied_index == before
-    for number, (worker, queue) in enumerate((users * 10)[:10]):
+    for number, (worker, queue) in enumerate((users * 20)[:20]):
         worker.loop.spawn(partial(queue.put, number))
-    service.run(2)
+        service.run(0.1)
 
-    assert sorted(done) == [(number, 1) for number in range(10)]
-    assert site.runtime.actor.applied_index - before == 4 * 10
+    assert done == [(number, 1) for number in range(20)]
+    lost_races = site.runtime.actor.applied_index - before - 3 * 20
+    assert 0 <= lost_races <= 2 * (processes - 1)
 
 
 @pytest.mark.contract("Q4")
@@ -80,50 +88,103 @@ def test_workers_that_will_not_wait_share_a_backlog_without_competing(service):
             worker.loop.spawn(call)
         service.run(1)
 
-    assert (len(done), node.applied_index - before) == (20, 4 * 20)
+    assert (len(done), node.applied_index - before) == (20, 20 + 2)
 
 
 @pytest.mark.contract("Q4")
-def test_dead_workers_at_the_front_are_passed_before_their_leases_expire(service):
-    (owner, doomed), done = start(service, 2), []
-    for worker in (doomed, doomed, owner):
-        queue = AsyncQueue(worker.calls, "q")
-        worker.loop.spawn(partial(consume, queue, done))
+def test_standby_takes_over_from_a_dead_process_within_a_second(service):
+    (owner, *others), winners = start(service, 3), []
+
+    async def work(worker, job):
+        winners.append(worker)
+
+    for worker in others:
+        AsyncQueue(worker.calls, "q").worker()(partial(work, worker))
+    for _ in others:
         service.run(0.1)
+        owner.loop.spawn(partial(AsyncQueue(owner.calls, "q").put, "job"))
+        service.run(1)
+        winners[-1].kill()
 
-    doomed.kill()
-    for number in range(10):
-        owner.loop.spawn(partial(queue.put, number))
-    service.run(4)
+    assert sorted(winners, key=repr) == others
 
-    assert len(done) == 10
+
+@pytest.mark.contract("Q4")
+def test_idle_queues_share_a_few_watches(service):
+    (worker,), done = start(service, 1), []
+    all_queues = [AsyncQueue(worker.calls, f"q{number}") for number in range(200)]
+    for queue in all_queues:
+        worker.loop.spawn(partial(consume, queue, done))
+    service.run(1)
+    watchers = worker.site.host.machine.store._work_queues._watchers
+    assert (len(watchers), len({each for found in watchers.values() for each in found})) == (200, WATCHES)
+
+    worker.loop.spawn(partial(all_queues[77].put, "job"))
+    service.run(0.1)
+
+    assert done == [("job", 1)]
+
+
+@pytest.mark.contract("Q5")
+@pytest.mark.parametrize("is_killed", [False, True], ids=["cut off", "killed in its grace period"])
+def test_stops_use_no_attempts(service, is_killed):
+    (owner, *others), jobs = start(service, 4), []
+
+    async def hang(worker, job):
+        jobs.append(job)
+        await worker.loop.sleep(60)
+
+    owner.loop.spawn(partial(AsyncQueue(owner.calls, "q").put, "video"))
+    for worker in others:
+        AsyncQueue(worker.calls, "q", attempts=1, ttl=1 if is_killed else 600, grace=1).worker()(partial(hang, worker))
+        service.run(0.2)
+        worker.close()
+        service.run(0.1)
+        assert not jobs[-1].lost
+        if is_killed:
+            worker.kill()
+        service.run(1.2)
+        assert jobs[-1].lost
+
+    assert [job.attempt for job in jobs] == [1, 1, 1]
+
+
+@pytest.mark.contract("Q3")
+def test_claim_whose_result_is_lost_is_undone(service):
+    (owner, worker), done = start(service, 2), []
+    exchange = operations.exchange
+
+    async def lose_result(*arguments):
+        patched.stop()
+        await exchange(*arguments)
+        raise OutcomeUnknown("the result was lost")
+
+    patched = patch.object(operations, "exchange", lose_result)
+    patched.start()
+    service.callback(patched.stop)
+    owner.loop.spawn(partial(AsyncQueue(owner.calls, "q").put, "job"))
+    worker.loop.spawn(partial(consume, AsyncQueue(worker.calls, "q", ttl=600), done))
+    service.run(2)
+
+    assert done == [("job", 1)]
 
 
 @pytest.mark.contract("Q3")
 @pytest.mark.parametrize("is_late", [False, True])
-def test_take_that_is_cancelled_at_any_wait_costs_no_attempt(service, is_late):
-    (worker,), attempts, steps = start(service, 1), [], []
+def test_take_that_is_cancelled_before_its_block_costs_no_attempt(service, is_late):
+    (worker,), done = start(service, 1), []
     queue = AsyncQueue(worker.calls, "q", attempts=1)
 
-    async def take():
-        async with queue.take() as job:
-            attempts.append(job.attempt)
-
-    async def cancel_ever_later():
+    async def cancel_and_take():
         await queue.put("job")
-        for step in count(1):
-            with suppress(CancelledError):
-                await queues.cancelled_at(step, take(), is_late)
-            if attempts:
-                steps.append(step)
-                return
-            assert not queues.keys_under(worker.site.host, "line/")
+        with pytest.raises(CancelledError):
+            await queues.cancelled_at(1, consume(queue, done), is_late)
+        await consume(queue, done)
 
-    worker.loop.spawn(cancel_ever_later)
-    service.run(3)
+    worker.loop.spawn(cancel_and_take)
+    service.run(1)
 
-    assert attempts == [1]
-    assert steps[0] > 5
+    assert done == [("job", 1)]
 
 
 @pytest.mark.contract("Q3")
@@ -148,9 +209,10 @@ def test_seed_repeats_its_run():
     assert simulation(3, Workers, queues.Queues).run().check() == simulation(3, Workers, queues.Queues).run()
 
 
-@pytest.mark.contract("Q1", "Q2", "Q3")
+@pytest.mark.contract("Q1", "Q2", "Q3", "Q5")
 @pytest.mark.long
 def test_every_job_ends_done_or_dead_under_all_faults():
     wanted = {"dead letters", "put raises QueueFull", "put raises OutcomeUnknown", "take raises JobLost"}
+    wanted |= {"attempts refunded", "puts that found their key", "cancel returns True", "cancel returns False"}
 
     check_reached(wanted, 40, Workers, queues.Queues)

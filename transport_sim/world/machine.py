@@ -461,6 +461,9 @@ class RecordingStore:
         self.due_ms = store.due_ms
         self._machine = machine
 
+    def __quorate_level__(self, level: int) -> None:
+        self.inner.__quorate_level__(level)
+
     def apply(self, command: bytes) -> Answer:
         """Apply a command that `addressed` has wrapped."""
         machine, found = self._machine, sender_and_payload(command)

@@ -1,0 +1,218 @@
+"""How the workers of a queue start and stop, with real threads, tasks and processes."""
+
+import asyncio
+import signal
+import subprocess
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextvars import ContextVar
+from queue import SimpleQueue
+
+import pytest
+
+from quorate import AsyncClient, AsyncMember, AsyncQueue, Client, JobLost, LocalCluster, Member, Queue
+from tests.support.waiting import T, until
+
+pytestmark = pytest.mark.contract("Q5")
+
+USER = ContextVar("USER", default=None)
+
+
+def worker_threads():
+    return [thread for thread in threading.enumerate() if thread.name == "quorate worker q"]
+
+
+def next_attempt(directory):
+    """Return the attempt of the job that is ready, or None if the queue is empty."""
+    with Member(dev=True, data_dir=directory) as member:
+        queue = Queue(member, "q")
+        if not queue.length(T):
+            return None
+        with queue.take(0) as job:
+            return job.attempt
+
+
+def test_workers_start_with_each_start_and_finish_their_jobs_at_close(tmp_path):
+    member = Member(dev=True, data_dir=tmp_path)
+    queue, together, done = Queue(member, "q", int, ttl=600, grace=T), threading.Barrier(4), []
+
+    @queue.worker(concurrency=3)
+    def work(job):
+        together.wait(T)
+        until(lambda: member._dispatcher.workforce._shift().has_stop_begun)
+        member.put("key", "a job can still make calls", T)
+        done.append((job.value, job.lost))
+
+    assert not worker_threads()
+    for start in (1, 2):
+        with member:
+            for number in range(4):
+                queue.put(10 * start + number, timeout=T)
+            together.wait(T)
+        until(lambda: not worker_threads())
+
+    assert sorted(done) == [(number, False) for number in (10, 11, 12, 13, 20, 21)]
+
+
+def test_guest_runs_no_workers(tmp_path):
+    with Member(dev=True, data_dir=tmp_path, guest=True) as member:
+        queue = Queue(member, "q")
+        queue.worker()(print)
+        queue.put(1, timeout=T)
+        assert not worker_threads()
+
+
+def test_take_that_close_cuts_off_keeps_its_attempt_and_warns_the_second_time(tmp_path, caplog):
+    member = Member(dev=True, data_dir=tmp_path)
+    queue, attempts = Queue(member, "q", attempts=1, ttl=600, grace=0.05), SimpleQueue()
+
+    def work():
+        with queue.take() as job:
+            attempts.put(job.attempt)
+            until(lambda: job.lost)
+
+    for is_repeated in (False, True):
+        with ThreadPoolExecutor() as pool, member:
+            queue.put("video", key="only", timeout=T)
+            working = pool.submit(work)
+            assert attempts.get(timeout=T) == 1
+        assert isinstance(working.exception(), JobLost)
+        assert ("of the queue 'q' was cut off by" in caplog.text) == is_repeated
+
+
+def test_job_that_closes_its_member_does_not_wait_for_itself(tmp_path):
+    with Member(dev=True, data_dir=tmp_path) as member:
+        queue = Queue(member, "q", ttl=600, grace=600)
+        queue.put(1, timeout=T)
+        with pytest.raises(JobLost), queue.take(T):
+            member.close()
+
+    assert next_attempt(tmp_path) == 1
+
+
+@pytest.mark.parametrize("style", ["worker", "take"])
+def test_cancelled_task_keeps_its_attempt_in_a_stop(tmp_path, style):
+    member = AsyncMember(dev=True, data_dir=tmp_path)
+    queue = AsyncQueue(member, "q", attempts=1, ttl=600, grace=0.05)
+    started, cancelled = asyncio.Event(), asyncio.Event()
+
+    async def hang(job):
+        started.set()
+        try:
+            await asyncio.Future()
+        finally:
+            cancelled.set()
+
+    async def take():
+        async with queue.take() as job:
+            await hang(job)
+
+    async def main():
+        async with member:
+            await queue.put(1, timeout=T)
+            if style == "worker":
+                queue.worker()(hang)
+                await started.wait()
+            else:
+                task = asyncio.create_task(take())
+                await started.wait()
+                task.cancel()
+                await asyncio.wait([task])
+        await cancelled.wait()
+
+    asyncio.run(asyncio.wait_for(main(), T))
+
+    assert next_attempt(tmp_path) == 1
+
+
+def test_clients_run_each_job_in_a_fresh_context():
+    seen = SimpleQueue()
+
+    def work(job):
+        seen.put(USER.get())
+        USER.set(job.value)
+
+    async def work_in_task(job):
+        work(job)
+
+    async def main(endpoints):
+        async with AsyncClient(endpoints) as client:
+            queue = AsyncQueue(client, "q")
+            queue.worker()(work_in_task)
+            for user in "ab":
+                await queue.put(user, timeout=T)
+                assert await asyncio.to_thread(seen.get, timeout=T) is None
+
+    with LocalCluster(1, background=True, listen=True) as cluster:
+        with Client(cluster.endpoints) as client:
+            queue = Queue(client, "q")
+            queue.worker()(work)
+            for user in "ab":
+                queue.put(user, timeout=T)
+                assert seen.get(timeout=T) is None
+        asyncio.run(main(cluster.endpoints))
+        assert Queue(cluster, "q").length(T) == 0
+
+
+EXITS = """
+import sys, threading, time
+from quorate import Member, Queue
+
+member = Member(dev=True, data_dir=sys.argv[1])
+member.start()
+queue, started = Queue(member, "q", attempts=1, ttl=600, grace=float(sys.argv[2])), threading.Event()
+
+def work():
+    while True:
+        with queue.take():
+            started.set()
+            time.sleep(float(sys.argv[3]))
+
+threading.Thread(target=work, daemon=True).start()
+queue.put(1, timeout=60)
+started.wait()
+"""
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(("grace", "seconds", "attempt"), [("60", "0.3", None), ("0.1", "600", 1)])
+def test_exit_finishes_or_returns_a_job_silently(tmp_path, grace, seconds, attempt):
+    command = [sys.executable, "-c", EXITS, tmp_path, grace, seconds]
+    ran = subprocess.run(command, capture_output=True, text=True, timeout=2 * T, check=True)
+
+    assert "Traceback" not in ran.stderr
+    assert next_attempt(tmp_path) == attempt
+
+
+WAITS = """
+import signal, sys, threading, time
+from quorate import Client, Queue
+
+signal.signal(signal.SIGINT, signal.default_int_handler)
+queue = Queue(Client(sys.argv[1]), "q")
+
+def announce():
+    while not getattr(queue._queue._consumer, "_takers", None):
+        time.sleep(0.01)
+    print(flush=True)
+
+threading.Thread(target=announce).start()
+try:
+    queue.take().__enter__()
+except KeyboardInterrupt:
+    sys.exit(7)
+"""
+
+
+@pytest.mark.system
+def test_ctrl_c_ends_the_wait_of_a_client():
+    with LocalCluster(1, background=True, listen=True) as cluster:
+        process = subprocess.Popen([sys.executable, "-c", WAITS, cluster.endpoints], stdout=subprocess.PIPE)
+        try:
+            process.stdout.readline()
+            process.send_signal(signal.SIGINT)
+            assert process.wait(T) == 7
+        finally:
+            process.kill()
+            process.communicate()
