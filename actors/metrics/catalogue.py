@@ -192,6 +192,31 @@ SECTIONS = {
         Metric("store_keys", GAUGE, "Keys in the store."),
         Metric("store_leases", GAUGE, "Leases, including those of locks and of keys with a TTL."),
     ),
+    "Jobs": (
+        Metric("queue_waiting_jobs", GAUGE, "Jobs that are ready, and wait for a worker.", ("queue",)),
+        Metric("queue_delayed_jobs", GAUGE, "Jobs that wait for the end of a delay, or for a retry.", ("queue",)),
+        Metric("queue_running_jobs", GAUGE, "Jobs that a worker holds.", ("queue",)),
+        Metric("queue_dead_jobs", GAUGE, "Dead letters.", ("queue",)),
+        Metric(
+            "queue_oldest_job_age_seconds",
+            GAUGE,
+            "Time for which the next job has waited for a worker; 0 if none waits.",
+            ("queue",),
+        ),
+        Metric(
+            "schedule_last_success_timestamp_seconds",
+            GAUGE,
+            "When a tick last returned without an error, in seconds since the Unix epoch; 0 if none is known.",
+            ("schedule",),
+        ),
+        Metric(
+            "schedule_lateness_seconds",
+            GAUGE,
+            "Time since the earliest unfinished tick was due, whether or not it has begun; 0 if none is due.",
+            ("schedule",),
+        ),
+        Metric("schedule_failing", GAUGE, "Whether the last tick raised or was given up: 1 or 0.", ("schedule",)),
+    ),
     "Snapshots": (
         Metric("snapshot_taken_total", COUNTER, "Snapshots that the member has taken of its state machine."),
         Metric(

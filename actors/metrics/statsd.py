@@ -25,7 +25,7 @@ from .selection import selected
 EVERY_S = 10.0  # statsd's flush interval
 LAST_S = 1.0  # timeout for the final send
 PACKET_BYTES = 1432  # fits into one Ethernet frame
-_TRANSIENT_LABELS = frozenset({"follower", "code"})  # of gauges whose series come and go
+_TRANSIENT_LABELS = frozenset({"follower", "code", "queue", "schedule"})  # of gauges whose series come and go
 _NOT_IN_NAMES = re.compile("[^A-Za-z0-9_-]+")  # statsd would treat these characters as syntax, or drop them
 _NOT_IN_TAGS = re.compile("[^A-Za-z0-9_.-]+")
 
@@ -76,7 +76,7 @@ class StatsdSink:
                         packets._send_stat(f"{PREFIX.strip('_')}.{name}{labels}", f"{value}{tags}", 1)
 
     def _readings(self) -> list[Reading]:
-        """Return the current readings, and a final 0 for each gauge of a former follower or release.
+        """Return the current readings, and a final 0 for each gauge of a former follower, release, queue or schedule.
 
         The protocol cannot delete a gauge, and by default statsd repeats the last value: stuck or lagging forever.
         """

@@ -39,13 +39,13 @@ class RealLauncher:
         runtime: the last one that was launched.
     """
 
-    def __init__(self, settings: Settings, ports: Ports, registry: Any = None) -> None:
+    def __init__(self, settings: Settings, ports: Ports, *, has_metrics: bool = False) -> None:
         self.loop = ports.loop
         self.clock = ports.clock
         self.runtime: MemberRuntime | None = None
         self._settings = settings
         self._ports = ports
-        self._registry = registry
+        self._has_metrics = has_metrics
         self._release = ExitStack()
         with in_python_terms():
             factory = MachineFactory(settings.machine, settings.machine_source, settings.machine_class)
@@ -92,7 +92,7 @@ class RealLauncher:
         warn_if_only_loopback(settings)
         try:
             with in_python_terms():
-                runtime = assemble(settings, self._ports, lambda _: on_down(), has_metrics=self._registry is not None)
+                runtime = assemble(settings, self._ports, lambda _: on_down(), has_metrics=self._has_metrics)
         except DirectoryInUse as error:
             raise in_use(error.directory, _UNSHARED) from None
         except CannotListen as error:
@@ -106,10 +106,6 @@ class RealLauncher:
         with ExitStack() as stack:
             stack.callback(runtime.close)
             runtime.diagnostics.watch_loop()
-            if self._registry is not None:
-                from .metrics import published  # imports prometheus_client
-
-                stack.enter_context(published(self._registry, runtime))
             self._release = stack.pop_all()  # if a step above raises, the member is closed at once instead
         return runtime
 

@@ -7,7 +7,7 @@ import os
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -264,7 +264,7 @@ class Lifecycle:
                 _abandoned.append(dict(vars(part)))  # a copy, since this start replaces the attributes
 
         ports = self._ports.of_member(settings)
-        launcher = RealLauncher(settings, ports, self._registry)
+        launcher = RealLauncher(settings, ports, has_metrics=self._registry is not None)
         machine = launcher.new_machine()
         edition = launcher.edition(machine) if parent is None else parent.edition  # a fork is no deploy
         process_type, rendezvous = self._open_rendezvous(ports)
@@ -397,12 +397,20 @@ class Lifecycle:
     async def _run(self, process: Process, rendezvous: OwnRendezvous, has_ended: Event) -> None:
         self._ports.at_exit.append(self._exit)
         try:
-            await process.run()
+            with self._published():
+                await process.run()
         finally:
             has_ended.set()  # its waiters run only after the rest of this block, even if that raises
             rendezvous.close()
             with suppress(ValueError):
                 self._ports.at_exit.remove(self._exit)
+
+    def _published(self) -> AbstractContextManager[None]:
+        if self._registry is None:
+            return nullcontext()
+        from .metrics import published  # imports prometheus_client
+
+        return published(self._registry, self.current)
 
     def _exit(self) -> None:
         """Hand over as the interpreter exits. The core stays open, so daemon threads wait instead of raising."""

@@ -29,7 +29,7 @@ RETRY_MS = 1000
 MAX_DIGITS = 16  # of an event number
 
 # These fields change constantly. They are sent along with other changes, but do not trigger a push.
-_VOLATILE_FIELDS = ("uptime_s", "staleness_ms", "disk_bytes", "transport")
+_VOLATILE_FIELDS = ("uptime_s", "wall_ms", "staleness_ms", "disk_bytes", "transport")
 
 _READ = 1
 _END = b"event: end\ndata: {}\n\n"

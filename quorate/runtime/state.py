@@ -109,6 +109,7 @@ class State:
         return {
             "version": VERSION,
             "uptime_s": round(time.monotonic() - self._began_s, 3),
+            "wall_ms": int(1000 * time.time()),
             "ready": not why_not,
             "why_not_ready": why_not or None,
             "address": self._transport.book.own or None,
@@ -122,8 +123,7 @@ class State:
             "disk_bytes": _bytes_in(self._settings.data_dir),
             "refused_by": None if refused is None else refused.by,
             "sessions": self.sessions(),
-            "schedules": self._schedules(),
-            "staleness_ms": self._actor.staleness_ms(),
+            **self.jobs(),
             "sync": self._settings.sync.text,
             "encrypted": self.security is not None,
             "secrets": self._fingerprints(),
@@ -152,11 +152,17 @@ class State:
         connected = self._transport.connected
         return {id: connected[id] for id in connected if id in members or not members}  # a joining node has none yet
 
-    def _schedules(self) -> list[dict[str, Any]]:
+    def jobs(self) -> dict[str, Any]:
+        """Return the fields of the status that describe queues and schedules, and how current they are."""
+        from .queue_status import queues_in
         from .schedules import schedules_in
 
-        store = self._actor.store
-        return schedules_in(store) if isinstance(store, KeyValue) and self._actor.applied_index else []
+        store = self._actor.store if self._actor.applied_index else None
+        return {
+            "queues": queues_in(store) if isinstance(store, KeyValue) else [],
+            "schedules": schedules_in(store) if isinstance(store, KeyValue) else [],
+            "staleness_ms": self._actor.staleness_ms(),
+        }
 
     def _snapshot_failure(self) -> str | None:
         failure = self._actor.snapshot_failure

@@ -10,6 +10,7 @@ from quorate.transport_zmq.refusal import REASONS
 from quorate.transport_zmq.statistics import MAX_ERRORS, OTHER, Statistics
 from tests.support.daemon_cluster import trio
 from tests.support.metrics import scrape
+from tests.support.troubled_jobs import store_troubled_jobs
 from tests.support.waiting import until
 
 T = 30.0
@@ -26,6 +27,7 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
     # With discovery, the client would open a second connection if this process stalled.
     client = closing(Client([member.client_address for member in members], discover=False))
     client.put("k", "v", timeout=T)
+    store_troubled_jobs(client, "mail")
     leader = next(member for member in members if member.status["role"] == "leader")
     follower = next(member for member in members if member is not leader)
 
@@ -42,6 +44,7 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
     }, "the store does not time its commands, and has no releases"
     assert found["client_requests_failed_total", "NoSpace"] == 0
     assert found["client_request_duration_seconds_count", "write"] >= 2, "the session and the put"
+    assert found["queue_dead_jobs", "mail"] == 1
     assert found["server_ready",] == 1
     assert found["client_sessions",] == 1
     assert found["client_connections",] == 1

@@ -5,13 +5,14 @@ import os
 import pytest
 from selenium.webdriver.common.by import By
 
-from quorate import Machine, command
+from quorate import Machine, Queue, command
 from quorate.client.client import Client
 from quorate.raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
 from tests.browser.browsers import browser, prefer, resize
 from tests.support.daemon_cluster import hand_over, trio
 from tests.support.daemons import Daemon, bootstrapper, free_ports, leader_of
 from tests.support.rollout import Rollout
+from tests.support.troubled_jobs import store_troubled_jobs
 from tests.support.waiting import until
 
 __all__ = ["browser"]
@@ -268,3 +269,28 @@ def test_diverged_replicas_turn_the_page_red(tmp_path, closing, pages, faces, le
     for page, ids in [(leader, "n3")] if faces == "112" else [(leader, "n2 and n3"), (follower, "n2")]:
         page.until("#verdict", f"Replicas have diverged: the state of {ids} differs")
         assert page.elements("#verdict.grave")
+
+
+def test_page_shows_troubled_queues_and_schedules_first_with_their_names_as_text(tmp_path, browser, pages, closing):
+    daemon = closing(bootstrapper(tmp_path)).start()
+    until(lambda: daemon.is_ready)
+    client = closing(Client([daemon.client_address]))
+    page = pages(daemon)
+    page.until("#verdict", "leads")
+    assert not page.elements(".jobs:not([hidden])")
+
+    name = "z<img src=x>" + 150 * "z"
+    store_troubled_jobs(client, name)
+    for number in range(14):
+        Queue(client, f"q{number}", int).put(number, timeout=T)
+
+    page.until("#queues-title", "12 of 15")
+    for table, cells in (
+        ("queues", [name, "1", "0", "0", "1", "60 min"]),
+        ("schedules", [name, "every 60 s", "failing", "60 min late"]),
+    ):
+        assert page.run(f"return Array.from({table}.tBodies[0].rows[0].cells, (cell) => cell.textContent)") == cells
+    assert len(page.elements(".jobs:not([hidden]) tbody tr")) == 12 + 1
+    resize(browser, *PHONE)
+    assert page.run("return document.documentElement.scrollWidth") <= PHONE[0]
+    assert refusals(browser) == []

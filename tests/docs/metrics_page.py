@@ -36,6 +36,23 @@ Both are in [`ops/`](../ops).
   `/etc/grafana/provisioning`, and set your Prometheus URL in `datasources/prometheus.yml`; or import
   [`quorate.json`](../ops/helm/quorate/files/grafana/dashboards/quorate.json) by hand.
 
+## Queues and schedules
+
+Every replica reports the [metrics of jobs](#jobs) for the whole cluster, so take their maximum, not their sum. For
+example, this finds a daily schedule that has not succeeded for 25 hours:
+
+```text
+time() - max(quorate_schedule_last_success_timestamp_seconds{schedule="report"}) > 25 * 3600
+```
+
+- With `Member(registry=...)`, every worker process of a host reports them, so a scrape may reach any. Guests and
+  witnesses report none.
+- They are computed at each scrape, by the host's clock.
+- A member that has been out of date for a minute omits them, because every job would look stuck to it.
+- Up to 1,000 queues are reported by name, with those that have dead or waiting jobs first. The rest are added up as
+  `/others`.
+- Anyone who reaches the HTTP port sees the names of queues and schedules, but no job's value or error.
+
 ## Statsd
 
 `quorate serve --statsd HOST:PORT` sends the metrics by UDP, every ten seconds and at shutdown. Each statsd name
@@ -46,8 +63,8 @@ CloudWatch agent.
 Counters are sent as increments, and only when they change; counters that measure seconds are sent as gauges. For a
 histogram, statsd gets the number of new observations, `…_count`, and their mean, `…_mean`.
 
-A member stops sending the metrics of a peer that was removed; the gauges of a former follower or release end with a 0.
-The statsd daemon repeats a gauge's last value forever unless you set its `deleteGauges`.
+A member stops sending the metrics of a peer that was removed; the gauges of a former follower, release, queue or
+schedule end with a 0. The statsd daemon repeats a gauge's last value forever unless you set its `deleteGauges`.
 
 If you pay per metric, select the ones you need: `--statsd-metrics 'server_has_leader,disk_*'`.
 
@@ -64,7 +81,7 @@ with LocalCluster(3, metrics=metrics) as cluster:
     print(metrics.text())  # for Prometheus
 ```
 
-A local cluster has no client or network metrics, and has disk metrics only if it uses a data directory.
+A local cluster has no client, network or job metrics, and has disk metrics only if it uses a data directory.
 
 ## All metrics
 

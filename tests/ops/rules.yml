@@ -162,6 +162,62 @@ tests:
           - { labels: 'ALERTS{alertname="QuorateRolloutStalled", alertstate="firing", job="quorate", severity="warning"}', value: 1 }
       - { expr: ALERTS, eval_time: 23m, exp_samples: [] }
 
+  - name: dead letters, once for all replicas
+    interval: 1m
+    input_series:
+      - { series: 'quorate_queue_dead_jobs{job="quorate", instance="a", node="n1", queue="mail"}', values: "1x20 0x5" }
+      - { series: 'quorate_queue_dead_jobs{job="quorate", instance="b", node="n2", queue="mail"}', values: "1x20 0x5" }
+      - { series: 'quorate_queue_dead_jobs{job="quorate", instance="a", node="n1", queue="other"}', values: "0x25" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 1m, exp_samples: [] }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 2m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateDeadLetters", alertstate="firing", job="quorate", queue="mail", severity="warning"}', value: 1 }
+      - { expr: ALERTS, eval_time: 22m, exp_samples: [] }
+
+  - name: a job that has waited for a quarter of an hour
+    interval: 1m
+    input_series:
+      - { series: 'quorate_queue_oldest_job_age_seconds{job="quorate", instance="a", node="n1", queue="mail"}', values: "0+60x20 0x5" }
+      - { series: 'quorate_queue_oldest_job_age_seconds{job="quorate", instance="b", node="n2", queue="mail"}', values: "0+60x20 0x5" }
+      - { series: 'quorate_queue_oldest_job_age_seconds{job="quorate", instance="a", node="n1", queue="other"}', values: "590x25" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 15m, exp_samples: [] }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 16m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateQueueStalled", alertstate="firing", job="quorate", queue="mail", severity="warning"}', value: 1 }
+      - { expr: ALERTS, eval_time: 22m, exp_samples: [] }
+
+  - name: a tick that is unfinished after a quarter of an hour
+    interval: 1m
+    input_series:
+      - { series: 'quorate_schedule_lateness_seconds{job="quorate", instance="a", node="n1", schedule="mail"}', values: "0+60x20 0x5" }
+      - { series: 'quorate_schedule_lateness_seconds{job="quorate", instance="b", node="n2", schedule="mail"}', values: "0+60x20 0x5" }
+      - { series: 'quorate_schedule_lateness_seconds{job="quorate", instance="a", node="n1", schedule="other"}', values: "0+60x13 0x11" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 15m, exp_samples: [] }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 16m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateScheduleLate", alertstate="firing", job="quorate", schedule="mail", severity="warning"}', value: 1 }
+      - { expr: ALERTS, eval_time: 22m, exp_samples: [] }
+
+  - name: a failed tick, unless another soon succeeds
+    interval: 1m
+    input_series:
+      - { series: 'quorate_schedule_failing{job="quorate", instance="a", node="n1", schedule="mail"}', values: "1x20 0x5" }
+      - { series: 'quorate_schedule_failing{job="quorate", instance="b", node="n2", schedule="mail"}', values: "1x20 0x5" }
+      - { series: 'quorate_schedule_failing{job="quorate", instance="a", node="n1", schedule="other"}', values: "1x3 0x21" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: [] }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateScheduleFailing", alertstate="firing", job="quorate", schedule="mail", severity="warning"}', value: 1 }
+      - { expr: ALERTS, eval_time: 22m, exp_samples: [] }
+
   - name: refused frames, if they go on for ten minutes
     interval: 15s
     input_series:

@@ -42,7 +42,9 @@ def watched(tmp_path_factory, in_namespaces):
 
 def test_promtool_accepts_the_metrics(watched):
     cluster, _ = watched
-    code, text = cluster.members[0].ask("/metrics")
+    with cluster.troubled_jobs():
+        until(lambda: "quorate_schedule_failing" in cluster.members[0].ask("/metrics")[1])
+        code, text = cluster.members[0].ask("/metrics")
     assert code == 200
     assert promtool("check", "metrics", input=text) == ""
 
@@ -78,9 +80,10 @@ def test_each_alert_fires_on_its_fault_and_resolves(watched):
         until(lambda: not prometheus.firing().keys() & {*alerts}, f"do they end: {alerts}")
 
     full = (("QuorateStoreNearlyFull", None), ("QuorateStoreFull", None))
-    with cluster.full_store():
-        fire(*full)
-    end(*full)
+    jobs = [(f"Quorate{name}", None) for name in ("DeadLetters", "QueueStalled", "ScheduleLate", "ScheduleFailing")]
+    with cluster.troubled_jobs(), cluster.full_store():
+        fire(*full, *jobs)
+    end(*full, *jobs)
 
     flaps = ("QuorateLeadershipFlaps", None)
     with cluster.flapping():

@@ -14,6 +14,7 @@ from tests.faults.disks import Disk, build
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import leader_of
 from tests.support.ports import UnknownPeer
+from tests.support.troubled_jobs import store_troubled_jobs
 from tests.support.waiting import T, until
 
 DISK_BYTES = 400 << 20
@@ -95,6 +96,16 @@ class TroubledCluster:
             yield
         finally:
             self._client.cluster.set_quota(usage.quota, T)
+
+    @contextmanager
+    def troubled_jobs(self):
+        """A queue and a schedule have been in trouble for an hour."""
+        store_troubled_jobs(self._client, "mail")
+        try:
+            yield
+        finally:
+            self._client.delete_prefix("quorate/queues/", T)
+            self._client.delete_prefix("quorate/schedules/", T)
 
     @contextmanager
     def strangers(self, id):

@@ -78,6 +78,42 @@ locals {
       minutes   = 2
       silence   = "notBreaching"
     }
+    dead-letters = {
+      text      = "A queue has jobs that will not run until you requeue them. ${local.runbook}#dead-letters."
+      metric    = "queue_dead_jobs"
+      statistic = "Maximum"
+      fires     = "GreaterThanThreshold"
+      threshold = 0
+      minutes   = 2
+      silence   = "notBreaching"
+    }
+    queue-stalled = {
+      text      = "A job has waited for a worker for more than ten minutes. ${local.runbook}#stalled-queue."
+      metric    = "queue_oldest_job_age_seconds"
+      statistic = "Maximum"
+      fires     = "GreaterThanThreshold"
+      threshold = 600
+      minutes   = 5
+      silence   = "notBreaching"
+    }
+    schedule-late = {
+      text      = "A tick has not finished ten minutes after it was due. ${local.runbook}#late-schedule."
+      metric    = "schedule_lateness_seconds"
+      statistic = "Maximum"
+      fires     = "GreaterThanThreshold"
+      threshold = 600
+      minutes   = 5
+      silence   = "notBreaching"
+    }
+    schedule-failing = {
+      text      = "The last tick of a schedule raised an exception, or was given up. ${local.runbook}#failing-schedule."
+      metric    = "schedule_failing"
+      statistic = "Maximum"
+      fires     = "GreaterThanThreshold"
+      threshold = 0
+      minutes   = 5
+      silence   = "notBreaching"
+    }
     slow-syncs = {
       text      = "A sync of a disk takes more than 100 ms on average. ${local.runbook}#slow-syncs."
       metric    = "disk_wal_fsync_duration_seconds_mean"

@@ -3,6 +3,7 @@
 import { assemble } from "./cluster.js";
 import { byId, element, link, printable, say } from "./dom.js";
 import { drawBars } from "./bars.js";
+import { drawJobs } from "./jobs.js";
 import { drawRelease } from "./release.js";
 import { drawRing } from "./ring.js";
 import { fillTable } from "./table.js";
@@ -74,6 +75,7 @@ function drawAll(cluster, now) {
   rate.draw(Date.now());
   drawBars(cluster);
   fillTable(cluster);
+  drawJobs(sources);
   ticker.draw(sources);
   footer();
 }

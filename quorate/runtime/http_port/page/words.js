@@ -31,10 +31,15 @@ export function short(id, members, letters = 18) {
 
 /** Formats an age, using a single unit. */
 export function ago(ms) {
-  if (ms < 950) return "now";
-  if (ms < 90_000) return `${Math.round(ms / 1000)} s ago`;
-  if (ms < 5_400_000) return `${Math.round(ms / 60_000)} min ago`;
-  return `${Math.round(ms / 3_600_000)} h ago`;
+  return ms < 950 ? "now" : `${duration(ms)} ago`;
+}
+
+/** Formats a length of time in a suitable unit. */
+export function duration(ms) {
+  if (ms < 90_000) return `${Math.round(Math.max(0, ms) / 1000)} s`;
+  if (ms < 5_400_000) return `${Math.round(ms / 60_000)} min`;
+  if (ms < 172_800_000) return `${Math.round(ms / 3_600_000)} h`;
+  return `${Math.round(ms / 86_400_000)} days`;
 }
 
 /** Formats a byte count in a suitable unit. */

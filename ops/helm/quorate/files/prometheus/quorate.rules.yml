@@ -131,6 +131,48 @@ groups:
           description: "{{ $value }} replica(s) do not have the code in force. Finish the rollout, or roll it back."
           runbook_url: docs/runbook.md#stalled-rollout
 
+      - alert: QuorateDeadLetters
+        # Every replica reports the same queues and schedules.
+        expr: max by (job, queue) (quorate_queue_dead_jobs) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Queue {{ $labels.queue }} in {{ $labels.job }} has dead letters"
+          description: "{{ $value }} job(s) will not run until you requeue them."
+          runbook_url: docs/runbook.md#dead-letters
+
+      - alert: QuorateQueueStalled
+        expr: max by (job, queue) (quorate_queue_oldest_job_age_seconds) > 600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Queue {{ $labels.queue }} in {{ $labels.job }} is not keeping up"
+          description: The next job has waited for {{ $value | humanizeDuration }}.
+          runbook_url: docs/runbook.md#stalled-queue
+
+      - alert: QuorateScheduleLate
+        # A tick counts until it has finished, so raise the limit for a schedule that rightly takes longer.
+        expr: max by (job, schedule) (quorate_schedule_lateness_seconds) > 600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Schedule {{ $labels.schedule }} in {{ $labels.job }} is late"
+          description: A tick that was due {{ $value | humanizeDuration }} ago has not finished.
+          runbook_url: docs/runbook.md#late-schedule
+
+      - alert: QuorateScheduleFailing
+        expr: max by (job, schedule) (quorate_schedule_failing) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Schedule {{ $labels.schedule }} in {{ $labels.job }} is failing"
+          description: Its last tick raised an exception, or was given up.
+          runbook_url: docs/runbook.md#failing-schedule
+
       - alert: QuorateFramesRefused
         expr: increase(quorate_network_frames_refused_total[5m]) > 0
         for: 10m # a single attempt should not page anyone

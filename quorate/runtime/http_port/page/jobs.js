@@ -1,0 +1,55 @@
+// The queues and the schedules, with those that need attention first.
+
+import { byId, element, say } from "./dom.js";
+import { ago, duration, number } from "./words.js";
+
+const MAX_ROWS = 12;
+const LATE_MS = 5_000; // a tick takes a moment to be claimed
+
+/** Fills the two cards, and hides one that has nothing to show. */
+export function drawJobs(sources) {
+  const source = freshest(sources);
+  const { queues = [], schedules = [], wall_ms: wallMs } = source?.status ?? {};
+  // By the member's clock, since the browser's may be off. Ages stop growing when the member falls silent.
+  const now = wallMs ? wallMs + (source.live ? performance.now() - source.heardAt : 0) : Date.now();
+  const isLate = ({ next }) => now - Date.parse(next) > LATE_MS;
+  fill("queues", [...queues].sort((a, b) => b.dead - a.dead || b.ready - a.ready || b.running - a.running), (queue) => queueCells(queue, now));
+  fill("schedules", [...schedules].sort((a, b) => b.failed - a.failed || isLate(b) - isLate(a)), (schedule) => scheduleCells(schedule, now));
+}
+
+/** Returns the source with the latest state. A witness has none, and an earlier release reports no queues. */
+function freshest(sources) {
+  const replicas = [...sources.values()].filter(({ status }) => status?.applied_index && !status.made_as_witness);
+  const hasQueues = ({ status }) => "queues" in status;
+  return replicas.sort((a, b) => b.live - a.live || hasQueues(b) - hasQueues(a) || b.status.applied_index - a.status.applied_index)[0];
+}
+
+function fill(id, items, cells) {
+  byId(`${id}-card`).hidden = items.length === 0;
+  say(byId(`${id}-shown`), items.length > MAX_ROWS ? `${MAX_ROWS} of ${number(items.length)}` : "");
+  const rows = items.slice(0, MAX_ROWS).map((item) => element("tr", {}, element("th", { scope: "row" }, item.name), ...cells(item)));
+  const body = element("tbody", {}, ...rows);
+  // An unchanged table keeps its selection, so that a name can be copied.
+  if (!byId(id).tBodies[0].isEqualNode(body)) byId(id).tBodies[0].replaceWith(body);
+}
+
+function queueCells({ ready, delayed, running, dead, oldest_ms: oldestMs }, now) {
+  const counts = [ready, delayed, running].map((count) => cell(number(count)));
+  return [...counts, cell(number(dead), dead > 0 && "grave"), cell(oldestMs ? duration(now - oldestMs) : "–")];
+}
+
+function scheduleCells({ when, last, failed, next, running, succeeded }, now) {
+  const success = succeeded ?? (failed ? null : last); // release 0.3 records only when the tick was due
+  const since = success ? ago(now - Date.parse(success)) : "–";
+  return [cell(when), failed ? cell(success ? `${since} (failing)` : "failing", "grave") : cell(since), tickCell(now - Date.parse(next), running)];
+}
+
+function tickCell(lateMs, running) {
+  if (lateMs > LATE_MS) return cell(running ? `running, due ${ago(lateMs)}` : `${duration(lateMs)} late`, "care");
+  if (running) return cell("running");
+  return cell(lateMs < 0 ? `in ${duration(-lateMs)}` : "due");
+}
+
+function cell(text, weight = null) {
+  return element("td", { class: weight }, text);
+}
