@@ -8,6 +8,7 @@ from prometheus_client import generate_latest
 from prometheus_client.core import Metric as Family
 
 from .catalogue import NODE, PREFIX
+from .pacing import paced
 from .registry import Histogram, Reading, Registry
 
 
@@ -18,7 +19,7 @@ class _Families:
         self._registry = registry
 
     def collect(self) -> Iterator[Family]:
-        return iter(families(self._registry.read()))
+        return paced(families(self._registry.read()), lambda family: len(family.samples))
 
 
 def families(readings: Iterable[Reading]) -> list[Family]:

@@ -19,6 +19,7 @@ from quorate.actors.lists import ALL
 from quorate.actors.log import logger
 
 from .catalogue import COUNTER, NODE, PREFIX
+from .pacing import paced
 from .registry import Histogram, Reading, Registry
 from .selection import selected
 
@@ -68,7 +69,7 @@ class StatsdSink:
             OSError, UnicodeError: the host name cannot be resolved.
         """
         with closing(_client_of(*self._address)) as client, client.pipeline() as packets:
-            for reading in self._readings():
+            for reading in paced(self._readings()):
                 labels, tags = self._labels(reading)
                 for name, value in self._stats(reading, labels + tags):
                     if name in self._names:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.actors.metrics.jobs import job_samples
+from quorate.actors.metrics.pacing import paced
 from quorate.actors.metrics.registry import Sample, from_zero
 from quorate.actors.metrics.requests import RequestTimes
 from quorate.raft import errors
@@ -63,4 +64,4 @@ class RuntimeMetrics:
         yield Sample("network_received_frames_total", statistics.frames_received)
         yield from from_zero("network_frames_refused_total", REASONS, statistics.refused)
         yield from from_zero("network_frames_dropped_total", DROP_REASONS, statistics.dropped)
-        yield from job_samples(self._state.jobs())
+        yield from paced(job_samples(self._state.jobs()))

@@ -22,6 +22,8 @@ from .event_history import EventHistory
 
 MAX_STREAMS = 16  # leaves the remaining connections for ordinary requests
 PUSH_S = 0.2  # changes within this time are pushed together
+LARGE_PUSH_S = 2.0  # the same for a large status, which takes the node long to compute
+LARGE_BYTES = 16 * 1024  # about 150 queues and schedules
 BEAT_S = 5.0  # maximum interval between messages, so that a page notices when its node hangs
 SEND_S = 10.0  # a page that has not read within this time is disconnected
 BUFFER_BYTES = 64 * 1024  # kernel send buffer per stream
@@ -55,6 +57,8 @@ class Streams:
         self._tell = tell
         self._streams: set[_Stream] = set()
         self._alarm = Alarm(PUSH_S, self._push)
+        self._large_alarm = Alarm(LARGE_PUSH_S, self._push)
+        self._is_large = False
         self._closed = False
 
     @property
@@ -65,7 +69,8 @@ class Streams:
     def notify(self) -> None:
         """Signal that the status or events may have changed. A no-op while no live page is connected."""
         if self._streams:
-            self._alarm.set()
+            alarm = self._large_alarm if self._is_large else self._alarm
+            alarm.set()
 
     def serve(self, connection: Connection, write: Callable[[bytes], object], last_seen: str) -> None:
         """Serve one page until it disconnects, or `close` is called.
@@ -94,6 +99,7 @@ class Streams:
         """End all streams, and accept no new ones."""
         self._closed = True
         self._alarm.cancel()
+        self._large_alarm.cancel()
         for stream in self._streams:
             stream.woken.set()
 
@@ -107,6 +113,7 @@ class Streams:
         status = self._tell()
         stream.lasting = _lasting(status)
         frame = f"event: status\ndata: {json.dumps(status)}\n\n"
+        self._is_large = len(frame) > LARGE_BYTES
         events = self.history.after(stream.number)
         if events:
             stream.number = self.history.newest

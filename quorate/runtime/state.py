@@ -52,6 +52,8 @@ class State:
         self._addresses = addresses
         self._joining = joining
         self._began_s = time.monotonic()
+        self._jobs: dict[str, list[dict[str, Any]]] = {}
+        self._jobs_index = -1  # the applied index that `_jobs` describes
 
     @property
     def is_alive(self) -> bool:
@@ -157,12 +159,15 @@ class State:
         from .queue_status import queues_in
         from .schedules import schedules_in
 
-        store = self._actor.store if self._actor.applied_index else None
-        return {
-            "queues": queues_in(store) if isinstance(store, KeyValue) else [],
-            "schedules": schedules_in(store) if isinstance(store, KeyValue) else [],
-            "staleness_ms": self._actor.staleness_ms(),
-        }
+        index = self._actor.applied_index
+        if index != self._jobs_index:
+            store = self._actor.store
+            if isinstance(store, KeyValue) and index:
+                self._jobs = {"queues": queues_in(store), "schedules": schedules_in(store)}
+            else:
+                self._jobs = {"queues": [], "schedules": []}
+            self._jobs_index = index
+        return {**self._jobs, "staleness_ms": self._actor.staleness_ms()}
 
     def _snapshot_failure(self) -> str | None:
         failure = self._actor.snapshot_failure

@@ -306,6 +306,18 @@ def test_deleted_directory_keeps_its_last_metric_values(tmp_path):
 # Prometheus
 
 
+def test_other_greenlets_run_during_a_long_export():
+    class Queues:
+        def samples(self):
+            return [Sample("queue_dead_jobs", 0, (str(number),)) for number in range(1000)]
+
+    registry = Registry()
+    registry.add("n1", Queues())
+    other = gevent.spawn(lambda: None)
+    assert exposition(registry).count("queue=") == 1000
+    assert other.dead
+
+
 def test_label_values_are_escaped():
     registry = Registry()
     registry.add(STRANGE, Fixed(Sample("network_peer_connected", 1, (STRANGE,)), Sample("raft_term", 2)))

@@ -109,6 +109,19 @@ def test_burst_is_coalesced_and_the_last_state_arrives(served, closing):
     assert 1 <= len(watcher.statuses) - before <= took_s / streams_module.PUSH_S + 2
 
 
+def test_large_status_is_pushed_less_often(closing, monkeypatch):
+    monkeypatch.setattr(streams_module, "LARGE_PUSH_S", 3 * streams_module.PUSH_S)
+    served = closing(Served())
+    served.told["queues"] = [{"name": f"queue {number}"} for number in range(1000)]
+    watcher = watch(served, closing)
+    began = time.monotonic()
+    served.told["term"] = 2
+    served.streams.notify()
+
+    until(lambda: watcher.statuses[-1]["term"] == 2)
+    assert time.monotonic() - began > 2 * streams_module.PUSH_S
+
+
 def test_passage_of_time_alone_pushes_no_update(served, closing):
     watcher = watch(served, closing)
     for number in range(6):
