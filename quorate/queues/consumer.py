@@ -105,7 +105,7 @@ class Consumer:
     def withdraw(self, taker: Taker) -> None:
         """Forget a worker that no longer waits, and return the job that it has not begun."""
         self._answer([taker])
-        if taker.claim in self._running:
+        if taker.claim is not None and taker.claim in self._running:
             self._end(taker.claim, taker.claim.report(RETRY, is_refund=True))
         self.wake()
 

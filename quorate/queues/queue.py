@@ -344,7 +344,7 @@ def start_workers(queue: Queue[Any] | AsyncQueue[Any]) -> None:
     inner._workforce.start(inner._jobs.name)
 
 
-def _encoded(name: str, text: str) -> bytes:
+def _encoded(name: str, text: object) -> bytes:
     data = text.encode(errors="surrogatepass") if isinstance(text, str) else b""
     if not 0 < len(data) <= MAX_KEY_BYTES:
         raise InvalidConfig(name, text, f"a string of 1 to {MAX_KEY_BYTES} bytes")

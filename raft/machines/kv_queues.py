@@ -182,7 +182,7 @@ class _Queue:
         growth_bytes = sum([size_of(write[1], write[2]) for write in writes])
         if delay_ms:
             growth_bytes += LEASE_OVERHEAD_BYTES
-        refusal = store._refusal(growth_bytes)
+        refusal: Result | None = store._refusal(growth_bytes)
         if refusal is not None:
             return refusal
         self._write(writes)

@@ -1,24 +1,42 @@
-"""Planted bugs in the work queue (contract Q1 to Q4)."""
+"""Planted bugs in the work queue (contract Q1 to Q5)."""
 
 from .mutation import in_package
 
-_SIMULATED, _LOCAL = "tests/workers/test_queues.py", "tests/recipes/test_queue.py"
+_SCRIPTED = "tests/workers/test_queues.py"
+_RANDOM = "tests/workers/test_queue_faults.py"
+_LOCAL = "tests/recipes/test_queue.py"
+_STORE = "tests/machines/test_kv_queues.py"
 
 
-def _bug(name, file, before, after, test=_SIMULATED):
+def _bug(name, file, before, after, test=_RANDOM):
     return in_package("quorate/queues", name, file, before, after, test)
 
 
+def _in_store(name, file, before, after, test=_RANDOM):
+    return in_package("raft/machines", f"queues: {name}", file, before, after, test)
+
+
 QUEUES = (
-    _bug("a lost job is marked done", "worker", ".if_value(key + LEASE, self._name)", "", "tests/member/test_queue.py"),
-    _bug("an abandoned job is marked done", "worker", "if error is None and (", "if False and ("),
-    _bug("two workers claim one job", "worker", ".if_revision(ready.key, ready.revision)", ""),
-    _bug("a job outlives its worker's lease", "worker", ", lease=keepalive.lease", ""),
-    _bug("a failed job counts as done", "worker", "if error is None:", "if not is_interrupted:"),
-    _bug("a job kills workers forever", "worker", "if ready.key == key and", "if False and"),
-    _bug("a cancelled claim stays", "worker", "self._claimed = ready", "pass"),
-    _bug("all workers compete", "worker", "line[: line.index(self._line_key)]", "[]"),
-    _bug("a dead worker blocks the line", "worker", "ready if is_quiet else None", "None"),
+    _in_store("a job is ready while it runs", "kv_queue_index", "exists and not has_lease", "exists"),
+    _in_store(
+        "a delayed job is not counted", "kv_queue_index", "_delayed, key, exists and has_lease", "_delayed, key, False"
+    ),
+    _in_store("two jobs share a key", "kv_queues", "self._index.id_with(job_key)", "None"),
+    _in_store("a restore loses the index", "kv", "queues.follow(key, 1)", "pass", _STORE),
+    _in_store("an expired job is marked done", "kv_queues", "if has_lease:", "if True:", _STORE),
+    _in_store("a job kills workers forever", "kv_queues", "if key in index.taken and", "if False and", _SCRIPTED),
+    _bug("an abandoned job is marked done", "worker", "if error is None and claim.lost:", "if False:"),
+    _bug(
+        "a cutoff uses an attempt",
+        "consumer",
+        "self._end(claim, claim.report(RETRY, is_refund=True))",
+        "self._end(claim, claim.report(RETRY))",
+    ),
+    _bug("a stop does not wait for its reports", "workforce", "self.home.now_s() + FLUSH_S", "0"),
+    _bug("a kill in a stop uses an attempt", "consumer", "RUNNING, is_refund=True", "RUNNING", _SCRIPTED),
+    _bug("a lost claim stays", "consumer", "is_undo = self._open_ticket is not None", "is_undo = False", _SCRIPTED),
+    _bug("all processes compete", "consumer", "self._is_standby = True", "pass", _SCRIPTED),
+    _bug("two transactions claim one job", "transactions", ".if_revision(ready.key, ready.revision)", ""),
     _bug("a lease on the next page is missed", "stored", "{page.next_key, *", "{*", _LOCAL),
     _bug("producers share a slot", "stored", ".if_absent(self._slot_key(slot))", "", _LOCAL),
 )

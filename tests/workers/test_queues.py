@@ -1,4 +1,4 @@
-"""A work queue in simulated processes: what it costs, scripted faults, and random runs."""
+"""A work queue in simulated processes: what it costs, and scripted faults."""
 
 from asyncio import CancelledError
 from contextlib import suppress
@@ -14,8 +14,6 @@ from quorate.transport_sim.service.environment import Plan
 from quorate.transport_sim.service.service import Service
 from quorate.transport_sim.world.rng import RandomSource
 from tests.workers import queues
-from tests.workers.workers import Workers
-from tests.workloads import check_reached, simulation
 
 
 @pytest.fixture
@@ -202,17 +200,3 @@ def test_job_that_kills_its_workers_becomes_a_dead_letter(service):
 
     assert sum(worker.is_alive for worker in others) == 1
     assert len(queues.keys_under(owner.site.host, "dead/")) == 1
-
-
-@pytest.mark.long
-def test_seed_repeats_its_run():
-    assert simulation(3, Workers, queues.Queues).run().check() == simulation(3, Workers, queues.Queues).run()
-
-
-@pytest.mark.contract("Q1", "Q2", "Q3", "Q5")
-@pytest.mark.long
-def test_every_job_ends_done_or_dead_under_all_faults():
-    wanted = {"dead letters", "put raises QueueFull", "put raises OutcomeUnknown", "take raises JobLost"}
-    wanted |= {"attempts refunded", "puts that found their key", "cancel returns True", "cancel returns False"}
-
-    check_reached(wanted, 40, Workers, queues.Queues)
