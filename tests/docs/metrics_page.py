@@ -40,10 +40,7 @@ Both are in [`ops/`](../ops).
 
 Every replica reports the [metrics of jobs](#jobs) for the whole cluster, so take their maximum, not their sum. For
 example, this finds a daily schedule that has not succeeded for 25 hours:
-
-```text
-time() - max(quorate_schedule_last_success_timestamp_seconds{schedule="report"}) > 25 * 3600
-```
+`time() - max(quorate_schedule_last_success_timestamp_seconds{schedule="report"}) > 25 * 3600`.
 
 - With `Member(registry=...)`, every worker process of a host reports them, so a scrape may reach any. Guests and
   witnesses report none.
