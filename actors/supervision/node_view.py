@@ -122,6 +122,11 @@ class NodeView:
             self._tick()
 
     @property
+    def term(self) -> int:
+        """The node's current term."""
+        return self._node.term
+
+    @property
     def vote_term(self) -> int:
         """The current term if this node has voted in it; otherwise 0."""
         return 0 if self._node.vote is None else self._node.term

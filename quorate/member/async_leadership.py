@@ -5,12 +5,15 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
+from contextvars import Context
 from functools import partial
 
 from quorate.actors.ports import Clock
 from quorate.raft.members.tenure import Tenure
 
-from .leadership import AnyLead, BaseJobs, BaseLost, Job, Routine, TenureWatch, name_of
+from .leadership import AnyLead, BaseJobs, BaseLost, Job, Task, TenureWatch, name_of
+
+_tasks: set[asyncio.Task[None]] = set()  # asyncio keeps only weak references
 
 
 class AsyncLost(BaseLost):
@@ -43,6 +46,7 @@ class AsyncJobs(BaseJobs):
 
     cancellation = (asyncio.CancelledError,)
     _supervisor: asyncio.Task[None] | None = None
+    _loop: asyncio.AbstractEventLoop
 
     @property
     def is_willing(self) -> bool:
@@ -56,11 +60,30 @@ class AsyncJobs(BaseJobs):
     def start(self) -> None:
         """Begin to run the jobs, once the member accepts calls."""
         self._supervisor = asyncio.create_task(self._supervise(self._watch), name="quorate jobs")
+        self._loop = asyncio.get_running_loop()
+        self.start_ticks()
+
+    @property
+    def can_start_tasks(self) -> bool:
+        return self._loop.is_running()
+
+    def start_task(self, name: str, task: Task) -> None:
+        def start() -> None:
+            started = asyncio.create_task(task(), name=name, context=Context())
+            _tasks.add(started)
+            started.add_done_callback(_tasks.discard)
+
+        _call_soon(self._loop, start)
+
+    def canceller(self) -> Callable[[], object]:
+        task = asyncio.current_task()
+        assert task is not None
+        return partial(_call_soon, self._loop, task.cancel)
 
     async def stop(self) -> None:
-        """Cancel the jobs, and wait a limited time for them to return."""
+        """Let the ticks finish, cancel the jobs, and wait a limited time for them to return."""
         self._finished(asyncio.current_task())  # a job that closes its member cannot wait for itself
-        self._watch.close()
+        await self._end_tenure()
         supervisor = self._supervisor
         self._supervisor = None
         if supervisor is not None and not supervisor.done():
@@ -69,13 +92,13 @@ class AsyncJobs(BaseJobs):
         if not have_returned:
             self._warn_of_stragglers()
 
-    async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
+    async def wait_for(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
         return await _wait(watch, condition, timeout)
 
     def _lead(self, watch: TenureWatch, tenure: Tenure) -> AsyncLead:
         return AsyncLead(tenure.token, AsyncLost(watch, tenure))
 
-    def _spawn(self, job: Job | Routine, watch: TenureWatch, lead: AnyLead) -> None:
+    def _spawn(self, job: Job, watch: TenureWatch, lead: AnyLead) -> None:
         task = asyncio.create_task(self._run(job, watch, lead), name=name_of(job))
         self._running[task] = job
         task.add_done_callback(self._finished)
@@ -103,12 +126,12 @@ async def _wait(watch: TenureWatch, condition: Callable[[], object], timeout: fl
     loop = asyncio.get_running_loop()
     for seconds in watch.sleeps(condition, timeout):
         woken = loop.create_future()
-        with watch.woken_by(partial(_resolve, woken)):
+        with watch.woken_by(partial(_call_soon, loop, partial(woken.set_result, None))):
             if not condition():  # again: a notification before `woken_by` would have been missed
                 await asyncio.wait([woken], timeout=seconds)
     return bool(condition())
 
 
-def _resolve(future: asyncio.Future[None]) -> None:
+def _call_soon(loop: asyncio.AbstractEventLoop, function: Callable[[], object]) -> None:
     with suppress(RuntimeError):  # the loop is closed
-        future.get_loop().call_soon_threadsafe(future.set_result, None)
+        loop.call_soon_threadsafe(function)

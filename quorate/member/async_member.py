@@ -162,7 +162,12 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
     async def leave(self, timeout: float = 10.0) -> None:
         """Remove this member from its cluster, then close it. See `Member.leave`."""
         self._lifecycle.running()  # a forked child attaches first
-        await in_background(partial(self._lifecycle.leave, Deadline(timeout)))
+        try:
+            await self._jobs.drain_ticks()  # a former member cannot record them
+            await in_background(partial(self._lifecycle.leave, Deadline(timeout)))
+        except BaseException:
+            self._jobs.start_ticks()
+            raise
         await self.close()
 
     async def close(self) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable
 from functools import cached_property, partial
@@ -12,7 +13,6 @@ from quorate.actors.runtime import background
 from quorate.actors.runtime.timers import SystemWall
 from quorate.actors.text import hiding_secrets
 from quorate.client.core import EndpointStatus
-from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.raft.errors import InvalidConfig
 from quorate.runtime.settings import Settings
 
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
     from quorate.typed.machine import Machine
 
+    from .ticks.runner import Ticks
     from .timetables import Cron, Every
 
     # The typed machine, or Any for a member without one. `typing` has defaults only from Python 3.13 on.
@@ -151,45 +152,68 @@ class BaseMember(Generic[M_co]):
         return subscribe
 
     def cron(
-        self, expression: str, timezone: str | ZoneInfo = "UTC", *, name: str | None = None, missed: Missed = "one"
+        self,
+        expression: str,
+        timezone: str | ZoneInfo = "UTC",
+        *,
+        name: str | None = None,
+        missed: Missed = "one",
+        grace: float = 15.0,
+        warn_after: float | None = None,
     ) -> Callable[[Callback], Callback]:
         """Return a decorator that has one process of the cluster call a function at the times of a cron expression.
 
             @member.cron("0 9 * * 1-5", timezone="Europe/Berlin")
             def report(tick): ...
 
-        The function gets a `Tick`, and runs as a `while_leader` job does. Each tick runs at least once: it runs again
-        only if its process failed or lost the leadership before the end was recorded. An exception is logged.
+        The function gets a `Tick`, and runs in a thread or task of its own, in the process that has started last among
+        those that declare it. An exception is logged. If that process dies, the tick runs again, up to three times in
+        all.
 
         Args:
-            expression: minute, hour, day of the month, month and day of the week.
+            expression: minute, hour, day of the month, month and day of the week; or a nickname such as "@daily".
             name: identifies the schedule across deploys; by default, the function's name.
             missed: which of the ticks that came during an outage or a long run are made up: the latest "one", "all" or
                 "none".
+            grace: how many seconds `close` and the program's exit wait for a running tick, before they cut it off.
+            warn_after: log a warning if a tick runs for longer than this many seconds.
 
         Raises:
             InvalidConfig: an argument or the function is unfit, or another schedule has that name.
         """
         from .timetables import Cron
 
-        return partial(self._schedule, Cron(expression, timezone), name, missed)
+        return partial(
+            self._schedule, Cron(expression, timezone), name=name, missed=missed, grace=grace, warn_after=warn_after
+        )
 
     def every(
-        self, seconds: float, *, name: str | None = None, missed: Missed = "one"
+        self,
+        seconds: float,
+        *,
+        name: str | None = None,
+        missed: Missed = "one",
+        grace: float = 15.0,
+        warn_after: float | None = None,
     ) -> Callable[[Callback], Callback]:
         """Like `cron`, at each multiple of an interval since 1970: `@member.every(seconds=30)`."""
         from .timetables import Every
 
-        return partial(self._schedule, Every(seconds), name, missed)
+        return partial(self._schedule, Every(seconds), name=name, missed=missed, grace=grace, warn_after=warn_after)
 
-    def _schedule(self, timetable: Cron | Every, name: str | None, missed: str, function: Callback) -> Callback:
+    def _schedule(self, timetable: Cron | Every, function: Callback, **options: Any) -> Callback:
         from .schedule import Schedule
 
         self._lifecycle.current()  # a forked child attaches first
-        calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
-        schedule = Schedule(function, timetable, name, missed, self._jobs, calls, SystemWall().wall_ms)
-        self._jobs.add(schedule)
+        self._jobs.check(function, "schedule", "tick")
+        self._ticks.add(Schedule(function, timetable, self._ticks.wall_ms, **options))
         return function
+
+    @cached_property
+    def _ticks(self) -> Ticks:
+        from .ticks.runner import Ticks
+
+        return Ticks(self._jobs, self._lifecycle, SystemWall().wall_ms, lambda: os.urandom(8).hex())
 
     @property
     def is_leader(self) -> bool:

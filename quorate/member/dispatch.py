@@ -38,6 +38,12 @@ class MemberDispatcher(BackgroundDispatcher[MemberLinks]):
     def may_run_workers(self) -> bool:
         return self._lifecycle.is_open and not self._lifecycle.settings.is_guest
 
+    def leaves_work_to_others(self) -> bool:
+        return self._lifecycle.leaves_work_to_others()
+
+    def begin_exit(self) -> None:
+        self._lifecycle.begin_exit()
+
     def close(self) -> None:
         """Refuse further calls, and have the core closed. This does not wait, as the thread may be blocked."""
         self.core.links.is_closing = True

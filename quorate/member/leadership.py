@@ -6,34 +6,35 @@ clock themselves, so a tenure ends on time even if the background thread is bloc
 
 from __future__ import annotations
 
-import inspect
-import logging
 import math
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
+from contextvars import Context
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
-from quorate.actors.log import MUTED, NAME, logger
+from quorate.actors.arguments import check_function
+from quorate.actors.log import logger
 from quorate.actors.ports import Clock
 from quorate.actors.runtime import background
 from quorate.actors.runtime.forks import this_process
-from quorate.actors.runtime.gevent_actor import describe
 from quorate.actors.runtime.loop import run
 from quorate.actors.runtime.timers import MonotonicClock
-from quorate.raft.errors import InvalidConfig
 from quorate.raft.members.tenure import Tenure
 
 if TYPE_CHECKING:
     from quorate.runtime.settings import Settings
+
+    from .ticks.runner import Runner
 
 MIN_BACKOFF_S = 0.1
 MAX_BACKOFF_S = 30.0
 MAX_SLEEP_S = 0.25  # timers stand still while the machine is suspended, but the member's clock does not
 
 Job = Callable[[Any], Any]
+Task = Callable[[], Coroutine[Any, Any, None]]
 
 
 class TenureWatch:
@@ -179,32 +180,23 @@ class AnyLead(Protocol):
     def lost(self) -> BaseLost: ...
 
 
-class Routine:
-    """A job of the library's own. It is one coroutine for threads and tasks alike, and handles its own errors."""
-
-    name: str
-
-    async def run(self, lead: AnyLead) -> None:
-        raise NotImplementedError
-
-    def __repr__(self) -> str:
-        return self.name
-
-
 class BaseJobs:
-    """A member's leader-only jobs, and their supervisor. Subclasses supply the threads or tasks."""
+    """A member's leader-only jobs, and their supervisor. Subclasses supply threads or tasks, also to ticks."""
 
     cancellation: tuple[type[BaseException], ...] = ()  # what `_cancel` raises in a job
-    _is_async = True
+    is_async = True
 
     def __init__(self, settings: Settings) -> None:
         self._member = settings.name
         self._is_guest = settings.is_guest
         self._stop_timeout_s = settings.stop_timeout_ms / 1000
-        self._jobs: list[Job | Routine] = []
-        self._running: dict[Any, Job | Routine] = {}  # by thread or task; a job that ignores `stop` stays here
+        self._jobs: list[Job] = []
+        self._running: dict[Any, Job] = {}  # by thread or task; a job that ignores `stop` stays here
         self._watch = TenureWatch(MonotonicClock(), time.monotonic)
         self._watch.close()  # a member that has not started is like one that is closed
+        self._new_runner: Callable[[float], Runner] | None = None  # once a schedule has been declared
+        self._runner: Runner | None = None
+        self._started_s: list[float] = []  # when the member started, until a runner takes that or a stop begins
 
     @property
     def is_leader(self) -> bool:
@@ -218,12 +210,13 @@ class BaseJobs:
     @property
     def is_willing(self) -> bool:
         """Whether this process has jobs, and would run them."""
-        return bool(self._jobs) and not self._watch.is_closed
+        has_ticks = self._runner is not None and self._runner.needs_tenure
+        return (bool(self._jobs) or has_ticks) and not self._watch.is_closed
 
     @property
     def is_busy(self) -> bool:
         """Whether a job is running, even if its tenure has ended."""
-        return bool(self._running)
+        return bool(self._running) or (self._runner is not None and self._runner.uses_tenure)
 
     @property
     def is_closed(self) -> bool:
@@ -233,6 +226,8 @@ class BaseJobs:
         """Prepare for the tenures of a new start. Runs on the background thread."""
         if self._watch.is_inherited:
             self._running = {}  # those are the parent's jobs
+        self._runner = None
+        self._started_s = []
         self._watch = TenureWatch(clock, now_s)
 
     def publish(self, tenure: Tenure | None, *, is_granted: bool) -> None:
@@ -240,40 +235,88 @@ class BaseJobs:
         self._watch.publish(tenure, is_granted=is_granted)
 
     def stop_at_exit(self, timeout_s: float) -> None:
-        """End the tenure as the interpreter exits, and let the jobs return if they still can."""
-        self._watch.close()
+        """Let the ticks finish as the interpreter exits, end the tenure, and let the jobs return if they still can."""
+        self.begin_stop()
+        runner = self._runner
+        try:
+            if runner is not None:
+                runner.watch.wait(lambda: runner.watch.is_closed, runner.prepare_wait())
+        finally:
+            self._watch.close()
+
+    def begin_stop(self) -> None:
+        """Claim no more ticks, and begin the grace period of those that run. Idempotent, and never blocks."""
+        self._started_s = []
+        if self._runner is not None:
+            self._runner.begin_stop()
+
+    async def drain_ticks(self) -> None:
+        """Like `begin_stop`, and wait until the running ticks have finished or been cut off."""
+        self.begin_stop()
+        runner = self._runner
+        if runner is not None:
+            await self.wait_for(runner.watch, lambda: runner.watch.is_closed, runner.prepare_wait())
+
+    def run_ticks(self, new_runner: Callable[[float], Runner]) -> None:
+        """Have a runner whenever the member runs. The function gets the seconds since the member's start."""
+        self._new_runner = new_runner
+        if self._runner is not None:
+            self._runner.wake()
+        self._ensure_runner()
+
+    def current_lead(self) -> AnyLead | None:
+        tenure = self._watch.granted()
+        return None if tenure is None else self._lead(self._watch, tenure)
 
     @property
-    def routines(self) -> list[Routine]:
-        return [job for job in self._jobs if isinstance(job, Routine)]
+    def can_start_tasks(self) -> bool:
+        return True
+
+    def start_task(self, name: str, task: Task) -> None:
+        """Run a coroutine in a new thread or task of the host program, with no context variables set."""
+        raise NotImplementedError
+
+    def canceller(self) -> Callable[[], object] | None:
+        """Return a function with which any thread can cancel the caller, if that is possible."""
+        return None
+
+    def on_member_loop(self, function: Callable[[], object]) -> None:
+        background.spawn(function)
+
+    def start_ticks(self) -> None:
+        """Begin to claim ticks, also after `drain_ticks`."""
+        if not self._is_guest and (self._runner is None or self._runner.is_stopping):
+            self._started_s = [self._watch.now_s()]
+            self._ensure_runner()
+
+    def _ensure_runner(self) -> None:
+        if self._new_runner is not None and not (self._watch.is_inherited or self._watch.is_closed):
+            with suppress(IndexError):
+                started_s = self._started_s.pop()  # atomic, since any thread may add a schedule
+                self._runner = self._new_runner(self._watch.now_s() - started_s)
+
+    async def _end_tenure(self) -> None:
+        """Let the ticks finish first, since they may be using the tenure's token."""
+        try:
+            await self.drain_ticks()
+        finally:
+            self._watch.close()
 
     def check(self, job: Any, what: str, argument: str) -> None:
         """Raise `InvalidConfig` unless `attempt` can call this function."""
-        is_async = self._is_async
-        is_function = inspect.isroutine(job) or isinstance(job, partial)
-        call = job if is_function else type(job).__call__  # `inspect` does not look into a callable object
-        is_generator = inspect.isgeneratorfunction(call) or inspect.isasyncgenfunction(call)
-        if not callable(job) or is_generator or inspect.iscoroutinefunction(call) != is_async:
-            kind = "an `async def` function" if is_async else "a plain function (AsyncMember runs `async def` jobs)"
-            raise InvalidConfig(what, job, f"{kind} without `yield`")
-        try:
-            with suppress(ValueError):  # it has no signature
-                inspect.signature(job).bind(None)
-        except TypeError:
-            raise InvalidConfig(what, job, f"a function that takes one argument, the {argument}") from None
+        check_function(what, job, argument, is_async=self.is_async, async_class="AsyncMember")
 
-    def add(self, job: Job | Routine) -> None:
-        if not isinstance(job, Routine):
-            self.check(job, "while_leader", "lead")
+    def add(self, job: Job) -> None:
+        self.check(job, "while_leader", "lead")
         self._jobs.append(job)
         if not self._watch.is_inherited:  # otherwise the waiters are the parent's
             self._watch.notify()
 
-    async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
+    async def wait_for(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
         """Wait until the condition holds; return False on timeout."""
         raise NotImplementedError
 
-    def _spawn(self, job: Job | Routine, watch: TenureWatch, lead: AnyLead) -> None:
+    def _spawn(self, job: Job, watch: TenureWatch, lead: AnyLead) -> None:
         """Start `_run` concurrently, enter it in `_running`, and call `_finished` when it ends."""
         raise NotImplementedError
 
@@ -290,7 +333,7 @@ class BaseJobs:
     async def _supervise(self, watch: TenureWatch) -> None:
         """Run the jobs in each tenure that this process is granted, until the member closes."""
         while True:
-            has_work = await self._wait(watch, partial(self._can_begin, watch))
+            has_work = await self.wait_for(watch, partial(self._can_begin, watch))
             if not has_work or watch.is_closed:
                 return
             tenure = watch.granted()
@@ -298,7 +341,7 @@ class BaseJobs:
                 continue  # it has expired since the wait
             lead = self._lead(watch, tenure)
             await self._run_all(watch, lead)
-            have_returned = await self._wait(watch, lambda: watch.is_closed or self._is_idle(), self._stop_timeout_s)
+            have_returned = await self.wait_for(watch, lambda: watch.is_closed or self._is_idle(), self._stop_timeout_s)
             if not have_returned:
                 self._warn_of_stragglers()
 
@@ -310,15 +353,12 @@ class BaseJobs:
                 for job in self._jobs[started:]:
                     self._spawn(job, watch, lead)
                     started += 1
-                await self._wait(watch, partial(self._has_news, lead.lost, started))
+                await self.wait_for(watch, partial(self._has_news, lead.lost, started))
         finally:
             self._cancel()
 
-    async def _run(self, job: Job | Routine, watch: TenureWatch, lead: AnyLead) -> None:
+    async def _run(self, job: Job, watch: TenureWatch, lead: AnyLead) -> None:
         """Run a job until it returns or its tenure ends, with exponential backoff after failures."""
-        if isinstance(job, Routine):
-            await job.run(lead)
-            return
         delay_s = 0.0
         while not lead.lost:
             started_s = watch.now_s()
@@ -330,25 +370,15 @@ class BaseJobs:
                 delay_s = 0.0
             delay_s = min(max(2 * delay_s, MIN_BACKOFF_S), MAX_BACKOFF_S)
             sequel = "its tenure has ended" if lead.lost else f"restarting it in {delay_s:g} s"
-            self.report(job, error, sequel)
+            self.report(name_of(job), error, sequel)
             del error  # its traceback keeps the job's variables alive
-            await self.pause(lead, delay_s)
+            await self.wait_for(watch, lead.lost.is_set, delay_s)
 
-    async def pause(self, lead: AnyLead, seconds: float) -> None:
-        """Sleep, unless the tenure ends."""
-        await self._wait(self._watch, lead.lost.is_set, seconds)
-
-    def report(self, job: Job | Routine, error: BaseException, sequel: str) -> None:
+    def report(self, name: str, error: BaseException, sequel: str) -> None:
         """Log a job's exception with its traceback, and what happens next."""
-        if not MUTED.get():
-            logging.getLogger(NAME).error(
-                "member %s: the job %s raised %s; %s",
-                self._member,
-                name_of(job),
-                describe(error),
-                sequel,
-                exc_info=error,
-            )
+        from quorate.queues import failures  # few programs need it
+
+        failures.report(f"member {self._member}: the job {name} raised {failures.one_line(error)}; {sequel}", error)
 
     def _can_begin(self, watch: TenureWatch) -> bool:
         """Whether the supervisor has work: jobs to start, or its own exit."""
@@ -382,13 +412,13 @@ class BaseJobs:
 class Jobs(BaseJobs):
     """Runs each job in a thread of its own, which is a greenlet if gevent has patched `threading`."""
 
-    _is_async = False
+    is_async = False
 
     def __init__(self, settings: Settings) -> None:
         super().__init__(settings)
         self._unsupervised: list[TenureWatch] = []  # a member without jobs needs no thread
 
-    def add(self, job: Job | Routine) -> None:
+    def add(self, job: Job) -> None:
         super().add(job)
         self._ensure_supervisor()
 
@@ -396,11 +426,12 @@ class Jobs(BaseJobs):
         """Begin to run the jobs, once the member accepts calls."""
         self._unsupervised = [self._watch]
         self._ensure_supervisor()
+        self.start_ticks()
 
     def stop(self) -> None:
-        """End the tenure, and wait a limited time for the jobs to return."""
+        """Let the ticks finish, end the tenure, and wait a limited time for the jobs to return."""
         self._finished(threading.current_thread())  # a job that closes its member cannot wait for itself
-        self._watch.close()
+        run(self._end_tenure())
         have_returned = self._watch.wait(self._is_idle, self._stop_timeout_s)
         if not have_returned:
             self._warn_of_stragglers()
@@ -408,6 +439,16 @@ class Jobs(BaseJobs):
     def stop_at_exit(self, timeout_s: float) -> None:
         super().stop_at_exit(timeout_s)
         self._watch.wait(self._is_idle, timeout_s)
+
+    def start_task(self, name: str, task: Task) -> None:
+        watch = self._watch
+
+        def work() -> None:
+            Context().run(run, task())
+            if watch.is_inherited and background.waits_by_gevent():
+                threading.Event().wait()  # as in `_spawn`
+
+        threading.Thread(target=work, name=name, daemon=True).start()
 
     def _ensure_supervisor(self) -> None:
         if not self._jobs or self._watch.is_inherited:
@@ -417,10 +458,10 @@ class Jobs(BaseJobs):
             thread = threading.Thread(target=lambda: run(self._supervise(watch)), name="quorate jobs", daemon=True)
             thread.start()
 
-    async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
+    async def wait_for(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
         return watch.wait(condition, timeout)
 
-    def _spawn(self, job: Job | Routine, watch: TenureWatch, lead: AnyLead) -> None:
+    def _spawn(self, job: Job, watch: TenureWatch, lead: AnyLead) -> None:
         def work() -> None:
             try:
                 run(self._run(job, watch, lead))
@@ -441,6 +482,6 @@ class Jobs(BaseJobs):
         return None
 
 
-def name_of(job: Job | Routine) -> str:
+def name_of(job: Job) -> str:
     """Return the name of a job, for the log and for its thread or task."""
     return getattr(job, "__qualname__", None) or repr(job)

@@ -41,7 +41,7 @@ from .sharing.owner import IDLE_POLL_S as IDLE_POLL_S  # it was here in 0.2
 from .sharing.process import Process
 from .sharing.protocol import Rendezvous
 from .sharing.roster import RELOADER_VARIABLES as RELOADER_VARIABLES  # it was here in 0.3
-from .sharing.roster import is_child_of_reloader
+from .sharing.roster import is_child_of_master, is_child_of_reloader
 from .sharing.unix import UnixRendezvous
 
 if TYPE_CHECKING:
@@ -130,6 +130,7 @@ class Lifecycle:
         self._home: object = None  # the process that started the member
         self._is_open = settings.is_guest  # from `start` to `stop`, even if the node fails in between
         self._is_implicit = False  # whether it has attached by itself, so that the program may still call `start`
+        self._forked_from: int | None = None  # the pid of the process whose open member this one has inherited
         self._is_cancelled = False  # whether `cancel_start` has been called since `starting`
         self._starting: dict[object, Any] = {}  # a lock for each process, since an inherited one may be held
         self._launcher: RealLauncher | None = None
@@ -192,6 +193,20 @@ class Lifecycle:
             return not self._is_implicit
         # `stop` gives up after a while, and the old run may then still hold the ports and the directory.
         return self._has_ended is not None and not self._has_ended.is_set()
+
+    def leaves_work_to_others(self) -> bool:
+        """Whether other processes of this host should run the ticks and the queues' jobs. This never blocks.
+
+        That is so in a helper, and in a preloading master or a reloader's parent while one of its children is attached.
+        """
+        process = self.process
+        return self.is_here and process is not None and (process.has_serving_child or self.is_helper())
+
+    def is_helper(self) -> bool:
+        """Whether this is a forked child, as of `multiprocessing`, that merely uses the member of a living parent."""
+        if not self._is_implicit or self._forked_from is None or self.process is None or is_child_of_master():
+            return False
+        return any(each.pid == self._forked_from for each in self.process.rendezvous.roster.present())
 
     def why_not_ready(self) -> str:
         """Return why the member is not ready, or "". Only a first use waits for anything."""
@@ -293,6 +308,7 @@ class Lifecycle:
         if settings.switch_interval_us:
             sys.setswitchinterval(settings.switch_interval_us / 1e6)
         self._is_implicit = is_implicit
+        self._forked_from = None if parent is None else next(iter(self.core_by_pid), None)
         self.core_by_pid.clear()  # in place, since the dispatcher holds this very dict
         self.core_by_pid[os.getpid()] = process.core
         self._has_ended = launcher.loop.event()
@@ -341,6 +357,10 @@ class Lifecycle:
         if self.settings.is_guest:
             raise UsageError("a guest is no member, so it cannot leave; call close(), or cluster.remove_member(name)")
         run(self.running().leave(deadline))
+
+    def begin_exit(self) -> None:
+        """Begin the ticks' grace period early, as the interpreter exits."""
+        self._jobs.begin_stop()
 
     def stop(self) -> None:
         """Hand the member over or detach from it, and release everything. Idempotent."""

@@ -200,7 +200,12 @@ class Member(BaseMember[M_co], KeyValueCalls):
             OutcomeUnknown: no leader confirmed the removal in time. The member still runs, so you can try again.
         """
         self._lifecycle.running()  # a forked child attaches first
-        background.call(partial(self._lifecycle.leave, Deadline(timeout)))
+        try:
+            run(self._jobs.drain_ticks())  # a former member cannot record them
+            background.call(partial(self._lifecycle.leave, Deadline(timeout)))
+        except BaseException:
+            self._jobs.start_ticks()
+            raise
         self.close()
 
     def close(self) -> None:

@@ -55,6 +55,8 @@ def test_cron_follows_its_time_zone(expression, start, ticks):
         (lambda member: member.every(job), "seconds=30"),
         (lambda member: member.every(seconds=0), "seconds=30"),
         (lambda member: member.every(1, missed="some")(job), '"one", "all" or "none"'),
+        (lambda member: member.every(1, grace=-1)(job), "grace"),
+        (lambda member: member.every(1, warn_after="1m")(job), "warn_after"),
         (lambda member: member.every(1)(lambda: None), "one argument, the tick"),
         (lambda member: member.every(1)(asyncio.sleep), "a plain function"),
         (lambda member: member.every(1)(member.every(2)(job)), "no other schedule"),
@@ -91,9 +93,9 @@ def test_cancelled_tick_runs_again(tmp_path):
     async def main():
         ticks, seen = asyncio.Queue(), []
 
-        @member.every(seconds=0.1, missed="none")
+        @member.every(seconds=0.1, missed="none", grace=0.1)
         async def job(tick):
-            ticks.put_nowait(tick.at)
+            ticks.put_nowait((tick.at, tick.attempt))
             await asyncio.Event().wait()
 
         for _ in range(2):
@@ -139,10 +141,10 @@ def test_new_timetable_owes_only_the_tick_that_was_due(start):
 def test_ticks_that_the_clock_jumps_over_are_missed(start, monkeypatch):
     (member,), ticks, clock = start(1), [], [1]
     monkeypatch.setattr("quorate.actors.runtime.timers.SystemWall.wall_ms", lambda _: clock[-1])
-    pause = member._jobs.pause
-    monkeypatch.setattr(member._jobs, "pause", lambda lead, _: (clock.append(5 * HOUR_MS + 1), pause(lead, 0.01))[1])
 
     member.every(3600, name="job", missed="none")(ticks.append)
+    until(lambda: member.get(KEY, T))
+    clock.append(5 * HOUR_MS + 1)
 
     until(lambda: (found := Progress.decode(member.get(KEY, T))) and found.next_ms == 6 * HOUR_MS)
     assert ticks == []

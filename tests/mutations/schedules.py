@@ -1,17 +1,22 @@
-"""Planted bugs in schedules (contract H13)."""
+"""Planted bugs in schedules (contract H13). The simulator finds them all."""
 
 from .mutation import in_package
 
 
-def _bug(name, before, after):
-    return in_package("quorate/member", name, "schedule", before, after, "tests/workers/test_schedules.py")
+def _bug(name, file, before, after):
+    return in_package("quorate/member", name, file, before, after, "tests/workers/test_schedules.py")
 
 
 SCHEDULES = (
-    _bug("a tick that stops early counts as finished", "if not lead.lost:  # otherwise", "if True:  # otherwise"),
-    _bug("an unfinished tick is coalesced", '"all" and not planned.has_begun:', '"all":'),
-    _bug("ticks are coalesced against the policy", 'self._missed != "all" and not', "not"),
-    _bug("missed ticks run against the policy", 'self._missed == "none" and', "False and"),
-    _bug("missed ticks are dropped against the policy", 'self._missed == "none" and', 'self._missed != "all" and'),
-    _bug("a successor does not wait for the record", "grace_s = GRACE_S", "grace_s = 0"),
+    _bug("a tick that stops early counts as finished", "ticks/runner", "= lost.was_seen", "= False"),
+    _bug("an unfinished tick is coalesced", "schedule", '"all" and not planned.has_begun:', '"all":'),
+    _bug("ticks are coalesced against the policy", "schedule", 'self._missed != "all" and not', "not"),
+    _bug("missed ticks run against the policy", "schedule", 'self._missed == "none" or', "False or"),
+    _bug("missed ticks are dropped against the policy", "schedule", '_missed == "none" or', '_missed != "all" or'),
+    _bug("a tick's lease ends before its holder knows", "ticks/claim", "ttl=TTL_S)", "ttl=TTL_S / 25)"),
+    _bug("a tick's attempts are not counted", "ticks/scheduler", "attempts=found.attempts + 1", "attempts=1"),
+    _bug("a stop uses up a tick's attempt", "ticks/claim", "attempts - 1, cut_offs", "attempts, cut_offs"),
+    _bug("a tick that was fenced off is done", "ticks/claim", "if not await self._may_have_been_fenced():", "if True:"),
+    _bug("a lost tick is not fenced off", "ticks/scheduler", "board.token() + 1", "board.token()"),
+    _bug("ticks fence off the leader's jobs", "ticks/steward", "tenure.end()", "pass"),
 )

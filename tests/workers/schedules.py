@@ -1,24 +1,57 @@
-"""A schedule in every worker, on hosts whose wall clocks differ and jump (contract H13)."""
+"""Schedules in the workers, on hosts whose wall clocks differ and jump (contract H13).
 
-from dataclasses import dataclass
+Some ticks ignore `lost`, and some write to a receiver that fences them and the leader-only jobs with one field.
+"""
+
+from dataclasses import dataclass, field
+from datetime import datetime
 from functools import partial
+from types import SimpleNamespace
+from unittest.mock import patch
 
-from quorate.member.schedule import GRACE_S, POLICIES, Schedule
+from quorate.member.schedule import POLICIES, Schedule
+from quorate.member.sharing import owner
+from quorate.member.ticks import claim, scheduler
+from quorate.member.ticks.runner import Ticks
 from quorate.member.timetables import Every
-from quorate.transport_sim.service.workload import Workload
+from quorate.raft.machines import kv_commands
+from quorate.runtime.schedules import PREFIX, Progress
+from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.world.checker_state import InvariantError
+from tests.workers.workers import Workers
 
 START_MS = 1_800_000_000_000
+TTL_S = 2.5  # so that faults outlast it, and runs stay short
+GRACE_S = 0.5
+ATTEMPTS = 3
+
+
+def declare(worker, wall_ms, functions, seconds, missed="one", grace=GRACE_S):
+    """Do what `Member.every` does, for each of these functions by name."""
+    ticks = Ticks(worker.jobs, worker.lifecycle, wall_ms, lambda: worker.name)
+    for name, function in functions.items():
+        ticks.add(Schedule(function, Every(seconds), wall_ms, name=name, missed=missed, grace=grace, warn_after=None))
 
 
 @dataclass
 class Run:
     worker: object
+    name: str
     at_ms: int
-    token: int
-    finished_s: float | None = None  # unless its tenure ended first
+    tick: object = field(repr=False)
+    token: int | None = None  # if it has read one
+    finished_s: float | None = None  # unless it stopped early, or was fenced off
     returned_ms: int | None = None
+    has_failed: bool = False
+
+    @property
+    def is_running(self):
+        return self.worker.is_alive and self.returned_ms is None
+
+    @property
+    def is_lost(self):
+        return self.tick.lost._claim.is_lost()  # `is_set` would count as the function's look
 
 
 class Schedules(Workload):
@@ -26,20 +59,43 @@ class Schedules(Workload):
         super().__init__(service)
         rng = service.rng.fork("schedules")
         self._missed = rng.pick(POLICIES)
-        self._interval_ms = rng.pick((250, 700))
+        self._interval_ms = rng.pick((500, 900))
         self._offsets_ms = {site: rng.pick((0, 0, -300, 300)) for site in service.sites.values()}
-        self._runs = []
+        self._runs = {"common": [], "rare": []}
+        self._rare_share = rng.pick((0, 0, 0.5))  # of the workers, which declare the second schedule
+        self._declared = {}
+        self._given_up = set()
         self._ending_ms = None
         self._readings = set()  # each worker's latest due tick, whenever it has read its clock
         self._jumped_s = 0
+        self._highest_token = 0
+        self._leads = {}
+        self._special = None  # what a step has the ticks of "common" do instead
+        begins_below_level = rng.happens(0.15)
+        self._is_fenced = rng.happens(0.5) and not begins_below_level  # tenures may overlap (H7)
+        self._level = owner.TICK_LEASE_LEVEL
+        service.enter_context(patch.object(owner, "TICK_LEASE_LEVEL", 1000 if begins_below_level else self._level))
+        service.enter_context(patch.object(claim, "TTL_S", TTL_S))
+        log = SimpleNamespace(error=self._note_giving_up, warning=lambda *_: None)
+        service.enter_context(patch.object(scheduler, "logger", log))
 
     def begin(self, worker):
-        timetable = Every(self._interval_ms / 1000)
-        tick = partial(self._tick, worker)
-        schedule = Schedule(
-            tick, timetable, "job", self._missed, worker.jobs, worker.calls, partial(self._read, worker)
-        )
-        worker.jobs.add(schedule)
+        names = ["common", "rare"] if worker.rng.happens(self._rare_share) else ["common"]
+        functions = {name: partial(self._tick, worker, name) for name in names}
+        declare(worker, partial(self._read, worker), functions, self._interval_ms / 1000, self._missed)
+        self._declared[worker] = [] if worker.is_guest else names
+        if self._is_fenced:
+            worker.jobs.add(partial(self._lead, worker))
+
+    # Steps
+
+    def steps(self):
+        workloads = self.service.plan.workloads
+        is_calm = Workers in workloads and not any(each.has_harsh_steps for each in workloads)
+        if not is_calm or self.service.buffer_bytes <= 10_000:  # these steps rely on prompt writes
+            return []
+        poison = [Step("crash", self._poison)] if self.service.step_rng.fork(" poison").happens(0.2) else []
+        return [Step("rolling-restart", self._stop_holder), *poison]
 
     def before_step(self):
         rng = self.service.step_rng.fork(" schedules")
@@ -48,24 +104,71 @@ class Schedules(Workload):
         if "clock-jump" in self.service.plan.kinds and rng.strikes("clock-jump", 0.15):
             self._offsets_ms[site] += jump_ms
             self._jumped_s = self.service.now_s()
+        if rng.happens(0.2):
+            owner.TICK_LEASE_LEVEL = self._level
         if rng.happens(0.5):  # so that the fault strikes around a claim or a record
-            site = self._runs[-1].worker.site if self._runs else site
+            runs = self._runs["common"]
+            site = runs[-1].worker.site if runs else site
             self.service.run(-self._wall_ms(site) % self._interval_ms / 1000)
 
-    def why_not_done(self):
-        self._ending_ms = self._ending_ms or min(map(self._wall_ms, self._offsets_ms))
-        return None if max(self._finished(), default=0) > self._ending_ms else "the schedule has not caught up"
+    def _stop_holder(self):
+        """Close a worker during a long tick. Its attempt must come back, unless the member is disturbed meanwhile."""
+        service = self.service
+        held = []
 
-    def check(self):
-        finished = self._finished()
-        ticks = range(min(finished), max(finished), self._interval_ms)
-        owed = {run.at_ms for run in self._runs if run.at_ms < max(finished)}
-        if skipped := owed.union(ticks if self._missed == "all" else ()) - finished:
-            raise InvariantError("H13", f"the ticks {sorted(skipped)} never finished, with missed={self._missed}")
-        self.service.seen["ticks skipped"] += len(set(ticks) - finished)
+        async def hold(run):
+            self._special = None
+            held.append(run)
+            await run.tick.lost.wait()
 
-    def _finished(self):
-        return {run.at_ms for run in self._runs if run.finished_s}
+        service.settle()
+        self._special = hold
+        service.expect("H13", lambda: not held and "no tick begins")
+        (run,) = held
+        worker = run.worker
+        leader = service.cluster.leader()
+        if not worker.is_open or run.is_lost or leader is None:
+            return
+        before = (leader, leader.starts, worker.site.holder)
+        worker.close()
+        for _ in range(20):
+            service.run(0.05)
+            if before != (service.cluster.leader(), leader.starts, worker.site.holder) or not worker.is_alive:
+                return
+            stored = Progress.decode(leader.machine.store.read(kv_commands.get(PREFIX + b"common")).value)
+            if stored.attempts < run.tick.attempt or not stored.holder.startswith(f"{worker}/"):
+                service.seen["attempts that a stop gives back"] += 1
+                return
+            if not stored.is_running:
+                raise InvariantError("H13", f"a graceful stop has used an attempt of {run}: {stored}")
+
+    def _poison(self):
+        """Have one tick kill each worker that runs it."""
+        service = self.service
+        runs = []
+
+        async def kill(run):
+            runs.append(run)
+            if run.at_ms != runs[0].at_ms:
+                self._special = None
+            elif len(runs) > ATTEMPTS:
+                raise InvariantError("H13", f"a tick is not given up: {runs}")
+            else:
+                run.worker.kill()
+                await run.tick.lost.wait()
+
+        def why_not_over():
+            service.settle()
+            return self._special and "the schedule does not get past a tick that kills"
+
+        service.settle()
+        self._special = kill
+        service.expect("H13", why_not_over, 60)
+
+    def finish(self):
+        owner.TICK_LEASE_LEVEL = self._level
+
+    # Programs
 
     def _wall_ms(self, site):
         return START_MS + int(1000 * self.service.now_s()) + self._offsets_ms[site]
@@ -75,48 +178,111 @@ class Schedules(Workload):
         self._readings.add(now_ms - now_ms % self._interval_ms)
         return now_ms
 
-    async def _tick(self, worker, tick):
-        run = Run(worker, round(1000 * tick.at.timestamp()), tick.token)
-        worker.service.log(f"{worker} runs the tick {run.at_ms - START_MS} with the token {tick.token}")
+    def _write(self, token):
+        """The receiver: return whether it accepts a write."""
+        self._highest_token = max(self._highest_token, token)
+        return token == self._highest_token
+
+    async def _lead(self, worker, lead):
+        self._leads[worker] = lead
+        self._write(lead.token)
+
+    async def _tick(self, worker, name, tick):
+        service = self.service
+        rng = worker.rng
+        run = Run(worker, name, round(1000 * tick.at.timestamp()), tick)
+        special = self._special if name == "common" else None
+        if self._is_fenced and not special and rng.happens(0.5):
+            run.token = tick.token
+        service.log(f"{worker} runs {name} {run.at_ms - START_MS}: attempt {tick.attempt}, token {run.token}")
         self._check_start(run)
-        self._runs.append(run)
-        await worker.jobs.pause(tick, 0 if self.service.is_ending else worker.rng.pick((0, 0, 0.05, 0.05, 0.9)))
-        run.finished_s = None if tick.lost else self.service.now_s()
+        self._runs[name].append(run)
+        seconds = 0 if service.is_ending else rng.pick((0, 0, 0.05, 0.05, 0.3, 1.1, 2))
+        is_complete = True
+        if special:
+            await special(run)
+            is_complete = not tick.lost
+        elif rng.happens(0.5):
+            is_complete = not await tick.lost.wait(seconds)
+        else:
+            await worker.loop.sleep(seconds)
+        if run.token is not None and not self._write(run.token):
+            service.seen["ticks that are fenced off"] += 1
+            is_complete = False
+        run.finished_s = service.now_s() if is_complete else None
         run.returned_ms = self._wall_ms(worker.site)
         worker.reach("job")
-        if worker.rng.happens(0.1):
+        if rng.happens(0.1):
+            run.has_failed = True
             raise JobFailed
 
+    # Checks
+
+    def _note_giving_up(self, message, tick, attempts):
+        _, _, at, *_, name = tick.split()
+        self._given_up.add((name, round(1000 * datetime.fromisoformat(at).timestamp())))
+        self.service.seen["ticks given up"] += 1
+        if attempts != ATTEMPTS:
+            raise InvariantError("H13", message.format(tick, attempts))
+
+    def _ended(self, name):
+        finished = {run.at_ms for run in self._runs[name] if run.finished_s}
+        return finished | {at_ms for each, at_ms in self._given_up if each == name}
+
+    def why_not_done(self):
+        self._ending_ms = self._ending_ms or min(map(self._wall_ms, self._offsets_ms))
+        for worker in self.service.workers:
+            lead = self._leads.get(worker)
+            if lead is not None and not lead.lost and lead.token < self._highest_token:
+                return f"ticks have fenced off the leader-only job of {worker}"
+            for name in self._declared.get(worker, ["common"]):
+                if max(self._ended(name), default=0) <= self._ending_ms:
+                    return f"the schedule {name} has not caught up"
+        return None
+
+    def check(self):
+        for name, runs in self._runs.items():
+            ended = self._ended(name)
+            last_ms = max(ended, default=0)
+            ticks = range(min(ended, default=0), last_ms, self._interval_ms)
+            owed = {run.at_ms for run in runs if run.at_ms < last_ms}
+            if skipped := owed.union(ticks if self._missed == "all" else ()) - ended:
+                raise InvariantError("H13", f"{name} never finished {sorted(skipped)}, with missed={self._missed}")
+            self.service.seen["ticks skipped"] += len(set(ticks) - ended)
+
     def _check_start(self, run):
-        self.service.seen["ticks"] += 1
+        service = self.service
+        site = run.worker.site
+        runs = self._runs[run.name]
+        service.seen["ticks" if service.cluster.leader() is site.host else "ticks on a follower"] += 1
         if run.at_ms > max(self._readings) or (self._missed != "all" and run.at_ms not in self._readings):
             raise InvariantError("H13", f"{run} is early, or was never the latest that was due")
-        for other in self._runs:
-            if other.token == run.token and (other.returned_ms is None or other.at_ms >= run.at_ms):
-                raise InvariantError("H13", f"{run} overlaps or repeats {other}")
-            if other.at_ms == run.at_ms:
-                self.service.seen["ticks that run again"] += 1
-                if other.finished_s and not self._may_be_unrecorded(other):
-                    raise InvariantError("H13", f"{run} repeats {other} without a failure")
-        before = next((other for other in reversed(self._runs) if other.token == run.token), None)
-        if before is not None and before.finished_s > self._jumped_s:
+        has_state = site.runtime is not None and site.runtime.node.has_replayed and not site.host.is_witness
+        if has_state and site.holder is run.worker and site.host.machine.store.revision < run.tick.claim_token:
+            raise InvariantError("H13", f"{run} begins before its process has applied its claim")
+        for other in runs:
+            if other.is_running and (other.worker is run.worker or not other.is_lost):
+                raise InvariantError("H13", f"{run} overlaps {other}")
+            if other.is_running and run.token and other.token and run.token <= other.token:
+                raise InvariantError("H13", f"{run} does not fence off {other}")
+        if runs:
+            self._check_sequence(runs[-1], run)
+
+    def _check_sequence(self, before, run):
+        service = self.service
+        if run.at_ms < before.at_ms or run.tick.claim_token <= before.tick.claim_token:
+            raise InvariantError("H13", f"{run} goes back behind {before}")
+        if run.at_ms == before.at_ms:
+            service.seen["ticks that run again"] += 1
+            is_undisturbed = service.plan.is_gentle and service.buffer_bytes > 10_000 and before.worker.is_open
+            if before.finished_s and is_undisturbed and before.token is None and not before.has_failed:
+                raise InvariantError("H13", f"{run} repeats {before} without a failure")
+        elif before.worker is run.worker and (before.finished_s or 0) > self._jumped_s:
             self._check_policy(before, run)
 
     def _check_policy(self, before, run):
-        """Compare two ticks of one tenure. Only in a gentle run does the next begin promptly."""
-        interval_ms = self._interval_ms
-        free_ms = before.returned_ms
-        latest_ms = free_ms - free_ms % interval_ms
-        first_ms = {"all": 0, "one": latest_ms, "none": free_ms + -free_ms % interval_ms}[self._missed]
-        first_ms = max(first_ms, before.at_ms + interval_ms)
-        is_prompt = (
-            self.service.plan.is_gentle
-            and self.service.buffer_bytes > 10_000
-            and 0 < free_ms - latest_ms < interval_ms - 400
-        )
-        if run.at_ms < first_ms or (is_prompt and run.at_ms > first_ms):
+        """Compare two ticks of one worker. A host whose clock is behind may have claimed the second one first."""
+        free_ms = before.returned_ms - self._offsets_ms[run.worker.site] + min(self._offsets_ms.values())
+        first_ms = {"all": 0, "one": free_ms - free_ms % self._interval_ms, "none": free_ms}[self._missed]
+        if run.at_ms < first_ms and (before.name, before.at_ms) not in self._given_up:
             raise InvariantError("H13", f"{run} follows {before}, with missed={self._missed}")
-
-    def _may_be_unrecorded(self, run):
-        has_waited = self.service.now_s() >= run.finished_s + GRACE_S - 1
-        return has_waited and (not run.worker.is_open or not self.service.plan.is_gentle)

@@ -1,27 +1,137 @@
-"""Random runs of a schedule."""
+"""Schedules in the simulator: random runs, and stories with the default timeouts."""
 
-from itertools import count, islice
+from functools import partial
 
 import pytest
 
-from quorate import Simulation
-from tests.workers.schedules import Schedules
+from quorate.member.ticks.board import OFFERS
+from tests.workers.releases import First, Second
+from tests.workers.schedules import START_MS, Schedules, declare
+from tests.workers.scripts import result, scripted, start, until_ready
 from tests.workers.workers import Workers
 from tests.workloads import check_reached
 
+pytestmark = pytest.mark.contract("H13")
 
-@pytest.mark.contract("H13")
+
 @pytest.mark.long
 def test_ticks_run_as_their_policy_says_under_all_faults():
-    check_reached({"ticks skipped", "ticks that run again"}, 80, Workers, Schedules)
+    wanted = {"skipped", "that run again", "given up", "on a follower", "that are fenced off"}
+    check_reached({"attempts that a stop gives back", *(f"ticks {each}" for each in wanted)}, 50, Workers, Schedules)
 
 
-@pytest.mark.contract("H13")
-@pytest.mark.long
-def test_next_tick_begins_promptly_in_gentle_runs():
-    runs = (Simulation(seed, 1, seconds=15, workloads=[Workers, Schedules]) for seed in count())
-    gentle = (run for run in runs if run.service.plan.is_gentle and run.service.buffer_bytes > 10_000)
-    slow = (run for run in gentle if Schedules(run.service)._interval_ms > 400)  # faster ticks leave no slack to judge
+class Story:
+    """Workers with one schedule. `runs` has each call's worker and tick."""
 
-    for run in islice(slow, 9):
-        run.run().check()
+    def __init__(self, service):
+        self.service = service
+        self.runs = []
+        self.seconds = 0  # that a call takes
+
+    def start(self, host="n1", release=First, every=1, ahead_ms=0, **options):
+        worker = start(self.service.sites[host], release)
+        wall_ms = lambda: START_MS + ahead_ms + int(1000 * self.service.now_s())  # noqa: E731
+        declare(worker, wall_ms, {"job": partial(self._tick, worker)}, every, **options)
+        return worker
+
+    def next(self):
+        count = len(self.runs)
+        self.service.expect("H13", lambda: len(self.runs) == count and "no tick begins")
+        return self.runs[count]
+
+    def workers_during(self, seconds):
+        self.runs.clear()
+        self.service.run(seconds)
+        return {worker for worker, _ in self.runs}
+
+    async def _tick(self, worker, tick):
+        self.runs.append((worker, tick))
+        await worker.loop.sleep(self.seconds)
+
+
+@pytest.fixture
+def story(request):
+    with scripted(getattr(request, "param", 1), machine=First) as service:
+        yield Story(service)
+
+
+@pytest.mark.parametrize(("missed", "later_s"), [("all", 1), ("one", 3), ("none", 4)])
+def test_ticks_during_a_long_run_follow_the_policy(story, missed, later_s):
+    story.start(missed=missed)
+    story.next()
+    story.seconds = 3.5
+    _, long = story.next()
+    _, following = story.next()
+
+    assert (following.at - long.at).total_seconds() == later_s
+
+
+@pytest.mark.parametrize("end", ["close", "kill"])
+def test_latest_process_with_the_code_in_force_runs_the_ticks(story, end):
+    shell, older, newest = (story.start() for _ in range(3))
+    story.start(release=Second)
+    story.next()
+    assert story.workers_during(3.5) == {newest}  # until between two ticks
+
+    getattr(newest, end)()
+
+    assert story.workers_during(4) == {older}
+    assert len(result(shell, shell.calls.prefix(OFFERS)).items) == 1
+
+
+def test_master_leaves_work_to_a_worker_for_as_long_as_it_has_one(story):
+    master = story.start(ahead_ms=500)  # so it seems to have started last
+    master.is_master = True
+    worker = story.start()
+    story.next()
+    assert story.workers_during(3.5) == {worker}  # until between two ticks
+    assert [each.lifecycle.leaves_work_to_others() for each in (master, worker)] == [True, False]
+
+    worker.kill()
+
+    assert story.workers_during(4) == {master}
+
+
+def test_latest_timetable_holds_until_its_process_is_gone(story):
+    old = story.start()
+    story.next()
+    new = story.start(every=86_400)
+    story.service.run(1)
+    assert story.workers_during(10) == set()
+
+    new.kill()
+
+    assert story.next()[0] is old
+
+
+@pytest.mark.parametrize("story", [3], indirect=True)
+def test_tick_outlasts_the_leader_and_keeps_its_token(story):
+    service = story.service
+    for site in service.sites.values():
+        start(site, First)
+    until_ready(service)
+    leader = service.cluster.leader().id
+    story.seconds = 12
+    story.start(min(service.sites.keys() - {leader}))
+    _, first = story.next()
+    token = first.token
+
+    service.sites[leader].lose_power()
+
+    _, second = story.next()
+    assert (second.at > first.at, second.token) == (True, token)
+
+
+def test_kill_during_the_grace_period_costs_no_attempt(story):
+    story.seconds = 100
+    start(story.service.sites["n1"], First)
+    worker = story.start(grace=15)
+    _, first = story.next()
+    worker.close()
+    story.service.run(1)
+    worker.kill()
+    story.start()
+
+    _, second = story.next()
+    assert (second.at, second.attempt) == (first.at, 1)
+    assert second.token > first.token

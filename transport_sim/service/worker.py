@@ -356,6 +356,10 @@ class SimRoster:
         reloader = self._worker.reloader
         return None if reloader is None else reloader.pid
 
+    def lineage(self) -> tuple[int, int]:
+        masters = [each.pid for each in self._site.workers if each.is_master and each.pid < self.pid]
+        return self.pid, self.reloader_pid() or max(masters, default=0)
+
     def enter(self, edition: Edition, role: Role) -> None:
         self._edition = edition
         if self._worker.is_alive:

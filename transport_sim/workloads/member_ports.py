@@ -14,7 +14,7 @@ from quorate.actors.address_book import AddressBook
 from quorate.actors.ports import Observer
 from quorate.actors.runtime.loop import Loop
 from quorate.actors.supervision.node_view import NodeView
-from quorate.member.leadership import AnyLead, BaseJobs, Job, Lead, Lost, Routine, TenureWatch
+from quorate.member.leadership import AnyLead, BaseJobs, Job, Lead, Lost, Task, TenureWatch
 from quorate.member.settings import settings_from
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.members.tenure import Tenure
@@ -408,15 +408,25 @@ class SimJobs(BaseJobs):
     def begin(self) -> None:
         """Run the jobs in each tenure from now on. Call this after `open`."""
         self._loop.spawn(partial(self._supervise, self._watch))
+        self.start_ticks()
+
+    def start_task(self, name: str, task: Task) -> None:
+        self._loop.spawn(task)
+
+    def on_member_loop(self, function: Callable[[], Any]) -> None:
+        self._loop.call_soon(function)
+
+    def stop_at_exit(self, timeout_s: float) -> None:
+        self._watch.close()  # virtual time cannot pass here
 
     async def wait(self, condition: Callable[[], object], timeout: float | None = None) -> bool:
-        return await self._wait(self._watch, condition, timeout)
+        return await self.wait_for(self._watch, condition, timeout)
 
     async def stop(self) -> None:
-        self._watch.close()
+        await self._end_tenure()
         await self.wait(self._is_idle, self._stop_timeout_s)
 
-    async def _wait(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
+    async def wait_for(self, watch: TenureWatch, condition: Callable[[], object], timeout: float | None = None) -> bool:
         for seconds in watch.sleeps(condition, timeout):
             woken = self._loop.event()
             with watch.woken_by(woken.set):
@@ -426,7 +436,7 @@ class SimJobs(BaseJobs):
     def _lead(self, watch: TenureWatch, tenure: Tenure) -> Lead:
         return Lead(tenure.token, _PolledLost(watch, tenure))
 
-    def _spawn(self, job: Job | Routine, watch: TenureWatch, lead: AnyLead) -> None:
+    def _spawn(self, job: Job, watch: TenureWatch, lead: AnyLead) -> None:
         async def work() -> None:
             await self._run(job, watch, lead)
             self._finished(work)

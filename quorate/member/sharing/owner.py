@@ -16,15 +16,20 @@ from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.gevent_actor import describe
 from quorate.member.leadership import BaseJobs
 from quorate.raft.errors import RaftError
+from quorate.raft.machines import kv_ranges
+from quorate.raft.machines.kv import KeyValue
 from quorate.raft.members.tenure import Tenure
 from quorate.transport_zmq.sockets.client_listener import FULL, GONE, SENT
 from quorate.transport_zmq.wire.calls import CALLS, Part
 from quorate.transport_zmq.wire.client_answers import of_error
 
 from .copies import Feed, checksums
-from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Message, Pipe, Receiver, View
+from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Message, Pipe, Receiver, Roster, View
 
 if TYPE_CHECKING:
+    from quorate.client.core import Core
+    from quorate.member.links import MemberLinks
+    from quorate.member.ticks.steward import Steward
     from quorate.runtime.member import MemberRuntime
 
 IDLE_POLL_S = 1.0  # how often a ready member checks that it still is; each check costs as much as a heartbeat
@@ -32,6 +37,10 @@ UNREADY_POLL_S = 0.05
 REATTACH_MS = 500  # after a takeover, jobs wait this long for the other processes
 FEED_PAUSE_S = 0.0005  # between two messages of a long feed, which leaves the loop to the node
 MAX_ATTACHED = 1024
+TICK_LEASE_LEVEL = 7  # from which no member runs release 0.3
+
+_SCHEDULES = b"quorate/schedules/"  # `runtime.schedules.PREFIX`, which a member without schedules need not load
+_FIRST_SCHEDULE = kv_ranges.between(_SCHEDULES, kv_ranges.after_prefix(_SCHEDULES), 1)
 
 
 class Readiness(NamedTuple):
@@ -51,6 +60,7 @@ class Candidate:
         is_busy: whether one of its jobs is running.
         granted, done: the last token that it was given, and the last with which it will start no more jobs.
         silent_s: for how long it has left reports unanswered. The owner's own pauses do not count.
+        parent: see `Roster.lineage`. None in a process of release 0.3, which does not report it.
     """
 
     joined_ms: int = 0
@@ -59,6 +69,7 @@ class Candidate:
     granted: int = 0
     done: int = 0
     silent_s: float = 0.0
+    parent: int | None = None
 
 
 class Owner:
@@ -71,6 +82,7 @@ class Owner:
         readiness: the result of the last `check`. It is replaced as a whole, so any thread may read it.
         successor: the edition to which the member is being handed over, if any.
         runner: the process that may run jobs in `tenure`, if any.
+        has_jobs: whether any process would.
     """
 
     def __init__(
@@ -80,7 +92,8 @@ class Owner:
         jobs: BaseJobs,
         joined_ms: int,
         *,
-        pid: int,
+        core: Core[MemberLinks],
+        roster: Roster,
         is_takeover: bool,
         wake: Callable[[], object],
     ) -> None:
@@ -94,9 +107,12 @@ class Owner:
         self.readiness = Readiness(runtime.clock.now_ms(), "it is starting")
         self.tenure: Tenure | None = None
         self.runner: Candidate | None = None
-        self._pid = pid
+        self.has_jobs = False
+        self._core = core
+        self._roster = roster
+        self._steward: Steward | None = None
         self._jobs = jobs
-        self._wake = wake
+        self.wake = wake
         self._own = Candidate(joined_ms)
         self._granted = 0  # the last token that any process was given
         self._grants_from_ms = runtime.clock.now_ms()
@@ -109,11 +125,28 @@ class Owner:
         signals.role.add(self.report)
         self.assign_jobs()
 
+    @property
+    def supports_tick_leases(self) -> bool:
+        return self.node.feature_level >= TICK_LEASE_LEVEL and self.node.store is not None
+
+    @property
+    def leases_ticks(self) -> bool:
+        """Whether a tick needs only its lease. Beside release 0.3, which ignores leases, it needs the tenure too."""
+        # Such a process gets no tenure from this owner, but may still be running a tick from its last one.
+        is_old_job_running = any(each.candidate.parent is None and each.candidate.is_busy for each in self.attached)
+        return self.supports_tick_leases and not is_old_job_running
+
+    @property
+    def parents(self) -> list[int]:
+        """The masters and reloaders that have a child among the member's processes; see `Roster.lineage`."""
+        _, own = self._roster.lineage()
+        return sorted(filter(None, {own, *(each.candidate.parent for each in self.attached)}))
+
     def accept(self, pipe: Pipe) -> None:
         """Serve a process that has connected."""
         if len(self.attached) < MAX_ATTACHED:
             self.attached.append(AttachedProcess(self, pipe))
-            self._wake()
+            self.wake()
         else:
             pipe.send(("refused", f"{MAX_ATTACHED} other processes, which is the limit"))
             pipe.close()
@@ -123,7 +156,10 @@ class Owner:
         self.readiness = Readiness(self.runtime.clock.now_ms(), self.runtime.state.why_not_ready())
         for process in self.attached:
             process.candidate.silent_s += waited_s  # not by the clock, which would count the owner's own pauses
+        self._look_for_schedules()
         self.assign_jobs()
+        if self._steward is not None:
+            self._steward.survey()
         self.report()
         if self.readiness.why_not_ready:
             return UNREADY_POLL_S
@@ -141,13 +177,13 @@ class Owner:
         if self.successor is None or successor > self.successor:  # two deploys may claim it before it has stopped
             self.successor = successor
         self.check()
-        self._wake()
+        self.wake()
 
     async def leave(self, deadline: Deadline) -> None:
         """Remove the member from its cluster. No process may run it afterwards, since it would join again."""
         await self.runtime.membership.joining.leave(deadline)
         self.has_left = True
-        self._wake()
+        self.wake()
 
     def close(self) -> None:
         """Tell the attached processes how the member has ended, and disconnect them."""
@@ -172,6 +208,7 @@ class Owner:
                 present.append(process.candidate)
         willing = filter(attrgetter("is_willing"), present)
         chosen = min(willing, key=attrgetter("joined_ms"), default=None)
+        self.has_jobs = chosen is not None
 
         # Follow the node's tenure. A member that is about to stop has none (H7).
         before = (self.tenure, self.runner)
@@ -189,7 +226,12 @@ class Owner:
         if tenure is not self.tenure:
             self.runner = None
 
-        if tenure is not None and chosen is not None and self.runner is None and self._may_grant(chosen, present):
+        if (
+            tenure is not None
+            and chosen is not None
+            and self.runner is None
+            and self._may_grant(tenure, chosen, present)
+        ):
             self.runner = chosen
             self._granted = tenure.token
             chosen.granted = 0 if chosen is own else tenure.token  # this process's `is_busy` is always current
@@ -197,14 +239,40 @@ class Owner:
         if (tenure, self.runner) != before:
             jobs.publish(tenure, is_granted=self.runner is own)
             self.report()
+        if self._steward is not None:
+            self._steward.share_token()
 
         if tenure is None and node is not None and node.leader == settings.name:
             self.node.signals.batch.add(self.assign_jobs)  # it waits for the entry of its next tenure
         else:
             self.node.signals.batch.discard(self.assign_jobs)
 
-    def _may_grant(self, chosen: Candidate, present: list[Candidate]) -> bool:
+    @property
+    def can_read_store(self) -> bool:
+        node = self.runtime.actor
+        return node is not None and node.store is not None and node.applied_index > 0  # it is 0 during a restore
+
+    def read_store(self, query: bytes) -> Any:
+        """Query this member's own store, bypassing the code of a subclass."""
+        store: Any = self.node.store  # the simulator wraps it
+        result = KeyValue.read(store, query) if isinstance(store, KeyValue) else store.read(query)
+        return result.value
+
+    def _look_for_schedules(self) -> None:
+        if self._steward is not None or not self.can_read_store:
+            return
+        _, items, _ = self.read_store(_FIRST_SCHEDULE)
+        if items:
+            from quorate.member.ticks.steward import Steward
+
+            self._steward = Steward(self, self._core)
+            self.node.signals.batch.add(self._steward.share_token)
+
+    def _may_grant(self, tenure: Tenure, chosen: Candidate, present: list[Candidate]) -> bool:
         """Whether the jobs of all other processes have returned, and none is about to start with an earlier token."""
+        self._look_for_schedules()
+        if self._steward is not None and self.supports_tick_leases and not self._steward.is_shared(tenure):
+            return False  # these jobs would fence off ticks that cannot know it
         is_busy = any(each.is_busy or each.done < each.granted for each in present if each is not chosen)
         return not is_busy and self.runtime.clock.now_ms() >= self._grants_from_ms
 
@@ -220,7 +288,7 @@ class Owner:
             # A release without a roster claims the member from any edition that has started before its own.
             edition=self.edition._replace(since_ms=since_ms + 1),
             successor=() if self.successor is None else self.successor._replace(since_ms=since_ms + 1),
-            pid=self._pid,
+            pid=self._roster.pid,
             is_guest=runtime.settings.is_guest,
             at_ms=self.readiness.at_ms,
             why_not_ready=self.readiness.why_not_ready,
@@ -241,6 +309,9 @@ class Owner:
             checksums=checksums(node.session_machine, node.applied_index) if runtime.actor else (),
             tenure=() if tenure is None else (tenure.token, tenure.expires_ms, self.runner is candidate),
             granted=candidate.granted,
+            term=node.term,
+            leases_ticks=self.leases_ticks,
+            parents=self.parents,
         )
 
 
@@ -283,6 +354,9 @@ class AttachedProcess(Receiver):
 
     def on_claim(self, edition: Sequence[Any]) -> None:
         self._owner.hand_over(Edition(*edition))
+
+    def on_parent(self, parent: int) -> None:
+        self.candidate.parent = parent
 
     def on_jobs(self, is_willing: bool, is_busy: bool, done: int) -> None:
         candidate = self.candidate

@@ -156,6 +156,27 @@ class Process:
             return MemberFailed(self.settings.name, health.reason, health.cause)
         return None
 
+    @property
+    def term(self) -> int:
+        owner = self.owner
+        return self.attachment.node.term if owner is None else owner.node.term
+
+    @property
+    def leases_ticks(self) -> bool:
+        """See `Owner.leases_ticks`."""
+        return (self.owner or self.attachment.node).leases_ticks
+
+    @property
+    def has_serving_child(self) -> bool:
+        """Whether this is a master or a reloader, one of whose children takes part in the member."""
+        own, _ = self.rendezvous.roster.lineage()
+        return own in (self.owner or self.attachment.node).parents
+
+    @property
+    def has_code_in_force(self) -> bool:
+        theirs = self.attachment.node.edition
+        return self.owner is not None or (bool(theirs) and Edition(*theirs).code == self.edition.code)
+
     def obstacle(self) -> str:
         """Name the processes that keep this one from the member, or its edition from taking over; else return ""."""
         return self.state.silence() or ("" if self.editions.was_replaced else held_by(self.editions.holders))
@@ -210,8 +231,16 @@ class Process:
         """Use a member that has just been launched in this process."""
         is_takeover = self._joined_ms is not None  # before `note_joined` sets it
         joined_ms = self.note_joined()
-        pid = self.rendezvous.roster.pid
-        owner = Owner(runtime, self.edition, self._jobs, joined_ms, pid=pid, is_takeover=is_takeover, wake=self.wake)
+        owner = Owner(
+            runtime,
+            self.edition,
+            self._jobs,
+            joined_ms,
+            core=self.core,
+            roster=self.rendezvous.roster,
+            is_takeover=is_takeover,
+            wake=self.wake,
+        )
         self.state = Owning(self, owner)
         self.health = Working()
         self.editions.note_owner(self.edition)
@@ -569,6 +598,7 @@ class Attached(State):
     def __init__(self, process: Process, owner_pid: int) -> None:
         super().__init__(process)
         self.owner_pid = owner_pid
+        self._parent: int | None = None  # as the owner knows it
         process.editions.restart_wait()
 
     def silence(self) -> str:
@@ -587,6 +617,7 @@ class Attached(State):
         successor = Edition(*report.successor) if report.successor else None
         process.editions.note_owner(theirs, successor, has_roster=bool(report.pid))
         self._follow_code(theirs)
+        self._report_parent()
         if report.has_replayed:
             process.has_caught_up = True
 
@@ -612,6 +643,13 @@ class Attached(State):
         process = self.process
         if theirs.matches(process.edition) and process.health.may_own:
             process.fail(reason, None)
+
+    def _report_parent(self) -> None:
+        process = self.process
+        _, parent = process.rendezvous.roster.lineage()
+        if parent != self._parent and not process.settings.is_guest:
+            self._parent = parent
+            process.attachment.tell("parent", parent)
 
     def _follow_code(self, theirs: Edition) -> None:
         process = self.process

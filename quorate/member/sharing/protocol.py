@@ -71,6 +71,7 @@ class View:
         checksums: see `Copy.verify`.
         tenure: the token and the expiry time of the member's tenure, and whether the receiver may run jobs in it.
         granted: the last token with which the receiver was allowed to run jobs.
+        leases_ticks, parents: see `Owner`.
     """
 
     edition: Sequence[Any] = ()
@@ -96,6 +97,9 @@ class View:
     checksums: Sequence[Any] = ()
     tenure: Sequence[Any] = ()
     granted: int = 0
+    term: int = 0
+    leases_ticks: bool = False
+    parents: Sequence[int] = ()
 
 
 class Receiver:
@@ -149,6 +153,9 @@ class Roster(Protocol):
     def reloader_pid(self) -> int | None:
         """Return the id of this process's parent, if that is a reloader."""
 
+    def lineage(self) -> tuple[int, int]:
+        """Return numbers that identify this process, and the master or reloader for which it serves, or else 0."""
+
     def enter(self, edition: Edition, role: Role) -> None:
         """Add this process, or change its role. It stays until it ends or withdraws."""
 
@@ -173,6 +180,9 @@ class NoRoster:
 
     def reloader_pid(self) -> int | None:
         return None
+
+    def lineage(self) -> tuple[int, int]:
+        return self.pid, 0
 
     def enter(self, edition: Edition, role: Role) -> None:
         pass

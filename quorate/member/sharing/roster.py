@@ -29,6 +29,8 @@ _FORK_WRAPPERS = ("gevent.", "eventlet.")
 RELOADER_VARIABLES = ("RUN_MAIN", "WERKZEUG_RUN_MAIN")
 
 _entered: dict[FileRoster, Edition] = {}  # in this process
+_is_master_forking = False
+_is_child_of_master = False
 
 
 class _Entry(NamedTuple):
@@ -44,6 +46,9 @@ class FileRoster:
         self._folder = Path(os.path.realpath(directory), PROCESSES)  # the program may change its working directory
         self._entry: _Entry | None = None
         self._is_master = False
+        self._namespace = 0
+        with suppress(OSError):  # containers that share the directory may have the same process ids
+            self._namespace = os.stat("/proc/self/ns/pid").st_ino % 2**31 << 32
 
     @property
     def has_folder(self) -> bool:
@@ -56,6 +61,10 @@ class FileRoster:
 
     def reloader_pid(self) -> int | None:
         return os.getppid() if is_child_of_reloader() or _is_child_of_uvicorn() else None
+
+    def lineage(self) -> tuple[int, int]:
+        is_serving = _is_child_of_master or self.reloader_pid() is not None
+        return self._namespace + self.pid, self._namespace + os.getppid() if is_serving else 0
 
     def enter(self, edition: Edition, role: Role) -> None:
         try:
@@ -146,6 +155,11 @@ def is_child_of_reloader() -> bool:
     return any(os.environ.get(name) == "true" for name in RELOADER_VARIABLES)
 
 
+def is_child_of_master() -> bool:
+    """Whether gunicorn's master has forked this process as a worker."""
+    return _is_child_of_master
+
+
 def _is_child_of_uvicorn() -> bool:
     """Whether uvicorn's supervisor has started this process. It is not known yet while the main module is imported."""
     current_process = getattr(sys.modules.get("multiprocessing"), "current_process", None)
@@ -168,16 +182,20 @@ def _sweep(path: Path) -> bool:
 
 def _before_fork() -> None:
     """Note a master. A server may fork too, and to take it for one would let any command deploy."""
+    global _is_master_forking
     frame: FrameType | None = sys._getframe().f_back
     while frame is not None and str(frame.f_globals.get("__name__")).startswith(_FORK_WRAPPERS):
         frame = frame.f_back
-    if frame is not None and frame.f_globals.get("__name__") == MASTER_MODULE:
+    _is_master_forking = frame is not None and frame.f_globals.get("__name__") == MASTER_MODULE
+    if _is_master_forking:
         for roster in list(_entered):
             roster._is_master = True
 
 
 def _after_fork() -> None:
     """Enter a worker at once: it attaches only at its first use, and its master no longer holds the edition."""
+    global _is_child_of_master
+    _is_child_of_master = _is_master_forking
     inherited = dict(_entered)
     _entered.clear()
     for roster, edition in inherited.items():

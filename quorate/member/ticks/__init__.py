@@ -1,0 +1,12 @@
+"""Runs the ticks of schedules, each under a lease, in one of the processes that declare them (H13, ADR 0022).
+
+    board.py      the keys, and a process's copy of them
+    ranking.py    which process is preferred for a schedule
+    scheduler.py  the one timer, which decides what each schedule needs next
+    claim.py      one attempt at a tick, from its claim to its record
+    runner.py     calls the functions, in the host's threads or tasks; all the rest lives on the member's loop
+    steward.py    what a member does for schedules even if it declares none
+
+Release 0.3 runs ticks in the leader's tenure, and ignores leases. So as long as a cluster may have such a process, a
+tick needs the tenure as well as its lease; see `Owner.leases_ticks`.
+"""

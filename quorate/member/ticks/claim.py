@@ -1,0 +1,232 @@
+"""One attempt at a tick: a transaction claims it under a lease, and another records how it has ended."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from contextlib import suppress
+from enum import Enum, auto
+
+from quorate.actors.log import logger
+from quorate.actors.runtime.loop import Stop
+from quorate.client.store.lease_keepalive import LeaseKeepalive, now_s
+from quorate.client.store.types import BaseLease, Item
+from quorate.member.leadership import MAX_SLEEP_S, AnyLead
+from quorate.member.schedule import Schedule
+from quorate.raft.errors import NoEffect, QuorateError
+from quorate.runtime.schedules import Progress
+
+from .board import REQUEST_S, RETRY_S, TOKEN, Board, SharedToken
+
+TTL_S = 10.0
+RETURN_S = 1.0  # how long a function that is cut off has to return, before another process may have its tick
+MAX_EXCUSES = 3  # how often a tick gets its attempt back because its token was outdated
+
+
+class Ending(Enum):
+    """What has become of the call of a function."""
+
+    SUCCEEDED = auto()
+    RAISED = auto()
+    STOPPED = auto()  # it has seen `lost`, or was cancelled, so it may have left work undone
+    UNCALLED = auto()
+
+
+class Claim:
+    """Lives on the member's loop. The function's thread or task may use the attributes, `is_lost` and `read_token`.
+
+    Args:
+        progress: what the claim stores.
+        lead: the tenure that the tick needs besides its lease, if any.
+
+    Attributes:
+        revision: that of the claim.
+        cut_off_s: when the grace period ends, once the member is stopping.
+        interrupt: set by the runner. It wakes or cancels the function.
+    """
+
+    def __init__(self, schedule: Schedule, progress: Progress, board: Board, lead: AnyLead | None) -> None:
+        self.schedule = schedule
+        self.progress = progress
+        self.lead = lead
+        self.revision = 0
+        self.cut_off_s = math.inf
+        self.interrupt: Stop | None = None
+        self.ending: Ending | None = None
+        self._board = board
+        self._calls = board.calls
+        self._loop = board.calls.loop
+        self._woken = self._loop.event()
+        self._keepalive: LeaseKeepalive | None = None
+        self._token: int | None = None  # once the function has read it
+        self._is_outdated = False
+        # Built now, because the board may have changed by the time that `run` begins.
+        self._claiming = board.if_unchanged(schedule.key).if_absent(schedule.claim_key)
+
+    @property
+    def is_stopping(self) -> bool:
+        return self.cut_off_s < math.inf
+
+    @property
+    def is_running(self) -> bool:
+        return self._keepalive is not None and self.ending is None
+
+    @property
+    def has_expired(self) -> bool:
+        return self._keepalive is not None and self._keepalive.lost
+
+    def is_lost(self) -> bool:
+        self._compare_token(self._board.shared)
+        return self._is_outdated or self.has_expired or self._loop.now_s() >= self.cut_off_s
+
+    def read_token(self) -> int:
+        """Return `Tick.token`. From now on the tick depends on it, since a greater one gets its writes rejected."""
+        if self._token is None:
+            latest = max(self._board.shared.token, self.progress.token)
+            # Checked afterwards: once the claim is lost, the latest token may be that of the next attempt.
+            self._token = self.progress.token if self.lead is not None or self.is_lost() else latest
+        return self._token
+
+    def stop(self, grace_s: float) -> None:
+        """Cut the function off after this time, unless that is due earlier."""
+        self.cut_off_s = min(self.cut_off_s, self._loop.now_s() + grace_s)
+        self._woken.set()
+
+    def end(self, ending: Ending) -> None:
+        """Note that the function has returned."""
+        self.ending = ending
+        self._woken.set()
+
+    async def run(self, call: Callable[[Claim], object]) -> None:
+        """Claim the tick, have its function called, and record the outcome."""
+        self._keepalive = await self._acquire()
+        if self._keepalive is None:
+            return
+        try:
+            if self.is_stopping:
+                self.ending = Ending.UNCALLED
+            else:
+                call(self)
+                await self._supervise()
+            outcome = await self._outcome()
+            was_recorded = await self._replace(outcome, is_last=True)
+            if not was_recorded:
+                with suppress(QuorateError):
+                    await self._calls.revoke(self._keepalive.lease.id, REQUEST_S)
+        finally:
+            self._keepalive.end()
+            self._interrupt()
+
+    async def _acquire(self) -> LeaseKeepalive | None:
+        """Return None if the progress has changed. Like any write, this returns once it is applied here (H3)."""
+        key = self.schedule.claim_key
+        holder = self.progress.holder
+        change = self._claiming.put(self.schedule.key, self.progress.encode())
+        change.put(key, holder, ttl=TTL_S).get(key).otherwise().get(key)
+        first_s = now_s()
+        is_in_doubt = False
+        while True:
+            asked_s = now_s()
+            try:
+                outcome = await change.commit(REQUEST_S)
+                break
+            except QuorateError as error:
+                if isinstance(error, NoEffect) and not is_in_doubt:
+                    raise
+                is_in_doubt = True
+                await self._back_off(error)
+        held = outcome.results[-1]
+        if not isinstance(held, Item) or held.value != holder.encode():
+            return None
+        self.revision = held.revision
+        return LeaseKeepalive(self._calls, BaseLease(held.lease, TTL_S), asked_s if outcome.succeeded else first_s)
+
+    async def _supervise(self) -> None:
+        """Wait until the function has returned, or has ignored its cut-off."""
+        loop = self._loop
+        limit_s = self.schedule.warn_after
+        warn_s = math.inf if limit_s is None else loop.now_s() + limit_s
+        stop_refunding = None
+        try:
+            while self.ending is None and loop.now_s() < self.cut_off_s + RETURN_S:
+                if self.is_stopping and stop_refunding is None:
+                    stop_refunding = loop.spawn(self._refund)
+                if self.is_lost():
+                    self._interrupt()
+                if loop.now_s() >= warn_s:
+                    warn_s = math.inf
+                    logger.warning("{} is still running after {:g} s, and later ones wait for it", self, limit_s)
+                await loop.wait(self._woken, min(MAX_SLEEP_S, max(0.0, warn_s - loop.now_s())))
+                self._woken.clear()
+        finally:
+            if stop_refunding is not None:
+                stop_refunding()
+
+    async def _refund(self) -> None:
+        """Give the attempt back as the stop begins. By its end, the process may be killed, or the majority gone."""
+        await self._replace(self._refunded(), is_last=False)
+
+    def _refunded(self) -> Progress:
+        return self.progress._replace(attempts=self.progress.attempts - 1, cut_offs=self.progress.cut_offs + 1)
+
+    async def _outcome(self) -> Progress:
+        ending = self.ending
+        if ending is Ending.UNCALLED:
+            return self.progress._replace(is_running=False, attempts=self.progress.attempts - 1)
+        # A program that shuts down closes what its ticks use, so an exception then does not finish one.
+        if ending is Ending.SUCCEEDED or (ending is Ending.RAISED and not self.is_stopping):
+            finished = self.schedule.finished(self.progress, has_failed=ending is Ending.RAISED)
+            if not await self._may_have_been_fenced():
+                return finished
+        # A tick that holds the GIL can itself end the tenure, so that excuse is limited.
+        is_excused = self.is_stopping or (self._is_outdated and self.progress.cut_offs < MAX_EXCUSES)
+        unfinished = self._refunded() if is_excused else self.progress
+        return unfinished._replace(is_running=ending is None)
+
+    async def _may_have_been_fenced(self) -> bool:
+        """Whether the function has used a token that is no longer the greatest. The board may not know that yet."""
+        while self._token is not None:
+            try:
+                self._compare_token(SharedToken.decode(await self._calls.get(TOKEN, REQUEST_S)))
+                return self._is_outdated
+            except QuorateError as error:
+                await self._back_off(error)
+        return False
+
+    def _compare_token(self, shared: SharedToken) -> None:
+        has_tenure_ended = self.lead is not None and self.lead.lost.is_set()
+        if has_tenure_ended or (self._token is not None and shared.token > self._token):
+            self._is_outdated = True
+
+    async def _replace(self, progress: Progress, *, is_last: bool) -> bool:
+        """Store the progress, even if the lease has expired; return False if another process has moved on."""
+        key = self.schedule.key
+        expected = self.progress.encode()
+        while True:
+            change = self._calls.txn().if_value(key, expected).put(key, progress.encode())
+            if is_last:
+                change.delete(self.schedule.claim_key)
+            try:
+                outcome = await change.otherwise().get(key).commit(REQUEST_S)
+            except QuorateError as error:
+                await self._back_off(error)
+                continue
+            if outcome.succeeded:
+                return True
+            (found,) = outcome.results
+            expected = self._refunded().encode()
+            if not isinstance(found, Item) or found.value != expected:
+                return False
+
+    def _interrupt(self) -> None:
+        interrupt = self.interrupt
+        if interrupt is not None and self.ending is None:
+            self.interrupt = None
+            interrupt()
+
+    async def _back_off(self, error: QuorateError) -> None:
+        self._board.note_failure(error)
+        await self._loop.sleep(RETRY_S)
+
+    def __str__(self) -> str:
+        return self.schedule.describe(self.progress)
