@@ -6,6 +6,7 @@ import sys
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
+from types import CoroutineType
 from typing import Any
 
 from quorate.raft.errors import InvalidConfig
@@ -72,3 +73,10 @@ def check_function(name: str, function: Any, argument: str, *, is_async: bool, a
             inspect.signature(function).bind(None)
     except TypeError:
         raise InvalidConfig(name, function, f"a function that takes one argument, the {argument}") from None
+
+
+def check_has_run(result: object, async_class: str) -> None:
+    """Raise `TypeError` if a plain function has returned a coroutine, as a decorator around `async def` does."""
+    if isinstance(result, CoroutineType):
+        result.close()
+        raise TypeError(f"{result.__qualname__} is an `async def` function, so it has not run; use {async_class}")

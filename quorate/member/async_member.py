@@ -196,5 +196,5 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
     def _start_tasks(self) -> None:
         self._lifecycle.started()  # a forked child attaches first
         self._changes.start()
+        self._dispatcher.start_workers()  # first, since a leader-only job may call `take`
         self._jobs.start()
-        self._dispatcher.start_workers()

@@ -227,8 +227,8 @@ class Member(BaseMember[M_co], KeyValueCalls):
 
     def _start_threads(self) -> None:
         self._changes.start()
+        self._dispatcher.start_workers()  # first, since a leader-only job may call `take`
         self._jobs.start()
-        self._dispatcher.start_workers()
 
     def _on_first_use(self) -> None:
         self._start_threads()

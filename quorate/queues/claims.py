@@ -50,6 +50,7 @@ class Claim:
     cutoffs: int
     token: int
     holders: tuple[object, ...] = ()
+    has_begun: bool = False
     on_cutoff: Callable[[], object] | None = None
     timers: list[Stop] = field(default_factory=list)
     reply: Reply | None = None
@@ -90,5 +91,5 @@ class Taker:
     """A thread or task that waits for a job. It has a `claim` once its reply is sent without an error."""
 
     reply: Reply
-    holders: tuple[object, ...]
+    holders: tuple[object, ...] = ()
     claim: Claim | None = None

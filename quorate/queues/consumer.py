@@ -13,7 +13,7 @@ import math
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from functools import partial
-from itertools import islice, takewhile
+from itertools import count, islice, takewhile
 
 from quorate.actors.errors import StoreFull, TookEffect, Unavailable
 from quorate.actors.log import logger
@@ -32,6 +32,7 @@ from .watch import ReadyWatch
 
 CALL_S = 5.0  # the timeout of a request
 RETRY_S = 0.5
+LINGER_S = 0.01  # how long a busy pool that keeps up with its queue collects its next batch
 RECHECK_S = 1.0  # how often a process that leaves the jobs to others asks whether it still should
 MIN_STANDBY_S = 0.02
 MAX_STANDBY_S = 0.5
@@ -73,6 +74,7 @@ class Consumer:
         self._running: OrderedDict[Claim, float] = OrderedDict()  # when each is due for renewal, earliest first
         self._interrupted: dict[Claim, str] = {}
         self._reports: dict[Claim, Report] = {}  # until the store has answered them
+        self._tickets = count(stored.random.getrandbits(63))
         self._open_ticket: int | None = None  # of a claim that is in flight, or whose result was lost
         self._has_ready = False  # as far as is known
         self._look_at_s = math.inf
@@ -92,7 +94,9 @@ class Consumer:
 
     def enter(self, taker: Taker) -> None:
         """Queue a worker for the next job."""
-        self._count_interruptions()  # the program carries on
+        for claim in list(self._interrupted):
+            if claim.holders == taker.holders:  # it carries on
+                self._count_interruption(claim)
         self._takers[taker] = None
         self.wake()
 
@@ -109,7 +113,7 @@ class Consumer:
             self._end(taker.claim, taker.claim.report(RETRY, is_refund=True))
         self.wake()
 
-    def finish(self, claim: Claim, problem: str | None, reply: Reply | None) -> None:
+    def finish(self, claim: Claim, problem: str | None, reply: Reply | None, *, backs_off: bool = True) -> None:
         """Mark a job done, or record the problem with which its attempt has failed."""
         if claim not in self._running:
             if reply is not None:
@@ -121,7 +125,7 @@ class Consumer:
         elif self.group.is_stopping:  # which may have taken away what the job needs
             self.cut_off(claim)
         else:
-            self._end(claim, claim.failure_report(self.policy, problem))
+            self._end(claim, claim.failure_report(self.policy, problem, backs_off=backs_off))
 
     def abandon(self, claim: Claim) -> None:
         """Let a job's lease expire."""
@@ -129,7 +133,7 @@ class Consumer:
             self._end(claim, None)
 
     def interrupt(self, claim: Claim, problem: str) -> None:
-        """End an attempt that was cancelled, or has raised `SystemExit`.
+        """End an attempt that was cancelled.
 
         That is how programs begin to stop, but also how they limit a job's time. Only what follows tells them apart.
         """
@@ -137,7 +141,7 @@ class Consumer:
             self.cut_off(claim)
         elif claim in self._running:
             self._interrupted[claim] = problem
-            claim.timers.append(self.home.loop.call_later(INTERRUPTED_S, self._count_interruptions))
+            claim.timers.append(self.home.loop.call_later(INTERRUPTED_S, partial(self._count_interruption, claim)))
 
     # Stopping
 
@@ -243,14 +247,16 @@ class Consumer:
         for claim in list(takewhile(lambda claim: self._running[claim] <= soon_s, self._running)):
             self._running[claim] = now_s + self.policy.ttl / 3
             self._running.move_to_end(claim)
-            if not claim.lost:
+            if not claim.has_begun:  # its thread or loop has stalled
+                self._end(claim, claim.report(RETRY, is_refund=True))
+            elif not claim.lost:
                 self._reports[claim] = claim.report(RUNNING, is_refund=self.group.is_stopping)
 
     async def _exchange(self, wanted: int) -> None:
         policy = self.policy
         sent = dict(islice(self._reports.items(), MAX_BATCH))
         is_undo = self._open_ticket is not None
-        ticket = stored.random.getrandbits(64) if self._open_ticket is None else self._open_ticket
+        ticket = next(self._tickets) if self._open_ticket is None else self._open_ticket
         if wanted:
             self._open_ticket = ticket
         ttl_ms = round(1000 * policy.ttl)
@@ -258,9 +264,11 @@ class Consumer:
         asked_s = self.home.now_s()
         try:
             result = await operations.exchange(self._jobs(), request, self.timeout_s)
-        except Exception:
+        except Exception as error:
             for claim, report in sent.items():
                 claim.is_in_doubt = report.state != RUNNING
+            if (sent or is_undo) and not isinstance(error, _TRANSIENT):
+                self._drop_jobs(error)
             raise
         self._open_ticket = None
         self._has_ready = result.has_ready
@@ -275,6 +283,8 @@ class Consumer:
         self._adjust_standby(result, was_only_claim=bool(wanted) and not sent)
         if result.stray_key is not None:
             await self._refuse(stored.stray_key_error(result.stray_key))
+        elif policy.is_pool and 1 < len(result.claimed) < wanted and not result.has_ready:
+            await self.home.loop.sleep(LINGER_S)
 
     def _on_answer(self, claim: Claim, report: Report, is_accepted: bool, until_s: float) -> None:
         if self._reports.get(claim) is report:  # otherwise a newer one is waiting
@@ -326,7 +336,6 @@ class Consumer:
             self._answer(list(self._late), error)
             await self._pause(error)
         else:
-            self._drop_jobs(error)
             await self._refuse(error)
 
     async def _refuse(self, error: Exception) -> None:
@@ -367,9 +376,8 @@ class Consumer:
             self._late.pop(taker, None)
             taker.reply.send(error)
 
-    def _count_interruptions(self) -> None:
-        for claim, problem in list(self._interrupted.items()):
-            self._end(claim, claim.failure_report(self.policy, problem, backs_off=False))
+    def _count_interruption(self, claim: Claim) -> None:
+        self.finish(claim, self._interrupted[claim], None, backs_off=False)
 
     def _end(self, claim: Claim, report: Report | None) -> None:
         self._release(claim)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 
@@ -89,7 +90,8 @@ class ThreadReply(Reply):
         self._work.finish(None, None)
 
     async def _sleep(self, timeout: float | None) -> None:
-        self._work.wait(timeout)
+        while not self._work.wait(timeout) and timeout is None and not sys.is_finalizing():
+            pass  # a thread can wait only for so long
 
 
 class _LoopReply(Reply):

@@ -8,7 +8,11 @@ from contextvars import copy_context
 from functools import partial
 from typing import Any
 
+from gevent import get_hub
+
+from quorate.actors.arguments import check_has_run
 from quorate.actors.log import logger
+from quorate.actors.runtime import background
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import Loop, run
 from quorate.actors.runtime.tasks import CoroutineTasks
@@ -20,7 +24,8 @@ from . import failures, hooks
 from .claims import Policy
 from .consumer import Consumer
 from .errors import JobLost
-from .worker import Job, Worker
+from .relay import Relay
+from .worker import Job, Worker, is_stop_request
 
 
 def is_asyncio(loop: Loop) -> bool:
@@ -50,16 +55,17 @@ class Pool:
 
     def start(self, consumer: Consumer) -> None:
         """Start the workers, which end when the consumer stops."""
-        work = partial(self._work, consumer)
+        has_threads = self._loop is GEVENT and consumer.home.is_background
+        work = partial(self._work, consumer, Relay() if has_threads else None)
         for _ in range(self._concurrency):
-            if self._loop is GEVENT and consumer.home.is_background:
+            if has_threads:
                 name = f"quorate worker {self.policy.name}"
                 threading.Thread(target=lambda: run(work()), name=name, daemon=True).start()
             else:
                 self._loop.from_threads()(partial(self._loop.spawn, work))
 
-    async def _work(self, consumer: Consumer) -> None:
-        worker = Worker(consumer, self._kind, holders_on(self._loop))
+    async def _work(self, consumer: Consumer, relay: Relay | None) -> None:
+        worker = Worker(consumer, self._kind, holders_on(self._loop), relay)
         while not consumer.home.is_inherited:
             try:
                 job = await worker.take(None)
@@ -67,9 +73,12 @@ class Pool:
                 return
             try:
                 error = await self._run(job)
-            except BaseException:  # the event loop is closing
+            except BaseException as interruption:  # the program is ending
                 worker.give_back(job)
-                raise
+                if self._loop is not GEVENT:
+                    raise
+                get_hub().handle_system_error(type(interruption), interruption)  # raises it in the main greenlet
+                continue
             self._submit(worker, job, error, is_stopping=consumer.group.is_stopping)
             del job, error  # the next job may be long in coming
 
@@ -111,10 +120,18 @@ class Pool:
                 result = self._function(job)
                 if self._loop is not GEVENT:
                     await result
+                else:
+                    check_has_run(result, "AsyncQueue")
             finally:
                 await hooks.after(job, is_async=self._is_asyncio)
         except BaseException as error:  # including SystemExit and gevent.Timeout
-            if isinstance(error, KeyboardInterrupt | GeneratorExit) and self._loop is not GEVENT:
-                raise  # these are meant for the event loop
+            if self._is_for_program(error):
+                raise
             return error
         return None
+
+    def _is_for_program(self, error: BaseException) -> bool:
+        """Whether an error has merely struck the job, which shares its thread with the rest of the program."""
+        if self._loop is GEVENT:
+            return is_stop_request(error) and background.waits_by_gevent()
+        return is_stop_request(error) or isinstance(error, GeneratorExit)

@@ -151,8 +151,8 @@ class Queue(Generic[T]):
         """Return a context manager that waits for a job, and marks it done at the end of the block.
 
         If the block raises, the exception propagates, and the job is retried or becomes a dead letter. A cancellation
-        or `SystemExit` is retried without backoff. It uses no attempt if the member or client closes, or the program
-        exits, within 2 seconds; nor does Ctrl-C.
+        or `SystemExit` is retried without backoff. No attempt is used by Ctrl-C, by `sys.exit` in a handler of
+        SIGTERM, or by a cancellation that `close` or the program's exit follows within 2 seconds.
 
         Without a timeout this waits indefinitely, even while the cluster is unavailable. A timeout limits the wait
         for a job to become ready. The call outlasts it while earlier workers are served, or a request is in flight: a

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import signal
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from traceback import format_exception_only
+from traceback import format_exception_only, walk_tb
 from typing import Any, Generic, TypeVar
 
 from quorate.actors.client.deadline import Deadline
@@ -21,6 +22,7 @@ from .consumer import CALL_S, Consumer
 from .errors import JobLost
 from .failures import one_line
 from .home import Reply
+from .relay import Relay
 
 T = TypeVar("T")
 
@@ -55,10 +57,21 @@ def decode(kind: Kind, data: bytes) -> tuple[Any, str]:
         return None, f"cannot be decoded: {error.describe('value') if isinstance(error, Misfit) else one_line(error)}"
 
 
+def is_stop_request(error: BaseException) -> bool:
+    """Whether an error is Ctrl-C, or the `sys.exit` of a signal handler that has interrupted the job."""
+    if not isinstance(error, SystemExit):
+        return isinstance(error, KeyboardInterrupt)
+    handlers = map(signal.getsignal, (signal.SIGTERM, signal.SIGINT))
+    functions = [each.func if isinstance(each, partial) else each for each in handlers]
+    codes = [getattr(function, "__code__", None) for function in functions]
+    return any(frame.f_code in codes for frame, _ in walk_tb(error.__traceback__))
+
+
 class Worker:
     """A thread or a task that takes one job at a time. `holders` identify it; see `Claim`."""
 
-    def __init__(self, consumer: Consumer, kind: Kind, holders: tuple[object, ...]) -> None:
+    def __init__(self, consumer: Consumer, kind: Kind, holders: tuple[object, ...], relay: Relay | None = None) -> None:
+        self._relay = relay
         self._consumer = consumer
         self._home = consumer.home
         self._kind = kind
@@ -68,9 +81,14 @@ class Worker:
         """Wait for a job that this release can decode, or raise `QueueEmpty`. Pass it to `finish` or `submit`."""
         deadline = None if timeout is None else Deadline(timeout)
         while True:
-            taker = Taker(self._home.new_reply(), self._holders)
+            taker = Taker(self._home.new_reply(), self._holders) if self._relay is None else self._relay.new_taker()
             try:
+                self._home.call(partial(self._consumer.enter, taker))
+                if self._relay is not None:
+                    taker = await self._relay.get()
                 claim = await self._wait(taker, deadline)
+                claim.holders = self._holders
+                claim.has_begun = True
                 value, problem = decode(self._kind, claim.data)
                 if problem:
                     self._leave_to_others(claim, problem)
@@ -109,8 +127,10 @@ class Worker:
         problem = "".join(format_exception_only(error)).strip()
         if isinstance(error, Exception) or consumer.policy.is_pool:
             self._home.call(partial(consumer.finish, claim, problem, reply))
-        elif isinstance(error, KeyboardInterrupt):
+        elif is_stop_request(error):
             self.give_back(job)
+        elif isinstance(error, SystemExit):
+            self._home.call(partial(consumer.finish, claim, problem, None, backs_off=False))
         else:
             self._home.call(partial(consumer.interrupt, claim, problem))
 
@@ -119,10 +139,8 @@ class Worker:
         self._home.call(partial(self._consumer.cut_off, job._keepalive))
 
     async def _wait(self, taker: Taker, deadline: Deadline | None) -> Claim:
-        self._home.call(partial(self._consumer.enter, taker))
         if deadline is None:
-            while not await taker.reply.wait(None):
-                pass  # a thread can wait only for so long
+            await taker.reply.wait(None)
         elif not deadline.left_s or not await taker.reply.wait(deadline.left_s):
             self._home.call(partial(self._consumer.time_out, taker))
             if not await taker.reply.wait(self._consumer.timeout_s + CALL_S):

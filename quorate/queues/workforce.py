@@ -8,6 +8,8 @@ from contextlib import suppress
 from functools import partial
 from weakref import WeakSet, WeakValueDictionary
 
+from gevent import monkey
+
 from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.guarded_loop import may_switch
 from quorate.actors.runtime.loop import run
@@ -119,6 +121,8 @@ class _Shift:
     async def join(self, reply: Reply) -> None:
         if not self.home.is_background and not (self._group.active and may_switch()):
             return  # there is nothing to wait for, or the caller is a signal handler that has interrupted the loop
+        if monkey.is_module_patched("threading") and not may_switch():
+            self.home.call(self._cut_off)  # no greenlet can finish its job while a signal handler waits
         self.home.call(partial(self.home.loop.spawn, partial(self._drain, reply)))
         grace_s = max((consumer.policy.grace for consumer in list(self._group.active)), default=0)
         try:

@@ -86,7 +86,7 @@ class QueueIndex:
         self._released = _MinSet()  # held records without a lease, which count as ready
         self._running: set[bytes] = set()
         self._delayed: set[bytes] = set()
-        self._held_by_id: dict[bytes, set[bytes]] = {}
+        self._delayed_by_id: dict[bytes, set[bytes]] = {}  # including those whose delay is over
         self._dead: dict[bytes, bytes] = {}  # the key of each dead letter's slot
         self._dead_by_slot: dict[bytes, set[bytes]] = {}
         self._job_keys: dict[bytes, bytes] = {}  # by the key of the slot
@@ -118,11 +118,8 @@ class QueueIndex:
 
     def waiting_key(self, id: bytes) -> "bytes | None":
         """Return the key of a job's record, if the job is ready or delayed."""
-        key = self.prefix + READY + id
-        if key in self._values:
-            return key
-        for key in sorted(self._held_by_id.get(id, ())):
-            if key not in self._running:
+        for key in [self.prefix + READY + id, self.prefix + TAKEN + id] + sorted(self._delayed_by_id.get(id, ())):
+            if key in self._values and key not in self._running:
                 return key
         return None
 
@@ -184,12 +181,14 @@ class QueueIndex:
         exists = key in self._values
         has_lease = key + LEASE in self._values
         if key.startswith(TAKEN, start):
+            if not exists and key not in self.taken:
+                return  # only its lease has changed, as it does for every job
             _include(self.taken, key, exists)
             _include(self._running, key, exists and has_lease)
         else:
             _include(self._delayed, key, exists and has_lease)
+            _group(self._delayed_by_id, _id_in(key), key, exists)
         _include(self._released, key, exists and not has_lease)
-        _group(self._held_by_id, _id_in(key), key, exists)
 
     def _follow_slot(self, key: bytes, number: bytes) -> None:
         if len(number) != 8 or number.strip(_HEX):

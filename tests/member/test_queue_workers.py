@@ -126,6 +126,27 @@ def test_cancelled_task_keeps_its_attempt_in_a_stop(tmp_path, style):
     assert next_attempt(tmp_path) == 1
 
 
+def test_blocked_loop_leaves_its_claim_to_others():
+    async def take(queue):
+        async with queue.take():
+            pass
+
+    async def main(cluster):
+        async with AsyncClient(cluster.endpoints) as client:
+            waiting = asyncio.create_task(take(AsyncQueue(client, "q", ttl=3)))
+            await asyncio.sleep(0)
+            queue = Queue(cluster, "q", ttl=600)
+            with cluster.watch(prefix="quorate/queues/q/jobs/held/") as claims:
+                queue.put(1, timeout=T)
+                assert claims.next(T)
+            with queue.take(T) as job:
+                assert job.value == 1
+            waiting.cancel()
+
+    with LocalCluster(1, background=True, listen=True) as cluster:
+        asyncio.run(main(cluster))
+
+
 def test_clients_run_each_job_in_a_fresh_context():
     seen = SimpleQueue()
 
@@ -183,6 +204,46 @@ def test_exit_finishes_or_returns_a_job_silently(tmp_path, grace, seconds, attem
 
     assert "Traceback" not in ran.stderr
     assert next_attempt(tmp_path) == attempt
+
+
+ON_GEVENT = """
+from gevent import monkey; monkey.patch_all()
+import signal, sys, time
+from quorate import Member, Queue
+
+signal.signal(signal.SIGTERM, lambda *_: sys.exit(7))
+with Member(dev=True, data_dir=sys.argv[1]) as member:
+    queue = Queue(member, "q", attempts=1, ttl=600)
+    queue.put(1, timeout=60)
+    queue.worker()(lambda job: signal.raise_signal(signal.SIGTERM))
+    time.sleep(600)
+"""
+ON_ASYNCIO = """
+import asyncio, signal, sys
+from quorate import AsyncMember, AsyncQueue
+
+async def work(job):
+    signal.raise_signal(signal.SIGTERM)
+
+async def main():
+    async with AsyncMember(dev=True, data_dir=sys.argv[1]) as member:
+        queue = AsyncQueue(member, "q", attempts=1, ttl=600)
+        await queue.put(1, timeout=60)
+        queue.worker()(work)
+        await asyncio.sleep(600)
+
+signal.signal(signal.SIGTERM, lambda *_: sys.exit(7))
+asyncio.run(main())
+"""
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("program", [ON_GEVENT, ON_ASYNCIO], ids=["gevent", "asyncio"])
+def test_signal_that_interrupts_a_job_ends_the_program(tmp_path, program):
+    ran = subprocess.run([sys.executable, "-c", program, tmp_path], capture_output=True, timeout=2 * T, check=False)
+
+    assert ran.returncode == 7, ran.stderr
+    assert next_attempt(tmp_path) == 1
 
 
 WAITS = """

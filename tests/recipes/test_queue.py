@@ -1,5 +1,7 @@
 """`Queue` on a local cluster. `tests/workers/test_queues.py` has it under faults."""
 
+import signal
+import sys
 import time
 from contextlib import suppress
 from dataclasses import dataclass
@@ -199,6 +201,41 @@ def test_worker_logs_overruns_failures_and_dead_letters(cluster, caplog):
     beginnings = sorted(text[:16] for text in about_job if text)
     assert beginnings == ["is a dead letter", "is still running", "raised SystemExi", "raised SystemExi"]
     assert "\nforged" not in caplog.text
+
+
+@at_level_7
+@pytest.mark.contract("Q3")
+def test_coroutine_behind_a_plain_decorator_is_not_done(cluster):
+    async def send(job):
+        pass
+
+    def traced(job):
+        return send(job)
+
+    queue = Queue(cluster, "q", attempts=1)
+    queue.worker()(traced)
+    queue.put(1)
+    cluster.sleep(1)
+
+    assert "has not run; use AsyncQueue" in queue.dead_letters()[0].error
+
+
+@at_level_7
+@pytest.mark.contract("Q3", "Q5")
+def test_exit_uses_an_attempt_unless_a_signal_has_caused_it(cluster):
+    queue = Queue(cluster, "q", attempts=1)
+    queue.put(1)
+    previous = signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    try:
+        with pytest.raises(SystemExit), queue.take(0):
+            signal.raise_signal(signal.SIGTERM)
+    finally:
+        signal.signal(signal.SIGTERM, previous)
+
+    fail(queue, SystemExit(0))
+    cluster.sleep(0.5)
+
+    assert [letter.error for letter in queue.dead_letters()] == ["SystemExit: 0"]
 
 
 @at_level_7
