@@ -126,8 +126,11 @@ def _ratio(these: list[float], those: list[float]) -> float:
 def _on_quorate(request: list[Any], *, kind: str = "Member", members: int = 1, at_follower: bool = False) -> Figures:
     """Have one process of a fresh cluster measure something."""
     peers = {f"n{number}": f"{LOCALHOST}:{port}" for number, port in enumerate(free_ports(members), 1)}
+    common: dict[str, Any] = {"peers": peers}
+    if members == 1:
+        common["election_timeout_ms"] = 500  # this only shortens its start
     with home() as folder:
-        settings = [[kind, {"name": name, "peers": peers, "data_dir": str(folder / name)}] for name in peers]
+        settings = [[kind, {**common, "name": name, "data_dir": str(folder / name)}] for name in peers]
         with hosts.start("Quorate", HOST, settings, folder) as cluster:
             return _ask(cluster, cluster.follower() if at_follower else cluster.leader(), request)
 
