@@ -48,8 +48,8 @@ def dump(client: Client, timeout: float, as_json: bool, cluster: bool) -> None:
     """Print a daemon's internal state as JSON, for troubleshooting.
 
     The dump has its status and settings, its mailbox queues, the messages in flight to each follower, its timers,
-    thread stacks, event loop stalls, and its last 1,000 events. It never contains stored keys, values or secret keys. A
-    member that fails writes the same dump to crash.json in its data directory.
+    thread stacks, event loop stalls, and its last 1,000 events. It names queues and schedules, but never contains other
+    stored keys, values or secret keys. A member that fails writes the same dump to crash.json in its data directory.
     """
     found = client.cluster.debug_dump(timeout, all_members=_asks_all(cluster))
     nodes = [
