@@ -54,6 +54,7 @@ COMMANDS = {
     "verify": "Check a backup without restoring it.",
     "wal": "Inspect the write-ahead log of a data directory.",
     "watch": "Print each change of KEY, or run a command for it.",
+    "work": "Run the workers of a program's queues.",
 }
 SIM_COMMANDS = {
     "check": "Check whether a history of operations is linearizable.",
@@ -195,7 +196,9 @@ def cli() -> None:
     """
     from quorate.actors.log import using_loguru
 
-    click.get_current_context().with_resource(using_loguru())
+    context = click.get_current_context()
+    if context.invoked_subcommand != "work":  # whose process, and so whose log, belongs to the user's program
+        context.with_resource(using_loguru())
 
 
 @cli.command()
