@@ -163,10 +163,10 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
         """Remove this member from its cluster, then close it. See `Member.leave`."""
         self._lifecycle.running()  # a forked child attaches first
         try:
-            await self._jobs.drain_ticks()  # a former member cannot record them
+            await self._pause_work()
             await in_background(partial(self._lifecycle.leave, Deadline(timeout)))
         except BaseException:
-            self._jobs.start_ticks()
+            self._resume_work()
             raise
         await self.close()
 

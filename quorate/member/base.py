@@ -234,6 +234,18 @@ class BaseMember(Generic[M_co]):
     async def _status(self, timeout: float, cluster: bool) -> list[EndpointStatus]:
         return await self._dispatcher.call(lambda core, deadline: core.status(deadline, cluster), timeout, is_read=True)
 
+    async def _pause_work(self) -> None:
+        """Drain the ticks and the jobs before `leave`, since a former member cannot record them."""
+        self._dispatcher.stop_workers()
+        await self._jobs.drain_ticks()
+        if self._dispatcher.workforce is not None:
+            await self._dispatcher.workforce.join()
+
+    def _resume_work(self) -> None:
+        self._jobs.start_ticks()
+        if self._dispatcher.workforce is not None:
+            self._dispatcher.workforce.resume()
+
     def _on_first_use(self) -> None:
         """Start the callbacks and the jobs of a member that its first use has started."""
         raise NotImplementedError

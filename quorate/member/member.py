@@ -201,10 +201,10 @@ class Member(BaseMember[M_co], KeyValueCalls):
         """
         self._lifecycle.running()  # a forked child attaches first
         try:
-            run(self._jobs.drain_ticks())  # a former member cannot record them
+            run(self._pause_work())
             background.call(partial(self._lifecycle.leave, Deadline(timeout)))
         except BaseException:
-            self._jobs.start_ticks()
+            self._resume_work()
             raise
         self.close()
 

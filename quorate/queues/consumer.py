@@ -171,8 +171,6 @@ class Consumer:
     def wake(self) -> None:
         if self.group.closing_error is not None:
             self._give_up(self.group.closing_error)
-        elif self.group.is_stopping and self.policy.is_pool:
-            self._answer(list(self._takers), QueueEmpty(self.policy.name))
         if self._woken is not None:
             self._woken.set()
         elif self._has_work():

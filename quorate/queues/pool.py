@@ -54,7 +54,7 @@ class Pool:
         self._is_asyncio = is_asyncio(loop)
 
     def start(self, consumer: Consumer) -> None:
-        """Start the workers, which end when the consumer stops."""
+        """Start the workers, which end when their member or client closes."""
         has_threads = self._loop is GEVENT and consumer.home.is_background
         work = partial(self._work, consumer, Relay() if has_threads else None)
         for _ in range(self._concurrency):

@@ -63,7 +63,7 @@ class Workforce:
     def reopen(self) -> None:
         """Forget the last stop, because the member has started again."""
         shift = self._shifts.get(this_process())
-        if shift is not None and shift.has_stop_begun:
+        if shift is not None and shift.is_closed:
             del self._shifts[this_process()]
         if self._calls._dispatcher.may_run_workers():
             self.start()
@@ -74,12 +74,19 @@ class Workforce:
             shift.stop(holders_on(self._calls.loop)[-1])
 
     async def join(self) -> None:
-        """After `stop`, wait until the jobs are finished or returned. From then on, `take` raises."""
+        """After `stop`, wait until the jobs are finished or returned."""
         if (shift := self._shifts.get(this_process())) is not None and shift.has_stop_begun:
-            try:
-                await shift.join(shift.home.new_reply())
-            finally:
-                shift.close(self._calls._dispatcher.core.links.why_closed())
+            await shift.join(shift.home.new_reply())
+
+    def resume(self) -> None:
+        """Undo `stop`."""
+        if (shift := self._shifts.get(this_process())) is not None:
+            shift.resume()
+
+    def close(self) -> None:
+        """After `join`, end the pools, and have `take` raise."""
+        if (shift := self._shifts.get(this_process())) is not None:
+            shift.close(self._calls._dispatcher.core.links.why_closed())
 
     def _shift(self) -> _Shift:
         process = this_process()
@@ -93,6 +100,7 @@ class _Shift:
         self.home = Home(calls)
         self.dispatcher = calls._dispatcher
         self.has_stop_begun = False
+        self.is_closed = False
         self._group = Consumers(self.home, self.dispatcher.leaves_work_to_others)
         self._watches = [ReadyWatch(self.home) for _ in range(WATCHES)]
         self._consumers: WeakValueDictionary[Policy, Consumer] = WeakValueDictionary()
@@ -134,7 +142,12 @@ class _Shift:
             await reply.wait(HURRY_S)
             raise
 
+    def resume(self) -> None:
+        self.has_stop_begun = False
+        self.home.call(self._resume)
+
     def close(self, error: Exception) -> None:
+        self.is_closed = True
         _open_shifts.discard(self)
         self.home.call(partial(self._close, error))
 
@@ -144,6 +157,11 @@ class _Shift:
         self._group.is_stopping = True
         for consumer in self._group.active:
             consumer.stop(caller)
+
+    def _resume(self) -> None:
+        self._group.is_stopping = False
+        for consumer in self._group.active:
+            consumer.wake()
 
     def _cut_off(self) -> None:
         for consumer in self._group.active:

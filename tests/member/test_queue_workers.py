@@ -11,7 +11,7 @@ from queue import SimpleQueue
 
 import pytest
 
-from quorate import AsyncClient, AsyncMember, AsyncQueue, Client, JobLost, LocalCluster, Member, Queue
+from quorate import AsyncClient, AsyncMember, AsyncQueue, Client, JobLost, LastVoter, LocalCluster, Member, Queue
 from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("Q5")
@@ -53,6 +53,23 @@ def test_workers_start_with_each_start_and_finish_their_jobs_at_close(tmp_path):
         until(lambda: not worker_threads())
 
     assert sorted(done) == [(number, False) for number in (10, 11, 12, 13, 20, 21)]
+
+
+def test_leave_drains_the_workers_and_resumes_them_if_it_fails(tmp_path):
+    with Member(dev=True, data_dir=tmp_path) as member:
+        queue, attempts = Queue(member, "q", ttl=600, grace=0), SimpleQueue()
+
+        @queue.worker()
+        def work(job):
+            attempts.put(job.attempt)
+            until(lambda: job.lost)
+
+        queue.put(1, timeout=T)
+        assert attempts.get(timeout=T) == 1
+        with pytest.raises(LastVoter):
+            member.leave(T)
+        assert attempts.get(timeout=T) == 1
+    until(lambda: not worker_threads())
 
 
 def test_guest_runs_no_workers(tmp_path):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Coroutine
+from contextlib import closing
 from typing import Any, Generic, Protocol, TypeVar
 
 from quorate.actors.client.blocking_query import Waiter
@@ -30,6 +31,10 @@ class Workforce(Protocol):
     def stop(self) -> None: ...
 
     async def join(self) -> None: ...
+
+    def resume(self) -> None: ...
+
+    def close(self) -> None: ...
 
 
 class Dispatcher(Generic[L]):
@@ -128,7 +133,8 @@ class Dispatcher(Generic[L]):
         """Stop the workers, and wait until their jobs are finished or returned. Call this before `close`."""
         if self.workforce is not None:
             self.workforce.stop()
-            await self.workforce.join()
+            with closing(self.workforce):
+                await self.workforce.join()
 
 
 class DispatchedWaiter(Waiter):
