@@ -62,11 +62,12 @@ class _Copier:
         kind = type(error)
         message = self._escape(text.text_of(error))
         attributes = {"__module__": kind.__module__, "__qualname__": kind.__qualname__, "__str__": lambda _: message}
-        namesake: Exception
+        base: type[Exception] = Exception
+        arguments: list[object] = [message]
         if isinstance(error, BaseExceptionGroup) and (members := list(self._copies(*error.exceptions))):
-            namesake = type(kind.__name__, (ExceptionGroup,), attributes)(message, members)
-        else:
-            namesake = type(kind.__name__, (Exception,), attributes)(message)
+            base = ExceptionGroup
+            arguments.append(members)
+        namesake: Exception = type(kind.__name__, (base,), attributes)(*arguments)
         return namesake
 
     def _copies(self, *errors: BaseException) -> Iterator[Exception]:
