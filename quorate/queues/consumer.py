@@ -132,6 +132,14 @@ class Consumer:
         if claim in self._running:
             self._end(claim, None)
 
+    def postpone(self, claim: Claim, reply: Reply | None) -> None:
+        """Retry a job soon, without counting this attempt."""
+        if claim in self._running:
+            claim.reply = reply
+            report = claim.report(RETRY, is_refund=True)
+            report.delay_ms = round(1000 * RETRY_S)
+            self._end(claim, report)
+
     def interrupt(self, claim: Claim, problem: str) -> None:
         """End an attempt that was cancelled.
 

@@ -125,7 +125,10 @@ class Worker:
             self._home.call(partial(consumer.finish, claim, None, reply))
             return
         problem = "".join(format_exception_only(error)).strip()
-        if isinstance(error, Exception) or consumer.policy.is_pool:
+        if isinstance(error, RuntimeError) and "interpreter shutdown" in problem:
+            # Executors and new threads fail before any exit handler runs, so the stop may not have begun yet.
+            self._home.call(partial(consumer.postpone, claim, reply))
+        elif isinstance(error, Exception) or consumer.policy.is_pool:
             self._home.call(partial(consumer.finish, claim, problem, reply))
         elif is_stop_request(error):
             self.give_back(job)

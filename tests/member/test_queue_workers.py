@@ -223,6 +223,33 @@ def test_exit_finishes_or_returns_a_job_silently(tmp_path, grace, seconds, attem
     assert next_attempt(tmp_path) == attempt
 
 
+USES_EXECUTOR = """
+import atexit, sys, threading
+from concurrent.futures import ThreadPoolExecutor
+from quorate import Member, Queue
+
+member = Member(dev=True, data_dir=sys.argv[1])
+member.start()
+queue, runs = Queue(member, "q", attempts=1, ttl=600), threading.Semaphore(0)
+
+@queue.worker()
+def work(job):
+    runs.release()
+    ThreadPoolExecutor().submit(print)
+
+@atexit.register
+def slow_exit_handler():
+    queue.put(1, timeout=60)
+    print(runs.acquire(), runs.acquire(timeout=30))
+"""
+
+
+@pytest.mark.system
+def test_executor_that_the_exit_has_shut_down_costs_no_attempt(tmp_path):
+    command = [sys.executable, "-c", USES_EXECUTOR, tmp_path]
+    assert subprocess.run(command, capture_output=True, text=True, timeout=2 * T, check=True).stdout == "True True\n"
+
+
 ON_GEVENT = """
 from gevent import monkey; monkey.patch_all()
 import signal, sys, time
