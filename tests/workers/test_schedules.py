@@ -14,12 +14,6 @@ from tests.workloads import check_reached
 pytestmark = pytest.mark.contract("H13")
 
 
-@pytest.mark.long
-def test_ticks_run_as_their_policy_says_under_all_faults():
-    wanted = {"skipped", "that run again", "given up", "on a follower", "that are fenced off"}
-    check_reached({"attempts that a stop gives back", *(f"ticks {each}" for each in wanted)}, 50, Workers, Schedules)
-
-
 class Story:
     """Workers with one schedule. `runs` has each call's worker and tick."""
 
@@ -135,3 +129,28 @@ def test_kill_during_the_grace_period_costs_no_attempt(story):
     _, second = story.next()
     assert (second.at, second.attempt) == (first.at, 1)
     assert second.token > first.token
+
+
+def test_leaders_job_follows_the_token_of_a_tick_that_is_taken_over(story):
+    leads = []
+
+    async def job(lead):
+        leads.append(lead)
+
+    story.seconds = 100
+    story.start().jobs.add(job)
+    worker = story.start()
+    _, first = story.next()
+    assert first.token == leads[-1].token
+
+    worker.kill()
+
+    _, second = story.next()
+    assert (second.at, second.attempt) == (first.at, 2)
+    assert first.token < second.token == leads[-1].token
+
+
+@pytest.mark.long
+def test_ticks_run_as_their_policy_says_under_all_faults():
+    wanted = {"skipped", "that run again", "given up", "on a follower", "that are fenced off"}
+    check_reached({"attempts that a stop gives back", *(f"ticks {each}" for each in wanted)}, 50, Workers, Schedules)

@@ -399,7 +399,7 @@ class _PolledLost(Lost):
 class SimJobs(BaseJobs):
     """Runs each job as a task. Like a thread, it cannot be cancelled."""
 
-    def __init__(self, settings: Settings, loop: SimLoop, *jobs: Job) -> None:
+    def __init__(self, settings: Settings, loop: BaseProcessLoop, *jobs: Job) -> None:
         super().__init__(settings)
         self._loop = loop
         for job in jobs:

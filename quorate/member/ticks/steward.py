@@ -7,7 +7,7 @@ previous attempt, and the leader's jobs then follow with a new tenure.
 
 from __future__ import annotations
 
-from functools import partial
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING
 
 from quorate.actors.errors import StoreFull
@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 
 SURVEY_S = 3.0
 OVERDUE_SURVEYS = 3  # in a row, after which a tick has waited for longer than a takeover takes
+
+_decode = lru_cache(2 * MAX_SCHEDULES)(Progress.decode)  # most values are the same in each survey
 
 
 class Steward:
@@ -82,7 +84,7 @@ class Steward:
             return
         self._survey_s = self._loop.now_s() + SURVEY_S
         now_ms = SystemWall().wall_ms()
-        stored = [(name, Progress.decode(value)) for name, value in self._list(PREFIX).items()]
+        stored = [(name, _decode(value)) for name, value in self._list(PREFIX).items()]
         due = [(name, each) for name, each in stored if each is not None and each.next_ms <= now_ms]
         self._overdue = {each: self._overdue.get(each, 0) + 1 for each in due if not self._is_held(*each)}
         for (name, progress), surveys in self._overdue.items():
