@@ -15,7 +15,7 @@ from contextvars import Context
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
-from quorate.actors.arguments import check_function
+from quorate.actors.arguments import check_function, check_has_run
 from quorate.actors.log import logger
 from quorate.actors.ports import Clock
 from quorate.actors.runtime import background
@@ -476,7 +476,7 @@ class Jobs(BaseJobs):
 
     async def attempt(self, job: Job, argument: object) -> BaseException | None:
         try:
-            job(argument)
+            check_has_run(job(argument), "AsyncMember")
         except BaseException as error:  # including SystemExit and gevent.Timeout
             return error
         return None

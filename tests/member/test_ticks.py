@@ -103,6 +103,40 @@ begun.wait()
     assert printed(tmp_path, program, "from gevent import monkey; monkey.patch_all()") == ["False"]
 
 
+def test_tick_whose_pool_the_exit_shuts_down_is_not_lost(tmp_path):
+    program = """
+from concurrent.futures import ThreadPoolExecutor
+pool, begun = ThreadPoolExecutor(), threading.Event()
+@member.every(0.1)
+def job(tick):
+    print(tick.at.timestamp(), tick.attempt, flush=True)
+    pool.submit(time.sleep, 0.5)  # delays the exit handlers
+    begun.set()
+    while True:
+        pool.submit(time.sleep, 0.01).result()
+import logging; logging.disable()
+member.start()
+begun.wait()
+"""
+    assert printed(tmp_path, program) == printed(tmp_path, program)
+
+
+def test_tick_that_is_cut_off_runs_again_with_a_greater_token(start):
+    members = start(3)
+    leader = leader_of(members)
+    follower = next(each for each in members if each is not leader)
+    tokens = []
+    follower.every(0.1, name="job")(lambda tick: (tokens.append(tick.token), tick.lost.wait()))
+    until(lambda: tokens)
+    follower.close()
+    last = tokens[-1]
+    tokens.clear()
+
+    leader.every(0.1, name="job")(lambda tick: tokens.append(tick.token))
+
+    assert until(lambda: tokens)[0] > last
+
+
 def test_forked_helper_takes_ticks_only_once_it_starts_the_member(tmp_path):
     program = """
 import multiprocessing, os

@@ -18,5 +18,5 @@ SCHEDULES = (
     _bug("a stop uses up a tick's attempt", "ticks/claim", "attempts - 1, cut_offs", "attempts, cut_offs"),
     _bug("a tick that was fenced off is done", "ticks/claim", "if not await self._may_have_been_fenced():", "if True:"),
     _bug("a lost tick is not fenced off", "ticks/scheduler", "board.token() + 1", "board.token()"),
-    _bug("ticks fence off the leader's jobs", "ticks/steward", "tenure.end()", "pass"),
+    _bug("the leader takes a raised token back", "ticks/steward", "owner.has_jobs and found.token > token:", "False:"),
 )

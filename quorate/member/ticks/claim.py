@@ -181,7 +181,9 @@ class Claim:
         # A tick that holds the GIL can itself end the tenure, so that excuse is limited.
         is_excused = self.is_stopping or (self._is_outdated and self.progress.cut_offs < MAX_EXCUSES)
         unfinished = self._refunded() if is_excused else self.progress
-        return unfinished._replace(is_running=ending is None)
+        # A thread, a child process or a request may outlive the function, so its token must be fenced off too.
+        has_current_token = self._token is not None and not self._is_outdated
+        return unfinished._replace(is_running=ending is None or has_current_token)
 
     async def _may_have_been_fenced(self) -> bool:
         """Whether the function has used a token that is no longer the greatest. The board may not know that yet."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import math
+import sys
+import threading
 from collections import deque
 from collections.abc import Callable
 from contextvars import ContextVar
@@ -99,9 +101,10 @@ class Runner:
             self.tell(self._scheduler.wake)
 
     def begin_stop(self) -> None:
-        self.is_stopping = True
-        if self._scheduler is not None:
-            self.tell(self._scheduler.stop)
+        if not self.watch.is_inherited:
+            self.tell(self._stop_scheduler)  # first, so that it precedes the end of any function that sees the flag
+            self.is_stopping = True
+            self.watch.notify()
 
     def prepare_wait(self) -> float:
         """Return how long a stop may take. A function that closes its own member cannot be waited for."""
@@ -127,6 +130,8 @@ class Runner:
         return [name for process, name in self._ticks.calling.copy() if process is this_process()]
 
     def is_eager(self) -> bool:
+        if sys.flags.interactive or hasattr(sys, "ps1"):  # a shell
+            return False
         return self._process.has_code_in_force and not self._ticks.lifecycle.leaves_work_to_others()
 
     def lead(self) -> AnyLead | None:
@@ -135,6 +140,11 @@ class Runner:
     def call(self, claim: Claim) -> None:
         self._claimed.append(claim)
         self.watch.notify()
+
+    def _stop_scheduler(self) -> None:
+        self.is_stopping = True
+        if self._scheduler is not None:
+            self._scheduler.stop()
 
     async def _schedule(self) -> None:
         try:
@@ -204,6 +214,9 @@ class Runner:
             await hooks.after(tick, is_async=is_asyncio)
         if error is not None:
             jobs.report(schedule.name, error, f"its tick was due at {at.isoformat()}")
+        if isinstance(error, RuntimeError) and getattr(threading, "_SHUTTING_DOWN", False):
+            # Thread pools refuse work before the exit handlers run. The stop that follows gives this tick back.
+            await jobs.wait_for(self.watch, lambda: self.is_stopping, schedule.grace)
         if may_be_unfinished or (error is not None and claim.is_lost()):
             return Ending.STOPPED
         return Ending.SUCCEEDED if error is None else Ending.RAISED

@@ -227,8 +227,8 @@ class Scheduler:
             progress = schedule.finished(found, has_failed=True)
             # Before the write, whose outcome this process may never learn.
             logger.error(
-                "giving up {} after {} attempts, in which its process died, stalled or was cut off from the cluster; "
-                "check whether it runs out of memory, or holds the GIL",
+                "giving up {} after {} attempts; check whether it runs out of memory, holds the GIL, loses the "
+                "majority, or reads tick.token while leader-only jobs keep moving",
                 schedule.describe(found),
                 found.attempts,
             )
@@ -256,7 +256,12 @@ class Scheduler:
         )
         claim = Claim(schedule, progress, self._board, lead)
         if found.cut_offs > 1:
-            logger.warning("{} has been cut off {} times; make it shorter, or raise its grace", claim, found.cut_offs)
+            logger.warning(
+                "{} has been cut off {} times; raise its grace, or declare it only in a process that lives longer; "
+                "if it reads tick.token, use tick.claim_token",
+                claim,
+                found.cut_offs,
+            )
 
         async def run() -> None:
             try:

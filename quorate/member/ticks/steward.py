@@ -93,7 +93,7 @@ class Steward:
                     "the schedule {0!r} was due at {1}, but {2}; if it was removed, delete the key {3!r}",
                     name,
                     as_datetime(progress.next_ms).isoformat(),
-                    "no process that declares it is ready"
+                    "no process that declares it has claimed it; check their logs and clocks"
                     if self._owner.supports_tick_leases
                     else "the process with the leader-only jobs does not declare it, as it must below feature level 7",
                     f"quorate/schedules/{name}",
