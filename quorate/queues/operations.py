@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import math
+from collections.abc import Awaitable, Callable
+from typing import NamedTuple
 
 from quorate.actors.client.deadline import Deadline
-from quorate.actors.errors import CommandRefused
+from quorate.actors.errors import CommandRefused, StoreFull
 from quorate.actors.log import logger
 from quorate.client.store.operations import LEVEL_PAUSE_S
 from quorate.client.store.results import in_doubt_without_result, is_unsupported
@@ -19,16 +20,39 @@ from .stored import Exchanged, StoredJobs
 
 _UNSUPPORTED = f"there are {QUEUE_PREFIX[1]} parts;"  # see `QUEUE_PREFIX`
 
+Added = bytes | str | None  # a job's id, why it was refused, or None if the feature level is too low
+Batched = Callable[["NewJob", Deadline], Awaitable[Added]]
 
-async def put(jobs: StoredJobs, value: bytes, delay: float, key: bytes, limit: int, deadline: Deadline) -> str:
+
+class NewJob(NamedTuple):
+    """A job to add. An empty key stands for none."""
+
+    delay_ms: int
+    key: bytes
+    value: bytes
+
+
+async def put(jobs: StoredJobs, job: NewJob, limit: int, deadline: Deadline, batched: Batched | None) -> str:
     """Add a job, unless a waiting or running one has its key. Return the id of either."""
-    command = commands.add(jobs.name.encode(), stored.wall_ms(), math.ceil(1000 * delay), limit, key, value)
-    result = await (_require(jobs, command, "a job's key", deadline) if key else _try(jobs, command, deadline))
-    if result is None:
-        return await jobs.put(value, delay, limit, deadline)
-    if result.outcome == CROWDED:
-        raise QueueFull(jobs.name, limit)
-    return str(result.value, errors="replace")
+    while True:
+        if batched is None:
+            (added,) = await add(jobs, [job], limit, deadline)
+        else:
+            added = await batched(job, deadline)
+        if isinstance(added, bytes):
+            return added.decode(errors="replace")
+        if added is not None:
+            raise QueueFull(jobs.name, limit) if added == CROWDED else StoreFull(added)
+        if not job.key:
+            return await jobs.put(job.value, job.delay_ms / 1000, limit, deadline)
+        batched = None  # its deadline no longer fits a batch
+        await _wait_for_level(jobs, "a job's key", deadline)
+
+
+async def add(jobs: StoredJobs, new: list[NewJob], limit: int, deadline: Deadline) -> list[Added]:
+    """Send jobs in one command."""
+    result = await _try(jobs, commands.add(jobs.name.encode(), stored.wall_ms(), limit, new), deadline)
+    return [None] * len(new) if result is None else list(result.value)
 
 
 async def exchange(jobs: StoredJobs, request: commands.Exchange, timeout: float) -> Exchanged:
@@ -41,7 +65,8 @@ async def exchange(jobs: StoredJobs, request: commands.Exchange, timeout: float)
 
 async def cancel(jobs: StoredJobs, id: bytes, deadline: Deadline) -> bool:
     """Delete a job that is ready or delayed, and return whether there was one."""
-    result = await _require(jobs, commands.cancel(jobs.name.encode(), id), "cancel", deadline)
+    while (result := await _try(jobs, commands.cancel(jobs.name.encode(), id), deadline)) is None:
+        await _wait_for_level(jobs, "cancel", deadline)
     return bool(result.value)
 
 
@@ -104,12 +129,10 @@ async def _try(jobs: StoredJobs, command: bytes, deadline: Deadline) -> Result |
         raise
 
 
-async def _require(jobs: StoredJobs, command: bytes, feature: str, deadline: Deadline) -> Result:
-    """Wait for the feature level, which a cluster raises a moment after its start or its upgrade."""
-    while (result := await _try(jobs, command, deadline)) is None:
-        if deadline.left_s < deadline.timeout_s / 2:  # a last attempt that timed out would hide the cause
-            raise CommandRefused(
-                f"{feature} needs feature level {QUEUE_LEVEL}; upgrade all members, and run none with --feature-level"
-            )
-        await jobs.calls.loop.sleep(min(LEVEL_PAUSE_S, deadline.left_s / 2))
-    return result
+async def _wait_for_level(jobs: StoredJobs, feature: str, deadline: Deadline) -> None:
+    """Pause or give up. A cluster raises its feature level a moment after its start or its upgrade."""
+    if deadline.left_s <= deadline.timeout_s / 2:  # a last attempt that timed out would hide the cause
+        raise CommandRefused(
+            f"{feature} needs feature level {QUEUE_LEVEL}; upgrade all members, and run none with --feature-level"
+        )
+    await jobs.calls.loop.sleep(min(LEVEL_PAUSE_S, deadline.left_s / 2))

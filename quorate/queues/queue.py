@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
@@ -29,6 +30,7 @@ from . import hooks, operations
 from .claims import MAX_BACKOFF_S, MAX_COUNT, Policy
 from .consumer import Consumer
 from .pool import Pool, holders_on, is_asyncio
+from .producer import MAX_VALUE_BYTES, MIN_TIMEOUT_S
 from .stored import StoredJobs
 from .worker import Job, Worker, decode
 from .workforce import Workforce
@@ -252,7 +254,12 @@ class AsyncQueue(Generic[T]):
         except UnicodeEncodeError:
             raise WrongArgument("value has a string with surrogates, which UTF-8 cannot encode") from None
         job_key = b"" if key is None else _encoded("key", key)
-        return await operations.put(self._jobs, data, delay, job_key, self._limit, Deadline(timeout))
+        job = operations.NewJob(math.ceil(1000 * delay), job_key, data)
+        deadline = Deadline(timeout)
+        producer = None
+        if len(data) <= MAX_VALUE_BYTES and timeout >= MIN_TIMEOUT_S:
+            producer = self._workforce.producer(self._jobs.name, self._limit, timeout)
+        return await operations.put(self._jobs, job, self._limit, deadline, producer.add if producer else None)
 
     async def cancel(self, id: str, timeout: float = 5.0) -> bool:
         """Delete a job that is ready or delayed. Return False if it is running, done or dead."""

@@ -13,6 +13,7 @@ from gevent import monkey
 from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.guarded_loop import may_switch
 from quorate.actors.runtime.loop import run
+from quorate.client.dispatch.background import BackgroundDispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.recipes.callers import this_thread
 
@@ -20,6 +21,7 @@ from .claims import Policy
 from .consumer import Consumer, Consumers
 from .home import Home, Reply, ThreadReply
 from .pool import Pool, holders_on
+from .producer import Producer
 from .watch import ReadyWatch
 
 WATCHES = 16  # members limit their number, but each job in an empty queue repeats the query for all that share one
@@ -33,6 +35,7 @@ class Workforce:
 
     def __init__(self, calls: AsyncKeyValueCalls) -> None:
         self._calls = calls
+        self._batches_puts = isinstance(calls._dispatcher, BackgroundDispatcher) or calls.in_background() is None
         self._pools: list[Pool] = []
         self._shifts: dict[object, _Shift] = {}  # by process; a forked child must not collect its parent's
 
@@ -45,6 +48,15 @@ class Workforce:
         """Return the consumer for a call of `take`, which counts as a use of the client."""
         self._calls._check_open()
         return self._shift().consumer(policy)
+
+    def producer(self, name: str, limit: int, timeout: float) -> Producer | None:
+        """Return what batches these puts; None if the client's requests do not pass through the home loop anyway."""
+        if not self._batches_puts:
+            return None
+        self._calls._check_open()
+        shift = self._shift()
+        key = (name, limit, timeout)
+        return shift.producers.get(key) or shift.producers.setdefault(key, Producer(shift.home, name, limit))
 
     def has_pool(self, name: str) -> bool:
         return any(pool.policy.name == name for pool in self._pools)
@@ -104,6 +116,7 @@ class _Shift:
         self._group = Consumers(self.home, self.dispatcher.leaves_work_to_others)
         self._watches = [ReadyWatch(self.home) for _ in range(WATCHES)]
         self._consumers: WeakValueDictionary[Policy, Consumer] = WeakValueDictionary()
+        self.producers: WeakValueDictionary[tuple[str, int, float], Producer] = WeakValueDictionary()
         self._started: dict[Pool, object] = {}
         if self.home.is_background:
             _open_shifts.add(self)
@@ -127,6 +140,8 @@ class _Shift:
             self.home.call(partial(self._stop, caller))
 
     async def join(self, reply: Reply) -> None:
+        if not (self._consumers or self._group.active):
+            return  # this process only puts
         if not self.home.is_background and not (self._group.active and may_switch()):
             return  # there is nothing to wait for, or the caller is a signal handler that has interrupted the loop
         if monkey.is_module_patched("threading") and not may_switch():

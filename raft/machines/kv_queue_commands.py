@@ -1,22 +1,30 @@
 """The encoding of the commands and queries for work queues, which `kv_queues` resolves.
 
 Each is `QUEUE_PREFIX`, a 1-byte kind and the queue's name, followed by the fixed-size and then the variable-size fields
-of its kind. Strings are encoded as the keys and values of `kv_commands`. `wall_ms` is the sender's wall clock.
+of its kind. Each string has a length before it. `wall_ms` is the sender's wall clock.
 """
 
 import struct
 
 from .kv_commands import (
+    MAX_KEY_BYTES,
+    MAX_VALUE_BYTES,
     QUEUE_PREFIX,
     MalformedCommand,
+    OutOfBounds,
     check_end,
     key_field,
     take_key,
     take_number,
-    take_value,
-    value_field,
 )
 from .kv_transactions import MAX_TTL_MS, MIN_TTL_MS
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    # A job's delay in milliseconds, its key (empty for none), and its value.
+    NewJob = tuple[int, bytes, bytes]
 
 # Commands
 ADD = 1
@@ -33,15 +41,16 @@ FINISHED = 2
 RETRY = 3
 DEAD = 4
 
-MAX_BATCH = 256  # reports, and claims, in one exchange, so that one entry cannot stall the members
+MAX_BATCH = 256  # new jobs, reports or claims in one command, so that one entry cannot stall the members
 MAX_WAITED = 4096  # queues in one `wait`
 MAX_NAME_BYTES = 800
 MAX_ERROR_BYTES = 300
 MAX_WALL_MS = 1 << 46  # with any delay, it fits the 14 digits in a key
 
-_ADD = ">QQI"
+_ADD = ">QIH"
+_JOB = ">QHI"
 _EXCHANGE = ">QQQIHBH"
-_REPORT = ">QBIIQ"
+_REPORT = ">QBIIQBH"
 
 
 class Report:
@@ -99,10 +108,14 @@ class Exchange:
         self.reports = reports
 
 
-def add(name: bytes, wall_ms: int, delay_ms: int, limit: int, key: bytes, value: bytes) -> bytes:
-    """Encode a command that adds a job. An empty key stands for none."""
-    numbers = struct.pack(_ADD, wall_ms, delay_ms, limit)
-    return _head(ADD, name) + numbers + key_field(key, 0) + value_field("value", value)
+def add(name: bytes, wall_ms: int, limit: int, jobs: "Sequence[NewJob]") -> bytes:
+    """Encode a command that adds jobs, each of which succeeds or fails by itself."""
+    parts = [_head(ADD, name), struct.pack(_ADD, wall_ms, limit, len(jobs))]
+    for delay_ms, key, value in jobs:
+        if len(value) > MAX_VALUE_BYTES:
+            raise OutOfBounds("value", f"{len(value)} bytes", f"0 to {MAX_VALUE_BYTES} bytes")
+        parts += (struct.pack(_JOB, delay_ms, len(key), len(value)), key, value)
+    return b"".join(parts)
 
 
 def exchange(name: bytes, request: Exchange) -> bytes:
@@ -119,8 +132,10 @@ def exchange(name: bytes, request: Exchange) -> bytes:
     )
     parts = [_head(EXCHANGE, name), numbers]
     for each in request.reports:
-        numbers = struct.pack(_REPORT, each.ticket, each.state, each.attempts, each.cutoffs, each.delay_ms)
-        parts += (numbers, key_field(each.id), key_field(each.error, 0))
+        numbers = struct.pack(
+            _REPORT, each.ticket, each.state, each.attempts, each.cutoffs, each.delay_ms, len(each.id), len(each.error)
+        )
+        parts += (numbers, each.id, each.error)
     return b"".join(parts)
 
 
@@ -156,15 +171,21 @@ def decode_head(data: bytes) -> "tuple[int, bytes, int]":
     return kind, name, at
 
 
-def decode_add(data: bytes, at: int) -> "tuple[int, int, int, bytes, bytes]":
+def decode_add(data: bytes, at: int) -> "tuple[int, int, list[NewJob]]":
     """Return the arguments of `add` after the name."""
-    (wall_ms, delay_ms, limit), at = _take_numbers(data, at, _ADD)
+    (wall_ms, limit, length), at = _take_numbers(data, at, _ADD)
     _check("wall clock", wall_ms, 0, MAX_WALL_MS)
-    _check("delay", delay_ms, 0, MAX_TTL_MS)
-    key, at = take_key(data, at, 0)
-    value, at = take_value(data, at)
+    _check("number of jobs", length, 1, MAX_BATCH)
+    jobs = []
+    for _ in range(length):
+        (delay_ms, key_bytes, value_bytes), key_at = _take_numbers(data, at, _JOB)
+        value_at = key_at + key_bytes
+        at = value_at + value_bytes
+        if delay_ms > MAX_TTL_MS or key_bytes > MAX_KEY_BYTES or value_bytes > MAX_VALUE_BYTES or at > len(data):
+            raise MalformedCommand("the delay, the key or the value of a job is too long")
+        jobs.append((delay_ms, data[key_at:value_at], data[value_at:at]))
     check_end(data, at)
-    return wall_ms, delay_ms, limit, key, value
+    return wall_ms, limit, jobs
 
 
 def decode_exchange(data: bytes, at: int) -> Exchange:
@@ -207,13 +228,13 @@ def _head(kind: int, name: bytes) -> bytes:
 
 
 def _take_report(data: bytes, at: int) -> "tuple[Report, int]":
-    (ticket, state, attempts, cutoffs, delay_ms), at = _take_numbers(data, at, _REPORT)
+    (ticket, state, attempts, cutoffs, delay_ms, id_bytes, error_bytes), id_at = _take_numbers(data, at, _REPORT)
+    error_at = id_at + id_bytes
+    end = error_at + error_bytes
     _check("state", state, RUNNING, DEAD)
-    _check("delay", delay_ms, 0, MAX_TTL_MS)
-    id, at = take_key(data, at)
-    error, at = take_key(data, at, 0)
-    _check("length of the error", len(error), 0, MAX_ERROR_BYTES)
-    return Report(id, ticket, state, attempts, cutoffs, delay_ms, error), at
+    if delay_ms > MAX_TTL_MS or error_bytes > MAX_ERROR_BYTES or end > len(data):
+        raise MalformedCommand("the delay, the id or the error of a report is too long")
+    return Report(data[id_at:error_at], ticket, state, attempts, cutoffs, delay_ms, data[error_at:end]), end
 
 
 def _take_numbers(data: bytes, at: int, layout: str) -> "tuple[tuple[int, ...], int]":

@@ -17,6 +17,8 @@ VALUES = b"values/"
 RESERVE = b"reserve"
 RESERVE_BYTES = 4096
 
+_JOBS = b"jobs/"
+_LEASE_AT = -len(LEASE)
 _HEX = b"0123456789abcdef"
 _MAX_ID_BYTES = 64
 _MAX_DIGITS = 14
@@ -81,7 +83,7 @@ class QueueIndex:
         self.prefix = prefix
         self.key_count = 0
         self.taken: set[bytes] = set()
-        self._values = values
+        self.values = values
         self._ready = _MinSet()
         self._released = _MinSet()  # held records without a lease, which count as ready
         self._running: set[bytes] = set()
@@ -119,13 +121,13 @@ class QueueIndex:
     def waiting_key(self, id: bytes) -> "bytes | None":
         """Return the key of a job's record, if the job is ready or delayed."""
         for key in [self.prefix + READY + id, self.prefix + TAKEN + id] + sorted(self._delayed_by_id.get(id, ())):
-            if key in self._values and key not in self._running:
+            if key in self.values and key not in self._running:
                 return key
         return None
 
     def record_at(self, key: bytes) -> "Record | None":
         """Return the record at a key, if it has one."""
-        held = self._values.get(key)
+        held = self.values.get(key)
         return None if held is None else Record.decode(key, held[:-8])
 
     def job_key_of(self, record: Record) -> bytes:
@@ -135,14 +137,14 @@ class QueueIndex:
     def id_with(self, job_key: bytes) -> "bytes | None":
         """Return the id of the waiting or running job that was put with this `key`."""
         slots = self._live_by_job_key.get(job_key)
-        return None if slots is None else self._values[min(slots)].split(b"/", 1)[0]
+        return None if slots is None else self.values[min(slots)].split(b"/", 1)[0]
 
     def free_slot(self) -> int:
         """Return the lowest free slot."""
         freed = self._freed_slots.first()
         if freed is not None:
             return int(freed[-8:], 16)
-        while self.slot_key(self._unseen_slot) in self._values:
+        while self.slot_key(self._unseen_slot) in self.values:
             self._unseen_slot += 1
         return self._unseen_slot
 
@@ -163,37 +165,40 @@ class QueueIndex:
 
     # Writes
 
-    def follow(self, key: bytes, path: bytes) -> None:
-        """Take note of a key that was written or deleted. `path` is its part after the prefix."""
-        if path.startswith(READY):
-            _include(self._ready, key, key in self._values)
-        elif path.startswith(HELD):
-            self._follow_held(key[: -len(LEASE)] if path.endswith(LEASE) else key)
-        elif path.startswith(SLOTS):
-            self._follow_slot(key, path[len(SLOTS) :])
-        elif path.startswith(DEAD):
+    def follow(self, key: bytes, start: int) -> None:
+        """Take note of a key that was written or deleted. `start` is the length of the prefix."""
+        folder = key[start : start + len(_JOBS)]  # slices are faster than `startswith`
+        if folder == _JOBS:
+            if key[start : start + len(READY)] == READY:
+                _include(self._ready, key, key in self.values)
+            else:
+                self._follow_held(key[:_LEASE_AT] if key[_LEASE_AT:] == LEASE else key, start)
+        elif folder == DEAD:
             self._follow_dead(key)
+        elif key[start:-8] == SLOTS:
+            self._follow_slot(key, key[-8:])
 
-    def _follow_held(self, key: bytes) -> None:
-        start = len(self.prefix)
-        if key.endswith(LEASE) or not key.startswith(HELD, start):
-            return  # the lease of something that cannot be a record
-        exists = key in self._values
-        has_lease = key + LEASE in self._values
-        if key.startswith(TAKEN, start):
+    def _follow_held(self, key: bytes, start: int) -> None:
+        if key[_LEASE_AT:] == LEASE:
+            return  # it cannot be a record
+        exists = key in self.values
+        has_lease = exists and key + LEASE in self.values
+        if key[start : start + len(TAKEN)] == TAKEN:
             if not exists and key not in self.taken:
                 return  # only its lease has changed, as it does for every job
             _include(self.taken, key, exists)
-            _include(self._running, key, exists and has_lease)
-        else:
-            _include(self._delayed, key, exists and has_lease)
+            _include(self._running, key, has_lease)
+        elif key.startswith(HELD, start):
+            _include(self._delayed, key, has_lease)
             _group(self._delayed_by_id, _id_in(key), key, exists)
+        else:
+            return
         _include(self._released, key, exists and not has_lease)
 
     def _follow_slot(self, key: bytes, number: bytes) -> None:
-        if len(number) != 8 or number.strip(_HEX):
+        if number.strip(_HEX):
             return
-        held = self._values.get(key)
+        held = self.values.get(key)
         if int(number, 16) < self._unseen_slot:
             _include(self._freed_slots, key, held is None)
         if key in self._job_keys:

@@ -5,7 +5,7 @@ Only `ADD` is subject to the quota: workers must be able to drain a full store.
 """
 
 from . import kv_queue_commands as commands
-from .kv_commands import DELETE, PUT, PUT_WITH_TTL, QUEUE_ROOT, MalformedCommand, check_end
+from .kv_commands import PUT, PUT_WITH_TTL, QUEUE_ROOT, MalformedCommand, check_end
 from .kv_outcomes import CROWDED, DONE, Result
 from .kv_queue_index import DEAD, LEASE, READY, RESERVE, RESERVE_BYTES, TAKEN, VALUES, QueueIndex, Record
 from .kv_quota import LEASE_OVERHEAD_BYTES, size_of
@@ -52,7 +52,7 @@ class Queues:
         if index is None:
             index = self._index(name)
             self._indexes[name] = index
-        index.follow(key, key[end + 1 :])
+        index.follow(key, end + 1)
         index.key_count += added
         if not index.key_count:
             del self._indexes[name]
@@ -62,9 +62,11 @@ class Queues:
     def apply(self, store: "QueueStore", command: bytes) -> Result:
         """Apply a command, or raise `MalformedCommand`. The methods of `_Queue` describe the results."""
         kind, name, at = commands.decode_head(command)
-        queue = _Queue(store, self._index(name))
         if kind == commands.ADD:
-            return queue.add(*commands.decode_add(command, at))
+            wall_ms, limit, jobs = commands.decode_add(command, at)
+            # The index is looked up for each job, since the first may create the queue.
+            return Result(DONE, [_Queue(store, self._index(name)).add(wall_ms, limit, *job) for job in jobs])
+        queue = _Queue(store, self._index(name))
         if kind == commands.EXCHANGE:
             return Result(DONE, queue.exchange(commands.decode_exchange(command, at)))
         if kind == commands.CANCEL:
@@ -162,21 +164,21 @@ class _Queue:
         self._index = index
         self._prefix = index.prefix
 
-    def add(self, wall_ms: int, delay_ms: int, limit: int, job_key: bytes, value: bytes) -> Result:
-        """Return the id of the new job, or of the one that has its key; `CROWDED` if the queue is full."""
+    def add(self, wall_ms: int, limit: int, delay_ms: int, job_key: bytes, value: bytes) -> "bytes | str":
+        """Return the id of the new job or of the one that has its key; or else `CROWDED`, or why the store is full."""
         store = self._store
         existing = self._index.id_with(job_key)
         if existing is not None:
-            return Result(DONE, existing)
+            return existing
         slot = self._index.free_slot()
         if slot >= limit:
-            return Result(CROWDED, limit)
+            return CROWDED
         id = f"{store.revision:016x}{wall_ms:012x}".encode()
         writes: list[Operation] = [
             (PUT, self._index.slot_key(slot), id + b"/" + job_key if job_key else b"", 0),
             (PUT, self._prefix + VALUES + id, value, 0),
         ]
-        if not store._revision_of(self._prefix + RESERVE):
+        if self._prefix + RESERVE not in self._index.values:
             writes.append((PUT, self._prefix + RESERVE, b" " * RESERVE_BYTES, 0))
         writes += self._enqueuing(Record(id, slot, wall_ms), wall_ms, delay_ms)
         growth_bytes = sum([size_of(write[1], write[2]) for write in writes])
@@ -184,9 +186,9 @@ class _Queue:
             growth_bytes += LEASE_OVERHEAD_BYTES
         refusal: Result | None = store._refusal(growth_bytes)
         if refusal is not None:
-            return refusal
+            return str(refusal.problem)
         self._write(writes)
-        return Result(DONE, id)
+        return id
 
     def exchange(self, request: "Exchange") -> "tuple[bytes, list[Claimed], list[bytes], bytes | None, bool]":
         """Apply the reports, and then claim jobs.
@@ -257,7 +259,7 @@ class _Queue:
         if record is None or record.worker != _worker_with(report.ticket):
             return False
         if report.state == commands.FINISHED:
-            has_lease = self._store._value_of(key + LEASE) is not None
+            has_lease = key + LEASE in self._index.values
             if has_lease:
                 self._forget(key, record)
             return has_lease
@@ -305,7 +307,8 @@ class _Queue:
 
     def _delete(self, *keys: bytes) -> None:
         for key in keys:
-            self._store._operate(DELETE, key, None, 0)
+            if key in self._index.values:
+                self._store._delete(key)
 
 
 def _worker_with(ticket: int) -> bytes:

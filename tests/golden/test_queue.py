@@ -84,12 +84,12 @@ def run_level_7_commands():
     def exchange(ticket, wanted, *reports, is_undo=False):
         apply(commands.exchange(b"q", commands.Exchange(2000, ticket, 500, 1, wanted, is_undo, list(reports))))
 
-    ids = [apply(commands.add(b"q", 1000, 0, 7, b"key %d" % number, b"value")) for number in range(8)]
+    ids = apply(commands.add(b"q", 1000, 7, [(0, b"key %d" % number, b"value") for number in range(8)]))
     exchange(1, 5)
     exchange(2, 1, *[commands.Report(ids[state], 1, state, 0, 2, 900, b'"why"') for state in range(1, 5)])
     exchange(2, 0, is_undo=True)
     apply(commands.cancel(b"q", ids[6]))
-    apply(commands.add(b"q", 3000, 900, 7, b"", b"later"))
+    apply(commands.add(b"q", 3000, 7, [(900, b"", b"later")]))
     apply(commands.requeue(b"q", ids[4]))
     store.pass_time(501)
     exchange(3, 2)

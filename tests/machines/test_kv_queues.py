@@ -21,7 +21,7 @@ def new_store(level=7):
 
 
 def add(key=b"", delay_ms=0, limit=1000, value=b"value"):
-    return kv_queue_commands.add(b"q", 5000, delay_ms, limit, key, value)
+    return kv_queue_commands.add(b"q", 5000, limit, [(delay_ms, key, value)])
 
 
 def exchange(*reports, ticket=1, wanted=0, is_undo=False):
@@ -47,9 +47,17 @@ def test_commands_are_refused_below_level_7_as_by_earlier_releases():
     assert counts(store) == (0, 0, 0, 0)
 
 
+def test_jobs_of_one_command_succeed_or_fail_one_by_one():
+    jobs = [(0, key, b"") for key in (b"a", b"a", b"b", b"c")]
+
+    first, repeated, second, refused = new_store().apply(kv_queue_commands.add(b"q", 0, 2, jobs)).value
+
+    assert (first == repeated < second, refused) == (True, CROWDED)
+
+
 def test_only_the_holder_of_the_lease_finishes_a_job():
     store = new_store()
-    id = store.apply(add()).value
+    id = store.apply(add()).value[0]
     assert (claim(store), claim(store, 2)) == ([(id, 1)], [])
     store.pass_time(900)
     assert is_accepted(store, Report(id, 1, RUNNING, 1, 0))
@@ -67,7 +75,7 @@ def test_only_the_holder_of_the_lease_finishes_a_job():
 
 def test_undo_returns_only_the_jobs_of_its_ticket_with_their_attempts():
     store = new_store()
-    ids = [store.apply(add()).value for _ in range(3)]
+    ids = [store.apply(add()).value[0] for _ in range(3)]
     claim(store, 1, wanted=2)
     claim(store, 2)
 
@@ -78,19 +86,19 @@ def test_undo_returns_only_the_jobs_of_its_ticket_with_their_attempts():
 
 def test_dead_letter_keeps_its_slot_but_not_its_key():
     store = new_store()
-    id = store.apply(add(b"a/b")).value
+    id = store.apply(add(b"a/b")).value[0]
     claim(store)
-    assert store.apply(add(b"a/b", limit=1)).value == id
+    assert store.apply(add(b"a/b", limit=1)).value[0] == id
     error = 'a "b", \\, 7'
     store.apply(exchange(Report(id, 1, DEAD, 1, 0, error=error.encode())))
 
     assert json.loads(dict(store.items())[PREFIX + b"dead/" + id]) == [id.decode(), 0, 5000, 1, "", error]
-    assert store.apply(add(limit=1)).outcome == CROWDED
-    other = store.apply(add(b"a/b")).value
+    assert store.apply(add(limit=1)).value[0] == CROWDED
+    other = store.apply(add(b"a/b")).value[0]
     assert store.apply(kv_queue_commands.requeue(b"q", id)).value == other != id
     assert store.apply(kv_queue_commands.cancel(b"q", other)).value
     assert store.apply(kv_queue_commands.requeue(b"q", id)).value == id
-    assert store.apply(add(b"a/b")).value == id
+    assert store.apply(add(b"a/b")).value[0] == id
 
 
 def test_large_values_are_claimed_one_at_a_time():

@@ -18,9 +18,7 @@ def _in_store(name, file, before, after, test=_RANDOM):
 
 QUEUES = (
     _in_store("a job is ready while it runs", "kv_queue_index", "exists and not has_lease", "exists"),
-    _in_store(
-        "a delayed job is not counted", "kv_queue_index", "_delayed, key, exists and has_lease", "_delayed, key, False"
-    ),
+    _in_store("a delayed job is not counted", "kv_queue_index", "_delayed, key, has_lease", "_delayed, key, False"),
     _in_store("two jobs share a key", "kv_queues", "self._index.id_with(job_key)", "None"),
     _in_store("a restore loses the index", "kv", "queues.follow(key, 1)", "pass", _STORE),
     _in_store("an expired job is marked done", "kv_queues", "if has_lease:", "if True:", _STORE),
@@ -29,8 +27,8 @@ QUEUES = (
     _bug(
         "a cutoff uses an attempt",
         "consumer",
-        "self._end(claim, claim.report(RETRY, is_refund=True))",
-        "self._end(claim, claim.report(RETRY))",
+        "is_refund=True))\n        if claim.on_cutoff",
+        "is_refund=False))\n        if claim.on_cutoff",
     ),
     _bug("a stop does not wait for its reports", "workforce", "self.home.now_s() + FLUSH_S", "0"),
     _bug("a kill in a stop uses an attempt", "consumer", "RUNNING, is_refund=True", "RUNNING", _SCRIPTED),

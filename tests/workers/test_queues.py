@@ -86,7 +86,7 @@ def test_workers_that_will_not_wait_share_a_backlog_without_competing(service):
             worker.loop.spawn(call)
         service.run(1)
 
-    assert (len(done), node.applied_index - before) == (20, 20 + 2)
+    assert (len(done), node.applied_index - before) == (20, 4)  # the first put, the others, claims, outcomes
 
 
 @pytest.mark.contract("Q4")
