@@ -30,6 +30,7 @@ THEIRS = {
 }
 CASES = (*OURS, *THEIRS, "waiting", "idle")
 DEFAULT_CASES = tuple(case for case in CASES if case != "follower")
+PRODUCERS = (8, 32)  # each waits for its put, so a few cannot keep many workers busy
 FEW_WORKERS = 8
 MANY_WORKERS = 1000
 # How long each kind of measurement takes, in multiples of `--seconds`.
@@ -48,15 +49,16 @@ def measure(cases: Sequence[str], workers: list[int], rounds: int, seconds: floa
     """Measure some of the `CASES`, and yield the name, the JSON object and the lines of each table."""
     if systems := [case for case in cases if case in OURS or (case in THEIRS and is_installed())]:
         for count in workers:
-            yield _throughput(systems, count, rounds, THROUGHPUT_TIMES * seconds, show)
+            for producers in PRODUCERS if count >= max(PRODUCERS) else PRODUCERS[:1]:
+                yield _throughput(systems, count, producers, rounds, THROUGHPUT_TIMES * seconds, show)
     if "waiting" in cases:
         yield _waiting(rounds, WAITING_TIMES * seconds, show)
     if "idle" in cases:
         yield _idle(IDLE_TIMES * seconds, show)
 
 
-def _throughput(systems: list[str], workers: int, rounds: int, seconds: float, show: Show) -> Section:
-    request = ["throughput", workers, seconds]
+def _throughput(systems: list[str], workers: int, producers: int, rounds: int, seconds: float, show: Show) -> Section:
+    request = ["throughput", workers, producers, seconds]
     runs = {
         "one": partial(_on_quorate, request),
         "three": partial(_on_quorate, request, members=3),
@@ -76,8 +78,8 @@ def _throughput(systems: list[str], workers: int, rounds: int, seconds: float, s
         cells = [f"**{ratio:.2f}**" if name in OURS else "" for ratio in ratios.values()]
         rows.append([(OURS | THEIRS)[name], f"{median(own):,.0f}/s", f"{min(own):,.0f} to {max(own):,.0f}", *cells])
     title = "1 worker" if workers == 1 else f"{workers} workers"
-    header = [title, "jobs", "range", *(f"ratio to {THEIRS[other].removeprefix('Dramatiq, ')}" for other in others)]
-    return f"jobs_{workers}", found, table(header, rows)
+    header = [f"{title}, {producers} producers", "jobs", "range", *(f"ratio to {THEIRS[other].removeprefix('Dramatiq, ')}" for other in others)]
+    return f"jobs_{workers}_{producers}", found, table(header, rows)
 
 
 def _waiting(rounds: int, seconds: float, show: Show) -> Section:

@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
-PRODUCERS = 8
+MIN_JOBS = 64
 WARM_UP_JOBS = 200
 MAX_JOBS = 50_000  # below a queue's default limit
 IDLE_QUEUES = 1000
@@ -52,7 +52,8 @@ class Batch:
 class Throughput:
     """The load of all systems. Their workers call `run`."""
 
-    def __init__(self) -> None:
+    def __init__(self, producers: int) -> None:
+        self._producers = producers
         self._batch = Batch(0)
 
     def run(self, number: int) -> None:
@@ -66,13 +67,13 @@ class Throughput:
 
     def _rate(self, put: Callable[[int], object], left: Callable[[], int], size: int) -> float:
         def produce(first: int) -> None:
-            for number in range(first, size, PRODUCERS):
+            for number in range(first, size, self._producers):
                 put(number)
 
         self._batch = Batch(size)
         began_s = time.perf_counter()
-        with ThreadPoolExecutor(PRODUCERS) as producers:
-            list(producers.map(produce, range(PRODUCERS)))
+        with ThreadPoolExecutor(self._producers) as producers:
+            list(producers.map(produce, range(self._producers)))
         self._batch.has_run.wait(TIMEOUT_S)
         while left() and time.perf_counter() < began_s + TIMEOUT_S:  # the last jobs are still being marked done
             time.sleep(POLL_S)
@@ -82,7 +83,7 @@ class Throughput:
 
 
 def _size(rate: float, seconds: float) -> int:
-    return min(max(PRODUCERS, round(rate * seconds)), MAX_JOBS)
+    return min(max(MIN_JOBS, round(rate * seconds)), MAX_JOBS)
 
 
 class DramatiqHost:
@@ -91,7 +92,7 @@ class DramatiqHost:
     def __init__(self, settings: dict[str, Any]) -> None:
         from dramatiq.brokers.redis import RedisBroker
 
-        self._broker = RedisBroker(host=settings["host"], port=settings["port"])
+        self._broker = RedisBroker(host=settings["host"], port=settings["port"], max_connections=10_000)
         self._prefetch = settings["prefetch"]
 
     def status(self) -> dict[str, bool]:
@@ -102,10 +103,10 @@ class DramatiqHost:
         except RedisError:
             return {"ready": False, "leads": True}
 
-    def throughput(self, workers: int, seconds: float) -> Figures:
+    def throughput(self, workers: int, producers: int, seconds: float) -> Figures:
         import dramatiq
 
-        load = Throughput()
+        load = Throughput(producers)
         actor = dramatiq.actor(load.run, broker=self._broker)
         self._broker.emit_after("process_boot")  # as Dramatiq's command does
         worker = dramatiq.Worker(self._broker, worker_threads=workers)
@@ -127,10 +128,10 @@ class MemberHost:
     def status(self) -> dict[str, bool]:
         return _status(self._member, self._node())
 
-    def throughput(self, workers: int, seconds: float) -> Figures:
+    def throughput(self, workers: int, producers: int, seconds: float) -> Figures:
         from quorate import Queue
 
-        load = Throughput()
+        load = Throughput(producers)
         queue = Queue(self._member, "jobs", int)
         queue.worker(concurrency=workers)(lambda job: load.run(job.value))
         return load.measure(queue.put, queue.length, seconds)
