@@ -32,7 +32,7 @@ from .watch import ReadyWatch
 
 CALL_S = 5.0  # the timeout of a request
 RETRY_S = 0.5
-LINGER_S = 0.01  # how long a busy pool that keeps up with its queue collects its next batch
+LINGER_S = 0.02  # how long a busy pool that keeps up with its queue collects its next batch
 RECHECK_S = 1.0  # how often a process that leaves the jobs to others asks whether it still should
 MIN_STANDBY_S = 0.02
 MAX_STANDBY_S = 0.5
@@ -303,6 +303,8 @@ class Consumer:
             return
         if report.state == DEAD and (is_accepted or claim.is_in_doubt):
             self._warn_of_dead_letter(claim.id, report.error)
+        if report.state == FINISHED and not is_accepted and self.group.is_stopping:
+            self._reports[claim] = claim.report(RETRY, is_refund=True)  # this report may have replaced the refund
         error: Exception | None = None
         if not is_accepted and claim.is_in_doubt:
             error = OutcomeUnknown("the job's outcome was sent, but its result did not arrive")

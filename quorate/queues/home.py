@@ -46,11 +46,13 @@ class Home:
     def new_reply(self) -> Reply:
         """Return a reply for which the calling thread or task can wait."""
         loop = self._calls.loop
+        if loop is GEVENT and self.is_background:
+            return ThreadReply()
         if hasattr(loop, "check_runs_here"):
             loop.check_runs_here()  # the reply would never reach another asyncio loop
         if not self.is_background:
             return _LoopReply(loop, lambda wake: wake())
-        return ThreadReply() if loop is GEVENT else _LoopReply(loop, loop.from_threads())
+        return _LoopReply(loop, loop.from_threads())
 
 
 class Reply(ABC):

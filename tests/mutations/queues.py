@@ -32,6 +32,13 @@ QUEUES = (
     ),
     _bug("a stop does not wait for its reports", "workforce", "self.home.now_s() + FLUSH_S", "0"),
     _bug("a kill in a stop uses an attempt", "consumer", "RUNNING, is_refund=True", "RUNNING", _SCRIPTED),
+    _bug(
+        "a late outcome displaces the refund",
+        "consumer",
+        "not is_accepted and self.group.is_stopping",
+        "False",
+        _SCRIPTED,
+    ),
     _bug("a lost claim stays", "consumer", "is_undo = self._open_ticket is not None", "is_undo = False", _SCRIPTED),
     _bug("all processes compete", "consumer", "self._is_standby = True", "pass", _SCRIPTED),
     _bug("two transactions claim one job", "transactions", ".if_revision(ready.key, ready.revision)", ""),

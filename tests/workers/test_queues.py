@@ -147,6 +147,25 @@ def test_stops_use_no_attempts(service, is_killed):
     assert [job.attempt for job in jobs] == [1, 1, 1]
 
 
+@pytest.mark.contract("Q5")
+def test_job_that_ends_in_a_stop_after_its_lease_keeps_its_attempt(service):
+    (owner, worker), done = start(service, 2), []
+    queue = AsyncQueue(owner.calls, "q", attempts=1)
+
+    @AsyncQueue(worker.calls, "q").worker()
+    async def work(job):
+        (lease,) = await worker.calls.leases()
+        await worker.calls.revoke(lease.id)
+        worker.calls._dispatcher.stop_workers()
+
+    owner.loop.spawn(partial(queue.put, "job"))
+    service.run(1)
+    owner.loop.spawn(partial(consume, queue, done))
+    service.run(1)
+
+    assert done == [("job", 1)]
+
+
 @pytest.mark.contract("Q3")
 def test_claim_whose_result_is_lost_is_undone(service):
     (owner, worker), done = start(service, 2), []
