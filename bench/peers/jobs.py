@@ -78,7 +78,12 @@ def _throughput(systems: list[str], workers: int, producers: int, rounds: int, s
         cells = [f"**{ratio:.2f}**" if name in OURS else "" for ratio in ratios.values()]
         rows.append([(OURS | THEIRS)[name], f"{median(own):,.0f}/s", f"{min(own):,.0f} to {max(own):,.0f}", *cells])
     title = "1 worker" if workers == 1 else f"{workers} workers"
-    header = [f"{title}, {producers} producers", "jobs", "range", *(f"ratio to {THEIRS[other].removeprefix('Dramatiq, ')}" for other in others)]
+    header = [
+        f"{title}, {producers} producers",
+        "jobs",
+        "range",
+        *(f"ratio to {THEIRS[other].removeprefix('Dramatiq, ')}" for other in others),
+    ]
     return f"jobs_{workers}_{producers}", found, table(header, rows)
 
 

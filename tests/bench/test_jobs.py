@@ -20,7 +20,9 @@ def test_every_case_is_measured():
     found = json.loads(ran.stdout)
     others = jobs.THEIRS.keys() if jobs.is_installed() else set()
     assert found["jobs_4_8"].keys() == jobs.OURS.keys() | others
-    assert all(each["jobs_per_second"][0] > 0 and each["ratios"].keys() == others for each in found["jobs_4_8"].values())
+    assert all(
+        each["jobs_per_second"][0] > 0 and each["ratios"].keys() == others for each in found["jobs_4_8"].values()
+    )
     assert all(found["jobs_waiting"][style]["ratio"] > 0 for style in ("worker", "take"))
     assert [each["entries"] for each in found["jobs_idle"].values()] == [0, 0]
     assert found["jobs_idle"]["AsyncMember"]["threads"] <= 5
