@@ -7,7 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
-from quorate import AsyncQueue, OutcomeUnknown, QueueEmpty
+from quorate import AsyncQueue, JobLost, OutcomeUnknown, QueueEmpty
 from quorate.queues import operations
 from quorate.queues.workforce import WATCHES
 from quorate.transport_sim.service.environment import Plan
@@ -152,12 +152,14 @@ def test_job_that_ends_in_a_stop_after_its_lease_keeps_its_attempt(service):
     (owner, worker), done = start(service, 2), []
     queue = AsyncQueue(owner.calls, "q", attempts=1)
 
-    @AsyncQueue(worker.calls, "q").worker()
-    async def work(job):
-        (lease,) = await worker.calls.leases()
-        await worker.calls.revoke(lease.id)
-        worker.calls._dispatcher.stop_workers()
+    async def work():
+        with suppress(JobLost):
+            async with AsyncQueue(worker.calls, "q").take():
+                (lease,) = await worker.calls.leases()
+                await worker.calls.revoke(lease.id)
+                worker.calls._dispatcher.stop_workers()
 
+    worker.loop.spawn(work)
     owner.loop.spawn(partial(queue.put, "job"))
     service.run(1)
     owner.loop.spawn(partial(consume, queue, done))
