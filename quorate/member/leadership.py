@@ -27,8 +27,6 @@ from quorate.raft.members.tenure import Tenure
 if TYPE_CHECKING:
     from quorate.runtime.settings import Settings
 
-    from .ticks.runner import Runner
-
 MIN_BACKOFF_S = 0.1
 MAX_BACKOFF_S = 30.0
 MAX_SLEEP_S = 0.25  # timers stand still while the machine is suspended, but the member's clock does not
@@ -178,6 +176,21 @@ class AnyLead(Protocol):
 
     @property
     def lost(self) -> BaseLost: ...
+
+
+class Runner(Protocol):
+    """What starts and stops with the jobs: a `ticks.runner.Runner`."""
+
+    watch: TenureWatch
+    is_stopping: bool
+
+    @property
+    def needs_tenure(self) -> bool: ...
+    @property
+    def uses_tenure(self) -> bool: ...
+    def wake(self) -> None: ...
+    def begin_stop(self) -> None: ...
+    def prepare_wait(self) -> float: ...
 
 
 class BaseJobs:

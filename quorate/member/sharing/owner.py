@@ -159,7 +159,7 @@ class Owner:
         self._look_for_schedules()
         self.assign_jobs()
         if self._steward is not None:
-            self._steward.survey()
+            self._steward.survey(is_ready=not self.readiness.why_not_ready)
         self.report()
         if self.readiness.why_not_ready:
             return UNREADY_POLL_S

@@ -7,8 +7,9 @@ previous attempt, and the leader's jobs then follow with a new tenure.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import lru_cache, partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Protocol
 
 from quorate.actors.errors import StoreFull
 from quorate.actors.log import logger
@@ -25,7 +26,7 @@ from .board import CLAIMS, REQUEST_S, RETRY_S, TOKEN, SharedToken
 if TYPE_CHECKING:
     from quorate.client.core import Core
     from quorate.member.links import MemberLinks
-    from quorate.member.sharing.owner import Owner
+    from quorate.runtime.member import MemberRuntime
 
 SURVEY_S = 3.0
 OVERDUE_SURVEYS = 3  # in a row, after which a tick has waited for longer than a takeover takes
@@ -33,12 +34,29 @@ OVERDUE_SURVEYS = 3  # in a row, after which a tick has waited for longer than a
 _decode = lru_cache(2 * MAX_SCHEDULES)(Progress.decode)  # most values are the same in each survey
 
 
+class Owner(Protocol):
+    """What a steward needs of `sharing.owner.Owner`."""
+
+    runtime: MemberRuntime
+    tenure: Tenure | None
+    has_jobs: bool
+    wake: Callable[[], object]
+
+    @property
+    def can_read_store(self) -> bool: ...
+    @property
+    def supports_tick_leases(self) -> bool: ...
+    @property
+    def leases_ticks(self) -> bool: ...
+    def read_store(self, query: bytes) -> Any: ...
+
+
 class Steward:
     """Lives as long as its `Owner`."""
 
     def __init__(self, owner: Owner, core: Core[MemberLinks]) -> None:
         self._owner = owner
-        self._node = owner.node
+        self._node = owner.runtime.supervisor.node
         self._loop = owner.runtime.loop
         self._calls = AsyncKeyValueCalls(Dispatcher(core, self._loop), self._loop)
         self._is_writing = False
@@ -75,9 +93,9 @@ class Steward:
         self._is_writing = True
         self._loop.spawn(partial(self._write, tenure, stored, SharedToken(token, node.term)))
 
-    def survey(self) -> None:
+    def survey(self, *, is_ready: bool) -> None:
         """Warn of each tick that is due, and that no process claims. Call this often."""
-        if self._owner.readiness.why_not_ready or not self._owner.can_read_store:
+        if not is_ready or not self._owner.can_read_store:
             self._overdue = {}
             return
         if self._loop.now_s() < self._survey_s:
