@@ -24,6 +24,7 @@ from quorate.runtime.schedules import MAX_SCHEDULES, PREFIX, Progress, as_dateti
 from .board import CLAIMS, REQUEST_S, RETRY_S, TOKEN, SharedToken
 
 if TYPE_CHECKING:
+    from quorate.actors.supervision.node import NodeActor
     from quorate.client.core import Core
     from quorate.member.links import MemberLinks
     from quorate.runtime.member import MemberRuntime
@@ -38,6 +39,7 @@ class Owner(Protocol):
     """What a steward needs of `sharing.owner.Owner`."""
 
     runtime: MemberRuntime
+    node: NodeActor
     tenure: Tenure | None
     has_jobs: bool
     wake: Callable[[], object]
@@ -56,7 +58,7 @@ class Steward:
 
     def __init__(self, owner: Owner, core: Core[MemberLinks]) -> None:
         self._owner = owner
-        self._node = owner.runtime.supervisor.node
+        self._node = owner.node
         self._loop = owner.runtime.loop
         self._calls = AsyncKeyValueCalls(Dispatcher(core, self._loop), self._loop)
         self._is_writing = False
