@@ -36,6 +36,7 @@ class Claim:
         cutoffs: how often a graceful stop has cut the job off.
         until_s: the time before which its lease cannot expire.
         holders: the thread and the task that run it.
+        begin_by_s: when its worker counts as stalled; infinite once that has begun the job.
         on_cutoff: interrupts the job, if that is possible.
         reply: is sent once its outcome is stored, if a caller waits for that.
         is_in_doubt: whether its outcome may have been stored by a request that has failed.
@@ -50,7 +51,7 @@ class Claim:
     cutoffs: int
     token: int
     holders: tuple[object, ...] = ()
-    has_begun: bool = False
+    begin_by_s: float = math.inf
     on_cutoff: Callable[[], object] | None = None
     timers: list[Stop] = field(default_factory=list)
     reply: Reply | None = None

@@ -253,7 +253,7 @@ class Consumer:
         for claim in list(takewhile(lambda claim: self._running[claim] <= soon_s, self._running)):
             self._running[claim] = now_s + self.policy.ttl / 3
             self._running.move_to_end(claim)
-            if not claim.has_begun:  # its thread or loop has stalled
+            if claim.begin_by_s <= now_s:  # its thread or loop has stalled
                 self._end(claim, claim.report(RETRY, is_refund=True))
             elif not claim.lost:
                 self._reports[claim] = claim.report(RUNNING, is_refund=self.group.is_stopping)
@@ -323,6 +323,7 @@ class Consumer:
         taker = next(iter(self._takers))
         taker.claim = claim
         claim.holders = taker.holders
+        claim.begin_by_s = self.home.now_s() + self.policy.ttl / 6
         self._running[claim] = asked_s + self.policy.ttl / 3
         if (limit_s := self.policy.warn_after) is not None:
             warn = partial(self._warn, claim.id, f"is still running after {limit_s:g} s, the queue's warn_after")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import signal
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -88,7 +89,7 @@ class Worker:
                     taker = await self._relay.get()
                 claim = await self._wait(taker, deadline)
                 claim.holders = self._holders
-                claim.has_begun = True
+                claim.begin_by_s = math.inf
                 value, problem = decode(self._kind, claim.data)
                 if problem:
                     self._leave_to_others(claim, problem)

@@ -169,6 +169,23 @@ def test_job_that_ends_in_a_stop_after_its_lease_keeps_its_attempt(service):
 
 
 @pytest.mark.contract("Q3")
+def test_claim_that_arrives_after_its_renewal_is_due_is_kept(service):
+    (worker,), done = start(service, 1), []
+    queue, exchange = AsyncQueue(worker.calls, "q", ttl=1), operations.exchange
+
+    async def slowly(*arguments):
+        await worker.loop.sleep(0.4)
+        return await exchange(*arguments)
+
+    service.enter_context(patch.object(operations, "exchange", slowly))
+    worker.loop.spawn(partial(queue.put, "job"))
+    worker.loop.spawn(partial(consume, queue, done))
+    service.run(2)
+
+    assert done == [("job", 1)]
+
+
+@pytest.mark.contract("Q3")
 def test_claim_whose_result_is_lost_is_undone(service):
     (owner, worker), done = start(service, 2), []
     exchange = operations.exchange
