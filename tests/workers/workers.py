@@ -168,6 +168,7 @@ class Workers(Workload):
             service.settle()
             service.run(2 * service.timeout_s)
             return
+        service.expect("H10", lambda: self._unattached(site))  # the promise does not cover those
         doomed = [each for each in site.workers if each.edition == site.holder.edition]
         for worker in doomed:
             worker.may_fail = True
@@ -180,6 +181,11 @@ class Workers(Workload):
         for worker in doomed:
             if worker.is_alive:
                 worker.kill()  # as after a liveness check
+
+    def _unattached(self, site):
+        """Return the workers that are between two owners. They stay ready for a moment."""
+        others = [each for each in site.workers if each is not site.holder]
+        return [each for each in others if site.holder is None or each.process.state.owner_pid != site.holder.pid]
 
     # Checks
 
