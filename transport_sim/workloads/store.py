@@ -289,7 +289,8 @@ class CheckedStore:
 
     def read(self, query: bytes) -> Result:
         """Answer a query and check the answer."""
-        meaning = self._oracle.meanings[query]
+        # An embedded member looks for schedules with a range query of its own.
+        meaning = self._oracle.meanings.get(query) or ("range", *kv_ranges.decode(query))
         result = self._store.read(query)
         _compare(meaning, result, self.expected.read(meaning, self.now_ms))
         return result
