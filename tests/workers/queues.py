@@ -310,7 +310,7 @@ class Queues(Workload):
             raise JobFailed
         if not job.lost:  # otherwise it has stopped early
             self._succeeded.add(job.token)
-            self.service.seen["jobs run to their end"] += 1
+            self.service.seen["jobs done"] += 1
 
     def _is_held(self, id):
         return any(job.id == id and not job.lost for _, job in self._running.values())
