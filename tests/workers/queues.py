@@ -129,7 +129,7 @@ class Queues(Workload):
                 worker.freeze()
 
     def _freezes(self):
-        return "pause" in self.service.plan.kinds and self.service.step_rng.strikes("freeze", 0.3)
+        return "pause" in self.service.plan.kinds and self.service.step_rng.strikes("freeze", 0.5)
 
     # Checks
 
@@ -240,7 +240,7 @@ class Queues(Workload):
     async def _produce(self, worker, queue):
         while worker.is_open and not self.service.is_ending:
             await self._produce_one(worker, queue)
-            await worker.loop.sleep(0.6 * worker.rng.unit() * len(self.service.workers))
+            await worker.loop.sleep(0.4 * worker.rng.unit() * len(self.service.workers))
 
     async def _produce_one(self, worker, queue):
         if not worker.rng.acts("command"):
