@@ -39,6 +39,8 @@ QUEUES = (
         "False",
         _SCRIPTED,
     ),
+    _bug("a failed job counts as done", "consumer", "if problem is None:", "if True:"),
+    _bug("a cancelled claim stays", "consumer", "if taker.claim is not None and", "if False and", _SCRIPTED),
     _bug("a lost claim stays", "consumer", "is_undo = self._open_ticket is not None", "is_undo = False", _SCRIPTED),
     _bug("all processes compete", "consumer", "self._is_standby = True", "pass", _SCRIPTED),
     _bug("two transactions claim one job", "transactions", ".if_revision(ready.key, ready.revision)", ""),
