@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack
 from contextvars import ContextVar
 
 from asgiref.sync import ThreadSensitiveContext, sync_to_async
-from django import db  # type: ignore[import-untyped]
+from django import db
 
 _cleanup: ContextVar[AsyncExitStack | None] = ContextVar("cleanup", default=None)
 
