@@ -61,6 +61,7 @@ PATHS = {
     "faults/test_faults.py": LONG,
     "faults/test_prefork.py": LONG,
     "upgrade": LONG,
+    "upstream": LONG,
     "transport_sim/test_many_seeds.py": LONG,
     "mutations/test_mutations.py": LONG,
     "storage/test_kill.py": LONG,
