@@ -58,11 +58,11 @@ class HostLoop(AsyncioLoop):
     def bind(self) -> None:
         """Adopt the running loop."""
         self._bound = AsyncioLoop()._loop  # raises if no loop is running
-        self.waits = _Waits()
+        self.waits = Waits()
         self._process = this_process()
 
 
-class _Waits:
+class Waits:
     """Lets tasks wait for the background thread. They share one timer, and one wake-up for all that finish together."""
 
     def __init__(self) -> None:
@@ -93,6 +93,11 @@ class _Waits:
         finally:
             self._due_s.pop(woken, None)
         return work.is_done
+
+    def close(self) -> None:
+        """Cancel the timer, once no task waits."""
+        if self._timer is not None:
+            self._timer.cancel()
 
     def _finish(self, woken: asyncio.Future[None]) -> None:
         """Note that a task's work is done. Runs on the background thread, as `_hand_back` does."""
@@ -132,5 +137,5 @@ def _wake(futures: list[asyncio.Future[None]]) -> None:
 async def in_background(function: Callable[[], object], *, must_finish: bool = False) -> None:
     """Like `background.call`, for asyncio. Cancelling kills the function or, with `must_finish`, waits for it."""
     work = Function(function, must_finish=must_finish)
-    await _Waits().run(work, None)
+    await Waits().run(work, None)
     work.take_result()
