@@ -200,7 +200,7 @@ SECTIONS = {
         Metric(
             "queue_oldest_job_age_seconds",
             GAUGE,
-            "Time for which the next job has waited for a worker; 0 if none waits.",
+            "Time for which the oldest ready job has waited for a worker; 0 if none waits.",
             ("queue",),
         ),
         Metric(

@@ -34,6 +34,7 @@ class Claim:
 
     Attributes:
         cutoffs: how often a graceful stop has cut the job off.
+        context: the trace context of its put; empty if there was none.
         until_s: the time before which its lease cannot expire.
         holders: the thread and the task that run it.
         begin_by_s: when its worker counts as stalled; infinite once that has begun the job.
@@ -50,6 +51,7 @@ class Claim:
     attempt: int
     cutoffs: int
     token: int
+    context: bytes = b""
     holders: tuple[object, ...] = ()
     begin_by_s: float = math.inf
     on_cutoff: Callable[[], object] | None = None

@@ -25,11 +25,13 @@ Batched = Callable[["NewJob", Deadline], Awaitable[Added]]
 
 
 class NewJob(NamedTuple):
-    """A job to add. An empty key stands for none."""
+    """A job to add. An empty key stands for none. Below feature level 7, the trace context is dropped."""
 
     delay_ms: int
     key: bytes
     value: bytes
+    priority: int = 0
+    context: bytes = b""
 
 
 async def put(jobs: StoredJobs, job: NewJob, limit: int, deadline: Deadline, batched: Batched | None) -> str:
@@ -43,10 +45,10 @@ async def put(jobs: StoredJobs, job: NewJob, limit: int, deadline: Deadline, bat
             return added.decode(errors="replace")
         if added is not None:
             raise QueueFull(jobs.name, limit) if added == CROWDED else StoreFull(added)
-        if not job.key:
+        if not (job.key or job.priority):
             return await jobs.put(job.value, job.delay_ms / 1000, limit, deadline)
         batched = None  # its deadline no longer fits a batch
-        await _wait_for_level(jobs, "a job's key", deadline)
+        await _wait_for_level(jobs, "a job's key" if job.key else "a job's priority", deadline)
 
 
 async def add(jobs: StoredJobs, new: list[NewJob], limit: int, deadline: Deadline) -> list[Added]:

@@ -19,6 +19,7 @@ from quorate.client.store.results import ttl_in_ms
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.kv_commands import MAX_KEY_BYTES
 from quorate.raft.machines.kv_leases import MAX_TTL_MS
+from quorate.raft.machines.kv_queue_commands import MAX_PRIORITY
 from quorate.recipes.clients import awaitable, coroutines_of
 from quorate.recipes.wait_queue import TTL_S
 from quorate.typed.annotations import Kinds
@@ -119,18 +120,21 @@ class Queue(Generic[T]):
     def __repr__(self) -> str:
         return repr(self._queue).removeprefix("Async")
 
-    def put(self, value: T, *, delay: float = 0.0, key: str | None = None, timeout: float = 5.0) -> str:
+    def put(
+        self, value: T, *, delay: float = 0.0, key: str | None = None, priority: int = 0, timeout: float = 5.0
+    ) -> str:
         """Add a job exactly once, and return its id. No worker gets it for `delay` seconds, at most a year.
 
-        If a waiting or running job has the same `key`, nothing is added, and the id is that job's.
+        If a waiting or running job has the same `key`, nothing is added, and the id is that job's. Of the jobs
+        that are ready, workers get those with the highest `priority` first. It ranges from -100 to 100.
 
         Raises:
             WrongArgument, OutOfBounds: the value has the wrong type, or exceeds 1 MiB. Nothing was added.
             QueueFull, StoreFull, Unavailable: nothing was added.
-            CommandRefused: there is a `key`, and the cluster is below feature level 7. Nothing was added.
+            CommandRefused: a `key` or `priority` needs feature level 7, which the cluster lacks. Nothing was added.
             OutcomeUnknown: the job may have been added, or still may be, at most once.
         """
-        return run(self._queue.put(value, delay=delay, key=key, timeout=timeout))
+        return run(self._queue.put(value, delay=delay, key=key, priority=priority, timeout=timeout))
 
     def cancel(self, id: str, timeout: float = 5.0) -> bool:
         """Delete a job that is ready or delayed. Return False if it is running, done or dead. Needs feature level 7."""
@@ -244,9 +248,13 @@ class AsyncQueue(Generic[T]):
     def __repr__(self) -> str:
         return f"AsyncQueue({self._jobs.name!r})"
 
-    async def put(self, value: T, *, delay: float = 0.0, key: str | None = None, timeout: float = 5.0) -> str:
+    async def put(
+        self, value: T, *, delay: float = 0.0, key: str | None = None, priority: int = 0, timeout: float = 5.0
+    ) -> str:
         """Add a job exactly once, and return its id. A cancelled call may still add it."""
         _check_seconds("delay", delay, MAX_SECONDS)
+        if isinstance(priority, bool) or not isinstance(priority, int) or abs(priority) > MAX_PRIORITY:
+            raise InvalidConfig("priority", priority, f"a whole number from -{MAX_PRIORITY} to {MAX_PRIORITY}")
         try:
             data = pack(self._kind.encode(value, VALUE_2))
         except Misfit as misfit:
@@ -254,7 +262,7 @@ class AsyncQueue(Generic[T]):
         except UnicodeEncodeError:
             raise WrongArgument("value has a string with surrogates, which UTF-8 cannot encode") from None
         job_key = b"" if key is None else _encoded("key", key)
-        job = operations.NewJob(math.ceil(1000 * delay), job_key, data)
+        job = operations.NewJob(math.ceil(1000 * delay), job_key, data, priority)
         deadline = Deadline(timeout)
         producer = None
         if len(data) <= MAX_VALUE_BYTES and timeout >= MIN_TIMEOUT_S:

@@ -3,7 +3,7 @@
 These keys, under `quorate/queues/NAME/`, are a stored format:
 
     values/ID               a job's value, in the encoding of typed machines; written once
-    slots/NUMBER            one for each job, numbered below the limit; empty, or ID/KEY if the job has a key
+    slots/NUMBER            one for each job, numbered below the limit; empty, or its key, priority and trace context
     jobs/ready/ID           the `Record` of a job that waits for a worker
     jobs/held/DUE/ID        that of a job that is delayed, or taken if DUE is 0
     jobs/held/DUE/ID/lease  expires with the delay or with the worker's lease; without it, the job is ready
@@ -84,7 +84,7 @@ class Exchanged(NamedTuple):
     """The result of an `Exchange`, as `raft.machines.kv_queues` describes it. `has_ready` may err towards True."""
 
     accepted: bytes = b""
-    claimed: Sequence[tuple[bytes, bytes, int, int, int]] = ()
+    claimed: Sequence[tuple[bytes, bytes, int, int, int, bytes]] = ()
     buried: Sequence[bytes] = ()
     stray_key: bytes | None = None
     has_ready: bool = True

@@ -47,7 +47,7 @@ async def _claim(jobs: StoredJobs, worker: str, request: Exchange, timeout: floa
         return Exchanged()
     if is_dead:
         return Exchanged(buried=[record.id.encode()])
-    return Exchanged(claimed=[(record.id.encode(), value, record.attempts, 0, outcome.revision)])
+    return Exchanged(claimed=[(record.id.encode(), value, record.attempts, 0, outcome.revision, b"")])
 
 
 async def _report(jobs: StoredJobs, report: Report, timeout: float) -> bool:

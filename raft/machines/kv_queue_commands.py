@@ -23,8 +23,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    # A job's delay in milliseconds, its key (empty for none), and its value.
-    NewJob = tuple[int, bytes, bytes]
+    # A job's delay in milliseconds, its key (empty for none), its value, its priority, and its trace context.
+    NewJob = tuple[int, bytes, bytes, int, bytes]
 
 # Commands
 ADD = 1
@@ -45,10 +45,12 @@ MAX_BATCH = 256  # new jobs, reports or claims in one command, so that one entry
 MAX_WAITED = 4096  # queues in one `wait`
 MAX_NAME_BYTES = 800
 MAX_ERROR_BYTES = 300
+MAX_PRIORITY = 100  # and its negative is the lowest
+MAX_CONTEXT_BYTES = 1024  # enough for W3C's `traceparent` and `tracestate`
 MAX_WALL_MS = 1 << 46  # with any delay, it fits the 14 digits in a key
 
 _ADD = ">QIH"
-_JOB = ">QHI"
+_JOB = ">QHIbH"
 _EXCHANGE = ">QQQIHBH"
 _REPORT = ">QBIIQBH"
 
@@ -111,10 +113,10 @@ class Exchange:
 def add(name: bytes, wall_ms: int, limit: int, jobs: "Sequence[NewJob]") -> bytes:
     """Encode a command that adds jobs, each of which succeeds or fails by itself."""
     parts = [_head(ADD, name), struct.pack(_ADD, wall_ms, limit, len(jobs))]
-    for delay_ms, key, value in jobs:
+    for delay_ms, key, value, priority, context in jobs:
         if len(value) > MAX_VALUE_BYTES:
             raise OutOfBounds("value", f"{len(value)} bytes", f"0 to {MAX_VALUE_BYTES} bytes")
-        parts += (struct.pack(_JOB, delay_ms, len(key), len(value)), key, value)
+        parts += (struct.pack(_JOB, delay_ms, len(key), len(value), priority, len(context)), key, value, context)
     return b"".join(parts)
 
 
@@ -178,12 +180,8 @@ def decode_add(data: bytes, at: int) -> "tuple[int, int, list[NewJob]]":
     _check("number of jobs", length, 1, MAX_BATCH)
     jobs = []
     for _ in range(length):
-        (delay_ms, key_bytes, value_bytes), key_at = _take_numbers(data, at, _JOB)
-        value_at = key_at + key_bytes
-        at = value_at + value_bytes
-        if delay_ms > MAX_TTL_MS or key_bytes > MAX_KEY_BYTES or value_bytes > MAX_VALUE_BYTES or at > len(data):
-            raise MalformedCommand("the delay, the key or the value of a job is too long")
-        jobs.append((delay_ms, data[key_at:value_at], data[value_at:at]))
+        job, at = _take_job(data, at)
+        jobs.append(job)
     check_end(data, at)
     return wall_ms, limit, jobs
 
@@ -225,6 +223,18 @@ def decode_wait(data: bytes) -> "list[bytes]":
 
 def _head(kind: int, name: bytes) -> bytes:
     return QUEUE_PREFIX + bytes([kind]) + key_field(name)
+
+
+def _take_job(data: bytes, at: int) -> "tuple[NewJob, int]":
+    (delay_ms, key_bytes, value_bytes, priority, context_bytes), key_at = _take_numbers(data, at, _JOB)
+    value_at = key_at + key_bytes
+    context_at = value_at + value_bytes
+    end = context_at + context_bytes
+    _check("priority", priority, -MAX_PRIORITY, MAX_PRIORITY)
+    _check("size of the trace context", context_bytes, 0, MAX_CONTEXT_BYTES)
+    if delay_ms > MAX_TTL_MS or key_bytes > MAX_KEY_BYTES or value_bytes > MAX_VALUE_BYTES or end > len(data):
+        raise MalformedCommand("the delay, the key or the value of a job is too long")
+    return (delay_ms, data[key_at:value_at], data[value_at:context_at], priority, data[context_at:end]), end
 
 
 def _take_report(data: bytes, at: int) -> "tuple[Report, int]":

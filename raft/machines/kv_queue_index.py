@@ -7,6 +7,8 @@ order they came.
 
 import heapq
 
+from .kv_queue_commands import MAX_PRIORITY
+
 READY = b"jobs/ready/"
 HELD = b"jobs/held/"
 TAKEN = HELD + b"00000000000000/"
@@ -67,6 +69,44 @@ class Record:
         return b"".join((b'["', self.id, numbers, worker, b'", "', error, end))
 
 
+class Attributes:
+    """What a job was put with, as its slot holds it: `ID,RANK,SIZE/`, a trace context of that size, and the job's key.
+
+    The rank is 0 for the highest priority. The slot of a job that has only defaults is empty.
+    """
+
+    __slots__ = ("context", "id", "job_key", "priority")
+
+    def __init__(self, id: bytes, job_key: bytes, priority: int, context: bytes) -> None:
+        self.id = id
+        self.job_key = job_key
+        self.priority = priority
+        self.context = context
+
+    @staticmethod
+    def decode(value: bytes) -> "Attributes | None":
+        """Return None if a slot is empty, or holds something else."""
+        parts = value.split(b"/", 1)
+        fields = parts[0].split(b",")
+        if len(parts) < 2 or len(fields) != 3 or not (_is_number(fields[1]) and _is_number(fields[2])):
+            return None
+        priority = MAX_PRIORITY - int(fields[1])
+        size = int(fields[2])
+        if priority < -MAX_PRIORITY or size > len(parts[1]):
+            return None
+        return Attributes(fields[0], parts[1][size:], priority, parts[1][:size])
+
+    def encode(self) -> bytes:
+        """Return the value of the slot."""
+        if not (self.job_key or self.priority or self.context):
+            return b""
+        numbers = f",{MAX_PRIORITY - self.priority},{len(self.context)}/".encode()
+        return b"".join((self.id, numbers, self.context, self.job_key))
+
+
+_DEFAULTS = Attributes(b"", b"", 0, b"")
+
+
 class QueueIndex:
     """The jobs of one queue by state.
 
@@ -84,14 +124,15 @@ class QueueIndex:
         self.key_count = 0
         self.taken: set[bytes] = set()
         self.values = values
-        self._ready = _MinSet()
-        self._released = _MinSet()  # held records without a lease, which count as ready
+        self._ready = _Lanes()
+        self._released = _Lanes()  # held records without a lease, which count as ready
         self._running: set[bytes] = set()
         self._delayed: set[bytes] = set()
         self._delayed_by_id: dict[bytes, set[bytes]] = {}  # including those whose delay is over
         self._dead: dict[bytes, bytes] = {}  # the key of each dead letter's slot
         self._dead_by_slot: dict[bytes, set[bytes]] = {}
-        self._job_keys: dict[bytes, bytes] = {}  # by the key of the slot
+        self._attributes: dict[bytes, Attributes] = {}  # by the key of the slot, if it has a job key or a priority
+        self._prioritized: dict[bytes, set[bytes]] = {}  # by id: the keys of the slots whose priority is not 0
         self._live_by_job_key: dict[bytes, set[bytes]] = {}  # the keys of slots, without those of dead letters
         self._unseen_slot = 0
         self._freed_slots = _MinSet()  # the keys of the free slots below `_unseen_slot`
@@ -101,27 +142,25 @@ class QueueIndex:
     @property
     def has_ready(self) -> bool:
         """Whether a job waits for a worker."""
-        return bool(self._ready.members or self._released.members)
+        return bool(self._ready.priorities or self._released.priorities)
 
     def counts(self) -> "tuple[int, int, int, int, int]":
-        """Return how many jobs are ready, delayed, running and dead, and since when the next has been due, or 0."""
-        ready = len(self._ready.members) + len(self._released.members)
-        key = self.next_key()
-        due_ms = 0 if key is None else self._due_ms(key)
-        return ready, len(self._delayed), len(self._running), len(self._dead), due_ms
+        """Return how many jobs are ready, delayed, running and dead, and since when one has been due, or 0.
+
+        That is the earliest among the next jobs of all priorities, so that a starved one shows.
+        """
+        ready = len(self._ready.priorities) + len(self._released.priorities)
+        times_ms = [self._due_ms(self._next_with(priority)) for priority in self._ready_priorities()]
+        return ready, len(self._delayed), len(self._running), len(self._dead), min(times_ms or [0])
 
     def next_key(self) -> "bytes | None":
         """Return the key of the record to claim next. This alone decides the order of jobs."""
-        ready = self._ready.first()
-        released = self._released.first()
-        if ready is None or released is None:
-            return ready or released
-        return ready if self.held_key(b"", self._due_ms(ready)) < released else released
+        return self._next_with(max(self._ready_priorities())) if self.has_ready else None
 
     def waiting_key(self, id: bytes) -> "bytes | None":
         """Return the key of a job's record, if the job is ready or delayed."""
-        for key in [self.prefix + READY + id, self.prefix + TAKEN + id] + sorted(self._delayed_by_id.get(id, ())):
-            if key in self.values and key not in self._running:
+        for key in self._record_keys(id):
+            if key not in self._running:
                 return key
         return None
 
@@ -130,14 +169,14 @@ class QueueIndex:
         held = self.values.get(key)
         return None if held is None else Record.decode(key, held[:-8])
 
-    def job_key_of(self, record: Record) -> bytes:
-        """Return the `key` with which a job was put; empty if it had none."""
-        return self._job_keys.get(self.slot_key(record.slot), b"")
+    def attributes_of(self, record: Record) -> Attributes:
+        """Return what a job was put with."""
+        return self._attributes_at(self.slot_key(record.slot))
 
     def id_with(self, job_key: bytes) -> "bytes | None":
         """Return the id of the waiting or running job that was put with this `key`."""
         slots = self._live_by_job_key.get(job_key)
-        return None if slots is None else self.values[min(slots)].split(b"/", 1)[0]
+        return None if slots is None else self._attributes[min(slots)].id
 
     def free_slot(self) -> int:
         """Return the lowest free slot."""
@@ -156,6 +195,26 @@ class QueueIndex:
         """Return the key of a delayed job's record."""
         return self.prefix + HELD + f"{due_ms:014d}/".encode() + id
 
+    def _ready_priorities(self) -> "list[int]":
+        return sorted(self._ready.lanes) + sorted(self._released.lanes)
+
+    def _next_with(self, priority: int) -> bytes:
+        ready = self._ready.first(priority)
+        released = self._released.first(priority)
+        if not (ready and released):
+            return ready or released
+        return ready if self.held_key(b"", self._due_ms(ready)) < released else released
+
+    def _record_keys(self, id: bytes) -> "list[bytes]":
+        keys = [self.prefix + READY + id, self.prefix + TAKEN + id] + sorted(self._delayed_by_id.get(id, ()))
+        return [key for key in keys if key in self.values]
+
+    def _attributes_at(self, slot: bytes) -> Attributes:
+        value = self.values.get(slot, b"")[:-8]
+        if not value:
+            return _DEFAULTS
+        return Attributes.decode(value) or _DEFAULTS
+
     def _due_ms(self, key: bytes) -> int:
         due = key.split(b"/")[-2]
         if _is_number(due) and int(due):
@@ -170,7 +229,7 @@ class QueueIndex:
         folder = key[start : start + len(_JOBS)]  # slices are faster than `startswith`
         if folder == _JOBS:
             if key[start : start + len(READY)] == READY:
-                _include(self._ready, key, key in self.values)
+                self._line_up(self._ready, key, key[start + len(READY) :], key in self.values)
             else:
                 self._follow_held(key[:_LEASE_AT] if key[_LEASE_AT:] == LEASE else key, start)
         elif folder == DEAD:
@@ -186,27 +245,43 @@ class QueueIndex:
         if key[start : start + len(TAKEN)] == TAKEN:
             if not exists and key not in self.taken:
                 return  # only its lease has changed, as it does for every job
+            id = key[start + len(TAKEN) :]
             _include(self.taken, key, exists)
             _include(self._running, key, has_lease)
         elif key.startswith(HELD, start):
+            id = _id_in(key)
             _include(self._delayed, key, has_lease)
-            _group(self._delayed_by_id, _id_in(key), key, exists)
+            _group(self._delayed_by_id, id, key, exists)
         else:
             return
-        _include(self._released, key, exists and not has_lease)
+        self._line_up(self._released, key, id, exists and not has_lease)
+
+    def _line_up(self, lanes: "_Lanes", key: bytes, id: bytes, is_ready: bool) -> None:
+        lanes.discard(key)
+        if is_ready:
+            slots = self._prioritized.get(id)
+            lanes.add(key, 0 if slots is None else self._attributes[min(slots)].priority)
 
     def _follow_slot(self, key: bytes, number: bytes) -> None:
         if number.strip(_HEX):
             return
-        held = self.values.get(key)
         if int(number, 16) < self._unseen_slot:
-            _include(self._freed_slots, key, held is None)
-        if key in self._job_keys:
-            _group(self._live_by_job_key, self._job_keys.pop(key), key, False)
-        fields = [] if held is None else held[:-8].split(b"/", 1)
-        if len(fields) == 2 and fields[1]:
-            self._job_keys[key] = fields[1]
+            _include(self._freed_slots, key, key not in self.values)
+        if key in self._attributes:
+            former = self._attributes.pop(key)
+            _group(self._live_by_job_key, former.job_key, key, False)
+            self._update_priority(key, former, False)
+        attributes = self._attributes_at(key)
+        if attributes.job_key or attributes.priority:
+            self._attributes[key] = attributes
             self._update_liveness(key)
+            self._update_priority(key, attributes, True)
+
+    def _update_priority(self, slot: bytes, attributes: Attributes, applies: bool) -> None:
+        if attributes.priority:
+            _group(self._prioritized, attributes.id, slot, applies)
+            for key in self._record_keys(attributes.id):  # in a restore, records come before their slots
+                self.follow(key, len(self.prefix))
 
     def _follow_dead(self, key: bytes) -> None:
         if key in self._dead:
@@ -221,8 +296,35 @@ class QueueIndex:
             self._update_liveness(slot)
 
     def _update_liveness(self, slot: bytes) -> None:
-        if slot in self._job_keys:
-            _group(self._live_by_job_key, self._job_keys[slot], slot, slot not in self._dead_by_slot)
+        job_key = self._attributes.get(slot, _DEFAULTS).job_key
+        if job_key:
+            _group(self._live_by_job_key, job_key, slot, slot not in self._dead_by_slot)
+
+
+class _Lanes:
+    """A set of keys with priorities, which knows the least key of each priority."""
+
+    def __init__(self) -> None:
+        self.priorities: dict[bytes, int] = {}
+        self.lanes: dict[int, _MinSet] = {}  # none is empty
+
+    def first(self, priority: int) -> bytes:
+        """Return an empty string if no key has this priority."""
+        lane = self.lanes.get(priority)
+        return b"" if lane is None else lane.first() or b""
+
+    def add(self, key: bytes, priority: int) -> None:
+        self.priorities[key] = priority
+        if priority not in self.lanes:
+            self.lanes[priority] = _MinSet()
+        self.lanes[priority].add(key)
+
+    def discard(self, key: bytes) -> None:
+        if key in self.priorities:
+            priority = self.priorities.pop(key)
+            self.lanes[priority].discard(key)
+            if not self.lanes[priority].members:
+                del self.lanes[priority]
 
 
 class _MinSet:

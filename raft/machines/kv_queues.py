@@ -7,7 +7,7 @@ Only `ADD` is subject to the quota: workers must be able to drain a full store.
 from . import kv_queue_commands as commands
 from .kv_commands import PUT, PUT_WITH_TTL, QUEUE_ROOT, MalformedCommand, check_end
 from .kv_outcomes import CROWDED, DONE, Result
-from .kv_queue_index import DEAD, LEASE, READY, RESERVE, RESERVE_BYTES, TAKEN, VALUES, QueueIndex, Record
+from .kv_queue_index import DEAD, LEASE, READY, RESERVE, RESERVE_BYTES, TAKEN, VALUES, Attributes, QueueIndex, Record
 from .kv_quota import LEASE_OVERHEAD_BYTES, size_of
 from .kv_transactions import MIN_TTL_MS
 
@@ -16,14 +16,14 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
-    from .kv_queue_commands import Exchange, Report
+    from .kv_queue_commands import Exchange, NewJob, Report
     from .kv_transactions import Operation
     from .protocols import QueueStore
 
-    # A job's id and value, its attempts including this one, its cutoffs, and the revision of its claim.
-    Claimed = tuple[bytes, bytes, int, int, int]
+    # A job's id and value, its attempts including this one, its cutoffs, its claim's revision, and its trace context.
+    Claimed = tuple[bytes, bytes, int, int, int, bytes]
 
-MAX_CLAIMED_BYTES = 256 * 1024  # a result ends with the value that reaches this size
+MAX_CLAIMED_BYTES = 256 * 1024  # a result ends with the job that reaches this size
 ABANDONED = b"its worker died or lost its lease"
 
 
@@ -65,7 +65,7 @@ class Queues:
         if kind == commands.ADD:
             wall_ms, limit, jobs = commands.decode_add(command, at)
             # The index is looked up for each job, since the first may create the queue.
-            return Result(DONE, [_Queue(store, self._index(name)).add(wall_ms, limit, *job) for job in jobs])
+            return Result(DONE, [_Queue(store, self._index(name)).add(wall_ms, limit, job) for job in jobs])
         queue = _Queue(store, self._index(name))
         if kind == commands.EXCHANGE:
             return Result(DONE, queue.exchange(commands.decode_exchange(command, at)))
@@ -164,9 +164,10 @@ class _Queue:
         self._index = index
         self._prefix = index.prefix
 
-    def add(self, wall_ms: int, limit: int, delay_ms: int, job_key: bytes, value: bytes) -> "bytes | str":
+    def add(self, wall_ms: int, limit: int, job: "NewJob") -> "bytes | str":
         """Return the id of the new job or of the one that has its key; or else `CROWDED`, or why the store is full."""
         store = self._store
+        delay_ms, job_key, value, priority, context = job
         existing = self._index.id_with(job_key)
         if existing is not None:
             return existing
@@ -175,7 +176,7 @@ class _Queue:
             return CROWDED
         id = f"{store.revision:016x}{wall_ms:012x}".encode()
         writes: list[Operation] = [
-            (PUT, self._index.slot_key(slot), id + b"/" + job_key if job_key else b"", 0),
+            (PUT, self._index.slot_key(slot), Attributes(id, job_key, priority, context).encode(), 0),
             (PUT, self._prefix + VALUES + id, value, 0),
         ]
         if self._prefix + RESERVE not in self._index.values:
@@ -218,7 +219,7 @@ class _Queue:
                 buried.append(record.id)
             else:
                 claimed.append(self._claim(key, record, worker, request.ttl_ms))
-                size_bytes += len(claimed[-1][1])
+                size_bytes += len(claimed[-1][1]) + len(claimed[-1][-1])
         return accepted, claimed, buried, None, index.has_ready
 
     def cancel(self, id: bytes) -> bool:
@@ -236,7 +237,7 @@ class _Queue:
         record = self._index.record_at(key)
         if record is None:
             return None
-        existing = self._index.id_with(self._index.job_key_of(record))
+        existing = self._index.id_with(self._index.attributes_of(record).job_key)
         if existing is not None:
             return existing
         self._retry(key, Record(record.id, record.slot, record.put_ms))
@@ -251,7 +252,8 @@ class _Queue:
         if key != taken:
             store._delete(key)
         value = store._value_of(self._prefix + VALUES + record.id) or b""
-        return record.id, value, record.attempts, record.cutoffs, store.revision
+        context = self._index.attributes_of(record).context[: commands.MAX_CONTEXT_BYTES]
+        return record.id, value, record.attempts, record.cutoffs, store.revision, context
 
     def _report(self, report: "Report", wall_ms: int) -> bool:
         key = self._prefix + TAKEN + report.id

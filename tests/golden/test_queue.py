@@ -84,15 +84,17 @@ def run_level_7_commands():
     def exchange(ticket, wanted, *reports, is_undo=False):
         apply(commands.exchange(b"q", commands.Exchange(2000, ticket, 500, 1, wanted, is_undo, list(reports))))
 
-    ids = apply(commands.add(b"q", 1000, 7, [(0, b"key %d" % number, b"value") for number in range(8)]))
+    ids = apply(commands.add(b"q", 1000, 7, [(0, b"key %d" % number, b"value", 0, b"") for number in range(8)]))
     exchange(1, 5)
     exchange(2, 1, *[commands.Report(ids[state], 1, state, 0, 2, 900, b'"why"') for state in range(1, 5)])
     exchange(2, 0, is_undo=True)
     apply(commands.cancel(b"q", ids[6]))
-    apply(commands.add(b"q", 3000, 7, [(900, b"", b"later")]))
+    apply(commands.add(b"q", 3000, 7, [(900, b"", b"later", -100, b"")]))
     apply(commands.requeue(b"q", ids[4]))
     store.pass_time(501)
     exchange(3, 2)
+    apply(commands.add(b"q", 4000, 9, [(0, b"", b"plain", 0, b""), (0, b"key", b"urgent", 100, b"trace")]))
+    exchange(4, 1)
     return {"log": log, "keys": [[key.decode(), value.decode().strip()] for key, value in store.items()]}
 
 

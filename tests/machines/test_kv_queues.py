@@ -20,8 +20,8 @@ def new_store(level=7):
     return store
 
 
-def add(key=b"", delay_ms=0, limit=1000, value=b"value"):
-    return kv_queue_commands.add(b"q", 5000, limit, [(delay_ms, key, value)])
+def add(key=b"", delay_ms=0, limit=1000, value=b"value", priority=0, context=b""):
+    return kv_queue_commands.add(b"q", 5000, limit, [(delay_ms, key, value, priority, context)])
 
 
 def exchange(*reports, ticket=1, wanted=0, is_undo=False):
@@ -48,7 +48,7 @@ def test_commands_are_refused_below_level_7_as_by_earlier_releases():
 
 
 def test_jobs_of_one_command_succeed_or_fail_one_by_one():
-    jobs = [(0, key, b"") for key in (b"a", b"a", b"b", b"c")]
+    jobs = [(0, key, b"", 0, b"") for key in (b"a", b"a", b"b", b"c")]
 
     first, repeated, second, refused = new_store().apply(kv_queue_commands.add(b"q", 0, 2, jobs)).value
 
@@ -101,6 +101,40 @@ def test_dead_letter_keeps_its_slot_but_not_its_key():
     assert store.apply(add(b"a/b")).value[0] == id
 
 
+def test_priority_and_context_outlast_a_delay_a_retry_a_lease_a_requeue_and_restores():
+    store = new_store()
+    store.apply(add(priority=-100))
+    store.apply(add())
+    id = store.apply(add(b"a/b", delay_ms=100, priority=1, context=b"/,\xff")).value[0]
+
+    def check_is_next(now_ms):
+        store.pass_time(now_ms)
+        store.restore(list(store.snapshot()))
+        ((claimed, *_, context),) = store.apply(exchange(wanted=1)).value[1]
+        assert (claimed, context) == (id, b"/,\xff")
+
+    check_is_next(101)
+    check_is_next(1200)
+    assert is_accepted(store, Report(id, 1, RETRY, 1, 0, delay_ms=100))
+    check_is_next(1400)
+    assert is_accepted(store, Report(id, 1, DEAD, 2, 0))
+    store.apply(kv_queue_commands.requeue(b"q", id))
+    check_is_next(1500)
+    assert store.apply(add(b"a/b")).value[0] == id
+
+
+def test_age_of_a_queue_is_that_of_its_starved_job():
+    store = new_store()
+    store.apply(add(priority=-1))
+    store.apply(kv_queue_commands.add(b"q", 9000, 10, [(0, b"", b"", 1, b"")]))
+    assert store.queue_counts() == [(b"q", 2, 0, 0, 0, 5000)]
+
+
+@pytest.mark.parametrize("excess", [{"priority": 101}, {"priority": -101}, {"context": bytes(1025)}])
+def test_priority_and_context_have_limits(excess):
+    assert new_store().apply(add(**excess)).outcome == INVALID
+
+
 def test_large_values_are_claimed_one_at_a_time():
     store = new_store()
     for _ in range(2):
@@ -133,7 +167,7 @@ def random_command(rng, store):
     id = key.rpartition(b"/")[2] or b"0"
     report = Report(id, rng.randrange(2), rng.choice((RUNNING, FINISHED, RETRY, DEAD)), 1, 1, rng.choice((0, 300)))
     valid = [
-        add(rng.choice((b"", b"a", b"b")), rng.choice((0, 300)), rng.choice((3, 8))),
+        add(rng.choice((b"", b"a", b"b")), rng.choice((0, 300)), rng.choice((3, 8)), priority=rng.randint(-1, 1)),
         exchange(report, ticket=rng.randrange(2), wanted=rng.randrange(3), is_undo=rng.random() < 0.2),
         kv_queue_commands.cancel(b"q", id),
         kv_queue_commands.requeue(b"q", id),

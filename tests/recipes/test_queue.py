@@ -325,3 +325,23 @@ def test_invalid_job_is_rejected(cluster):
     with pytest.raises(InvalidConfig, match="key"):
         queue.put(Email("a"), key=42)
     assert queue.length() == 0
+
+
+@at_level_7
+@pytest.mark.contract("Q1")
+def test_jobs_are_taken_by_priority_and_then_in_order(cluster):
+    queue = Queue(cluster, "q", str)
+    for value, priority in zip("ecadb", (-100, 0, 100, 0, 100), strict=True):
+        queue.put(value, priority=priority)
+    assert drain(queue) == list("abcde")
+
+
+@pytest.mark.parametrize("cluster", [6], indirect=True)
+def test_priority_is_refused_rather_than_ignored(cluster):
+    queue = Queue(cluster, "q", str)
+    for priority in (101, -101, 1.5, True, "high"):
+        with pytest.raises(InvalidConfig, match="from -100 to 100"):
+            queue.put("a", priority=priority)
+    with pytest.raises(CommandRefused, match="priority needs feature level 7"):
+        queue.put("a", priority=1)
+    assert queue.length() == 0

@@ -13,12 +13,14 @@ from unittest.mock import patch
 from quorate import AsyncQueue, JobLost, NoEffect, QuorateError
 from quorate.queues import operations, stored
 from quorate.queues.workforce import FLUSH_S
-from quorate.raft.machines.kv_queues import ABANDONED
+from quorate.raft.machines.kv_queues import ABANDONED, _Queue
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.typed.packing import unpack
 
 PREFIX = b"quorate/queues/q/"
+PRIORITIES = (0, 0, -100, 0, 1, 0, 100)
 
 
 @types.coroutine
@@ -78,6 +80,7 @@ class Queues(Workload):
         self._due_s = {}
         self._refused = set()
         self._keys = {}
+        self._priorities = {}
         self._answers = {}  # the ids that puts with a key have returned, which may be those of other jobs
         self._cancels = {}  # by id: whether a cancellation has succeeded, or None if that is unknown
         self._taken = defaultdict(list)
@@ -88,6 +91,7 @@ class Queues(Workload):
         seed_queues(service)
         service.enter_context(patch.object(stored, "HELD_PAGE", rng.pick((3, stored.HELD_PAGE))))
         service.enter_context(patch.object(operations, "_try", partial(self._try, operations._try)))
+        self._observe_claims()
 
     async def _try(self, send, jobs, *arguments):
         return None if jobs.calls in self._old else await send(jobs, *arguments)
@@ -192,7 +196,7 @@ class Queues(Workload):
             raise InvariantError("Q1", "the queue exceeds its limit")
         dead = keys_under(host, "dead/")
         slots = [value.decode().split("/") for value in items_under(host, "slots/").values() if value]
-        live = [key for id, key in slots if id not in dead]
+        live = [key for head, key in slots if key and head.split(",")[0] not in dead]
         if len(live) != len(set(live)):
             raise InvariantError("Q1", f"the waiting and running jobs have the keys {live}")
         jobs = items_under(host, "jobs/")
@@ -204,6 +208,27 @@ class Queues(Workload):
         for _, *counts, _ in host.machine.store.queue_counts():
             if counts != [states["ready"], states["delayed"], states["running"], len(dead)]:
                 raise InvariantError("Q4", f"the store counts {counts}, but has {states} and {len(dead)} dead")
+
+    def _observe_claims(self):
+        claim = _Queue._claim
+
+        def observed_claim(queue, key, *arguments):
+            if key.startswith(PREFIX):
+                self._check_priority(dict(queue._store.items()), key)
+            return claim(queue, key, *arguments)
+
+        self.service.enter_context(patch.object(_Queue, "_claim", observed_claim))
+
+    def _check_priority(self, items, claimed):
+        """Compare the priorities that the producers gave to the ready jobs, whatever a replica has stored."""
+        ready = {
+            key: self._priorities[unpack(items[PREFIX + b"values/" + key.rpartition(b"/")[2]])]
+            for key in items
+            if key.startswith(PREFIX + b"jobs/") and not key.endswith(b"/lease") and key + b"/lease" not in items
+        }
+        if claimed not in ready or ready[claimed] < max(ready.values()):
+            self._violate("Q1", f"{claimed} is claimed, but the ready jobs have the priorities {ready}")
+        self.service.seen["claims among several priorities"] += len(set(ready.values())) > 1
 
     def _observe_stop(self, worker, workforce):
         """Note the jobs of a stop that the cluster has answered in time."""
@@ -268,8 +293,10 @@ class Queues(Workload):
         delay = self._rng.pick((0, 0, 0, 0.2, 1))
         key = self._keys[number] = None if is_old else self._rng.pick((None, None, None, "a", "a", "b"))
         self._due_s[number] = self.service.now_s() + 0.95 * delay  # the hosts' clocks drift
+        priority = self._priorities[number] = 0 if is_old else PRIORITIES[number % len(PRIORITIES)]
+        timeout = self._rng.pick((0.1, 1 if key or priority else 5))
         try:
-            id = await queue.put(number, delay=delay, key=key, timeout=self._rng.pick((0.1, 1 if key else 5)))
+            id = await queue.put(number, delay=delay, key=key, priority=priority, timeout=timeout)
         except NoEffect:
             self._refused.add(number)
             raise
