@@ -234,6 +234,20 @@ class StoreFull(CommandRefused):
         ProposalRefused.__init__(self, f"{problem}; nothing was changed")
 
 
+class NotANumber(NoEffect):
+    """The counter's key does not hold an integer; nothing was changed.
+
+    Attributes:
+        key: the counter's key.
+        value: the value that it holds.
+    """
+
+    def __init__(self, key: bytes, value: bytes) -> None:
+        super().__init__(f"{key!r} holds {value[:40]!r}, which is not a whole number; delete it, or use another key")
+        self.key = key
+        self.value = value
+
+
 class LeaseExpired(ProposalRefused):
     """The lease does not exist: it has expired or was revoked. Nothing was changed.
 

@@ -136,7 +136,7 @@ from quorate.queues.errors import JobLost as JobLost
 from quorate.queues.errors import QueueEmpty as QueueEmpty
 from quorate.queues.errors import QueueFull as QueueFull
 from quorate.recipes.errors import AlreadyHeld as AlreadyHeld
-from quorate.recipes.errors import NotANumber as NotANumber
+from quorate.actors.errors import NotANumber as NotANumber
 from quorate.recipes.errors import NotHeld as NotHeld
 from quorate.recipes.errors import PlaceLost as PlaceLost
 from quorate.typed.errors import CommandFailed as CommandFailed

@@ -16,7 +16,8 @@ _EXPORTS = {
     "quorate.actors.errors": (
         "AlreadyRunning ClusterClosed CommandRefused Compacted InvalidGroups LeaseExpired NoMoreNodes NodeStopped "
         "NotKeyValue NotReadable NotRunning NotWatchable ResultNotKept SessionExpired StoreFull TakesNoSnapshots "
-        "NotAppliedHere ReplayDiffers SchemaDiffers TooManyLeases TookEffect Unavailable UnknownNode WrongThread"
+        "NotAppliedHere ReplayDiffers SchemaDiffers TooManyLeases TookEffect Unavailable UnknownNode WrongThread "
+        "NotANumber"
     ),
     "quorate.actors.metrics.selection": "UnknownMetric",
     "quorate.actors.storage.backup_file": "DamagedBackup FileIsThere NoOrdinaryFile",
@@ -29,7 +30,7 @@ _EXPORTS = {
     "quorate.actors.storage.skipped": "CannotSkip",
     "quorate.member.errors": "MemberClosed MemberFailed MemberNotReady MemberNotStarted",
     "quorate.queues.errors": "JobLost QueueEmpty QueueFull",
-    "quorate.recipes.errors": "AlreadyHeld NotANumber NotHeld PlaceLost",
+    "quorate.recipes.errors": "AlreadyHeld NotHeld PlaceLost",
     "quorate.typed.errors": (
         "CommandFailed InvalidMachine NeedsVersion Refused UnknownCommand WrongArgument WrongState"
     ),

@@ -132,6 +132,14 @@ class ClusterAdmin:
         """
         run(self._async.set_quota(quota, timeout))
 
+    def set_eviction_budget(self, budget: int | None, timeout: float = 5.0) -> None:
+        """Set how many bytes the keys under `quorate/evictable/` may take before the store evicts some.
+
+        None returns to the default: a fifth of the quota, or 64 MiB if there is none. This needs feature level 7, and
+        fails in the same ways as `set_quota`.
+        """
+        run(self._async.set_eviction_budget(budget, timeout))
+
     def revoke_token(self, name: str, timeout: float = 5.0) -> None:
         """Revoke all tokens with this name, including any created later, and close their connections.
 
@@ -237,6 +245,11 @@ class AsyncClusterAdmin:
         """Set the key-value store's quota in bytes, or remove it with None."""
         calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
         await operations.set_quota(calls, quota, timeout)
+
+    async def set_eviction_budget(self, budget: int | None, timeout: float = 5.0) -> None:
+        """Set how many bytes the evictable keys may take, or return to the default with None."""
+        calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
+        await operations.set_eviction_budget(calls, budget, timeout)
 
     async def revoke_token(self, name: str, timeout: float = 5.0) -> None:
         """Revoke all tokens with this name, including any created later, and close their connections."""

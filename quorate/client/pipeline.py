@@ -150,6 +150,23 @@ class Pipeline:
             return _failed(error)
         return self._start(StoreBytes(command), timeout, _is_done)
 
+    def incr(
+        self,
+        key: bytes | str,
+        amount: int = 1,
+        *,
+        ttl: float | None = None,
+        create: bool = True,
+        maximum: int | None = None,
+        timeout: float = 5.0,
+    ) -> GeventFuture[int | None]:
+        """Start `Client.incr`, and return a future with the sum."""
+        return self.call(self._client.incr, key, amount, ttl=ttl, create=create, maximum=maximum, timeout=timeout)
+
+    def expire(self, key: bytes | str, ttl: float | None, *, timeout: float = 5.0) -> GeventFuture[bool]:
+        """Start `Client.expire`, and return a future with its result."""
+        return self.call(self._client.expire, key, ttl, timeout=timeout)
+
     def propose(self, command: bytes, timeout: float = 5.0) -> GeventFuture[Any]:
         """Start `Client.propose` with a session, and return a future with its result."""
         if type(command) is not bytes:

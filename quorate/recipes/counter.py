@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from quorate.actors.arguments import as_bytes
 from quorate.actors.client.deadline import Deadline
-from quorate.actors.errors import Unavailable
+from quorate.actors.errors import CommandRefused, NotANumber
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
-from quorate.client.store.results import in_doubt_without_result
-from quorate.client.store.types import Item
+from quorate.client.store.updates import rewrite
 from quorate.raft.errors import InvalidConfig
+from quorate.raft.machines.kv import DONE, Result
+from quorate.raft.machines.kv_commands import PUT, OutOfBounds
+from quorate.raft.machines.kv_updates import OVERFLOW
 
 from .clients import awaitable, coroutines_of
-from .errors import NotANumber
+
+if TYPE_CHECKING:
+    from quorate.raft.machines.kv_updates import Resolved
 
 
 class Counter:
@@ -22,8 +28,8 @@ class Counter:
 
     A key that has a lease or a time to live keeps it.
 
-    Each addition takes effect exactly once, even across leader changes. Concurrent additions conflict and are retried,
-    so for thousands per second write your own state machine instead.
+    Each addition takes effect exactly once, even across leader changes. It is one log entry, see `Client.incr`.
+    Below feature level 7, or beyond 64 bits, concurrent additions conflict and are retried.
     """
 
     def __init__(self, client: KeyValueCalls, key: bytes | str) -> None:
@@ -68,25 +74,24 @@ class AsyncCounter:
         if type(amount) is not int:
             raise InvalidConfig("amount", amount, "a whole number")
         deadline = Deadline(timeout)
-        with in_doubt_without_result():
-            found = (await self._client.txn().get(self._key).commit(deadline.left_s)).results[0]
-        while True:
-            assert found is None or isinstance(found, Item), found
-            number = amount + (0 if found is None else self._number(found.value))
-            change = self._client.txn().if_revision(self._key, 0 if found is None else found.revision)
-            change.put(self._key, b"%d" % number, lease=0 if found is None else found.lease).otherwise().get(self._key)
-            with in_doubt_without_result():
-                outcome = await change.commit(deadline.left_s)
-            if outcome.succeeded:
-                return number
-            found = outcome.results[0]
-            if not deadline.left_s:
-                raise Unavailable(
-                    "every attempt to update the counter conflicted with another client",
-                    deadline.timeout_s,
-                    {},
-                    "increase the timeout",
-                )
+        try:
+            return await self._client.incr(self._key, amount, timeout=timeout)
+        except (NotANumber, OutOfBounds):
+            pass
+        except CommandRefused as error:
+            if OVERFLOW not in str(error):
+                raise
+        return await self._add_beyond_64_bits(amount, deadline)
+
+    async def _add_beyond_64_bits(self, amount: int, deadline: Deadline) -> int:
+        """Add with Python's integers, which have no bounds, and more spellings than the store's."""
+
+        def resolve(value: bytes | None, lease: int) -> Resolved:
+            number = amount + (0 if value is None else self._number(value))
+            return (PUT, self._key, b"%d" % number, lease), Result(DONE, number)
+
+        result = await rewrite(self._client, self._key, resolve, deadline)
+        return int(result.value)
 
     def _number(self, value: bytes) -> int:
         try:

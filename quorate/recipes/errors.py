@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.raft.errors import FatalError, NoEffect, UsageError
+from quorate.actors.errors import NotANumber as NotANumber
+from quorate.raft.errors import FatalError, UsageError
 
 
 class PlaceLost(FatalError):
@@ -45,17 +46,3 @@ class AlreadyHeld(UsageError):
     def __init__(self, name: bytes) -> None:
         super().__init__(f"this object already holds {name!r} or is waiting for it; release it, or use another object")
         self.name = name
-
-
-class NotANumber(NoEffect):
-    """The counter's key does not hold an integer; nothing was changed.
-
-    Attributes:
-        key: the counter's key.
-        value: the value that it holds.
-    """
-
-    def __init__(self, key: bytes, value: bytes) -> None:
-        super().__init__(f"{key!r} holds {value[:40]!r}, which is not a whole number; delete it, or use another key")
-        self.key = key
-        self.value = value

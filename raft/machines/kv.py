@@ -1,7 +1,8 @@
 """The built-in state machine: a key-value store with put, get, delete, compare-and-set, transactions and leases.
 
 A get can be sent as a query, which needs no log entry, or applied as a command like the others. Other queries ask for a
-range of keys, or wait for changes. `kv_queues` has the commands and queries for work queues.
+range of keys, or wait for changes. `kv_queues` has the commands and queries for work queues, `kv_updates` the
+increment, and `kv_eviction` the keys that a cache uses.
 
 From feature level 5 on, every store counts revisions, and has puts with a TTL, range deletion and a quota. Below that
 level, or if it is never told the level because another machine wraps it, the store behaves as in release 0.1: it starts
@@ -9,13 +10,26 @@ counting at the first transaction or lease command, and until then its state and
 releases. A new cluster begins with a transaction, so its revisions count from the first write at any level.
 """
 
-from . import kv_history, kv_history_details, kv_leases, kv_quota, kv_ranges, kv_snapshot, kv_transactions, result_codec
+from . import (
+    kv_history,
+    kv_history_details,
+    kv_leases,
+    kv_quota,
+    kv_ranges,
+    kv_snapshot,
+    kv_transactions,
+    kv_updates,
+    result_codec,
+)
 from .kv_commands import (
+    CACHE_LEVEL,
     CAS,
     CHANGES,
     COUNTING_LEVEL,
     DELETE,
     DELETE_RANGE,
+    EVICTABLE_ROOT,
+    FULL_USAGE,
     GET,
     GRANT,
     KEEP_ALIVE,
@@ -30,6 +44,7 @@ from .kv_commands import (
     RANGE,
     REVOKE,
     TRANSACTION,
+    UPDATE_PREFIX,
     USAGE,
     MalformedCommand,
     OutOfBounds,
@@ -38,8 +53,9 @@ from .kv_commands import (
     encode_pairs,
     put_in,
 )
+from .kv_eviction import EvictableKeys
 from .kv_history import FIRST_REVISION, History
-from .kv_leases import Leases
+from .kv_leases import EXEMPT, GRANTED, IMPLICIT, Leases
 from .kv_outcomes import COMPACTED as COMPACTED
 from .kv_outcomes import CONFLICT as CONFLICT
 from .kv_outcomes import CROWDED as CROWDED
@@ -69,7 +85,8 @@ _ENCODED_DONE = _CODES[DONE]
 
 # The first command of a new cluster: a transaction without operations, which every release can apply.
 _FIRST_COMMAND = kv_transactions.encode([(kv_transactions.ABSENT, b"quorate.new-cluster", None)], [], [])
-_AFTER_QUEUES = QUEUE_ROOT[:-1] + b"0"  # two comparisons are faster than `startswith`
+# Indexed keys lie between `EVICTABLE_ROOT` and this. Two comparisons are faster than `startswith`.
+_AFTER_QUEUES = QUEUE_ROOT[:-1] + b"0"
 _MAX_PUT_BYTES = KEY_OVERHEAD_BYTES + MAX_KEY_BYTES + MAX_VALUE_BYTES
 
 
@@ -104,6 +121,7 @@ class KeyValue:
         self._level = 0  # the highest feature level so far; 0 if the store was never told
         self._key_bytes = 0  # what the keys and values count for, see `kv_quota`
         self._quota_bytes = UNSET
+        self._evictable: EvictableKeys | None = None  # until the first is written, or their budget is set
         # Snapshots do not record these two, so they may differ between members and must not affect any command.
         self._is_new_cluster = False
         self._has_uncounted_changes = False
@@ -113,7 +131,11 @@ class KeyValue:
     @property
     def used_bytes(self) -> int:
         """The size of the keys, values and leases, as it counts against the quota."""
-        return self._key_bytes + LEASE_OVERHEAD_BYTES * len(self._leases.by_id)
+        key_bytes = self._key_bytes
+        if self._evictable is not None:
+            key_bytes -= self._evictable.key_bytes
+        leases = len(self._leases) - self._leases.counts[EXEMPT]
+        return key_bytes + LEASE_OVERHEAD_BYTES * leases
 
     @property
     def lease_count(self) -> int:
@@ -124,6 +146,17 @@ class KeyValue:
     def quota_bytes(self) -> "int | None":
         """The size beyond which the store refuses to grow; None if it has no quota."""
         return None if self._quota_bytes in (UNSET, UNLIMITED) else self._quota_bytes
+
+    def eviction_usage(self) -> "tuple[int, int, int]":
+        """Return the size of the evictable keys, their budget, and the number of evictions so far."""
+        evictable = self._evictable or EvictableKeys({})
+        return evictable.size_bytes, self._budget_of(evictable), evictable.evictions
+
+    def _quota_usage(self) -> "tuple[int, int, int, int | None]":
+        return self.used_bytes, len(self._values), self.lease_count, self.quota_bytes
+
+    def _budget_of(self, evictable: EvictableKeys) -> int:
+        return evictable.budget_bytes or kv_quota.default_budget(self.quota_bytes)
 
     def queue_counts(self) -> "list[tuple[bytes, int, int, int, int, int]]":
         """Return each work queue's name with its `QueueIndex.counts`, sorted."""
@@ -167,14 +200,16 @@ class KeyValue:
         put = put_in(command)
         if put is not None and not self._leases.by_id and not 0 < self._quota_bytes < self._key_bytes + _MAX_PUT_BYTES:
             self._put(put[0], put[1])  # the hot path: no lease can end, and any put fits
-            return _DONE
-        if put is not None:
+            result = _DONE
+        elif put is not None:
             result = self._put_if_fits(put[0], put[1])
         else:
             try:
                 result = self._apply_other(command)
             except MalformedCommand as error:
-                return Result(INVALID, None, str(error))
+                result = Result(INVALID, None, str(error))
+        if self._evictable is not None:
+            self._evict_from(self._evictable)
         if self._leases.vacated:
             self._leases.end_vacated()
         return result
@@ -190,10 +225,19 @@ class KeyValue:
         for key, value in pairs:
             history.transaction = 0
             put(key, value)
+            if self._evictable is not None:
+                self._evict_from(self._evictable)
 
     def _apply_other(self, command: bytes) -> Result:
         if command[:2] == QUEUE_PREFIX and self._entry_level >= QUEUE_LEVEL:
             return self._get_queues().apply(self, command)
+        if self._entry_level >= CACHE_LEVEL:
+            if command[:2] == UPDATE_PREFIX:
+                return self._apply_update(command)
+            if command.startswith(kv_quota.BUDGET_PREFIX):
+                budget_bytes = kv_quota.decode_budget(command)
+                self._get_evictable().budget_bytes = budget_bytes
+                return _DONE
         if command and TRANSACTION <= command[0] <= REVOKE:
             return self._apply_counted(command)
         if command and self._level >= COUNTING_LEVEL:
@@ -214,6 +258,16 @@ class KeyValue:
         if operation == DELETE and held is not None:
             self._delete(key)
         return Result(DONE, held)
+
+    def _apply_update(self, command: bytes) -> Result:
+        update = kv_updates.decode(command)
+        put, result = update.resolve(self._value_of(update.key), self._leases.of.get(update.key, 0))
+        if put is not None:
+            refusal = self._refusal(self._growth_bytes([put]))
+            if refusal is not None:
+                return refusal
+            self._operate(*put)
+        return result
 
     def _put_if_fits(self, key: bytes, value: bytes) -> Result:
         # The exact growth is costly, so it is computed only close to the quota.
@@ -237,15 +291,16 @@ class KeyValue:
         growth_bytes = 0
         moved: dict[int, int] = {}  # by how much the number of keys of each lease changes
         for operation, key, value, lease in last_writes.values():
-            growth_bytes += size_of(key, value) - size_of(key, self._value_of(key))
-            if operation == PUT_WITH_TTL:
-                growth_bytes += LEASE_OVERHEAD_BYTES
-            elif lease:
+            if not self._is_evictable(key):
+                growth_bytes += size_of(key, value) - size_of(key, self._value_of(key))
+                if operation == PUT_WITH_TTL:
+                    growth_bytes += LEASE_OVERHEAD_BYTES
+            if operation == PUT and lease:
                 moved[lease] = moved.get(lease, 0) + 1
             if key in self._leases.of:
                 moved[self._leases.of[key]] = moved.get(self._leases.of[key], 0) - 1
         for id, change in moved.items():
-            if self._leases.by_id[id].is_implicit and len(self._leases.by_id[id].keys) + change == 0:
+            if self._leases.by_id[id].kind == IMPLICIT and len(self._leases.by_id[id].keys) + change == 0:
                 growth_bytes -= LEASE_OVERHEAD_BYTES
         return growth_bytes
 
@@ -289,7 +344,7 @@ class KeyValue:
         self._count()
         leases = self._leases
         if operation == GRANT:
-            if leases.granted >= kv_leases.MAX_LEASES:
+            if leases.counts[GRANTED] >= kv_leases.MAX_LEASES:
                 return Result(CROWDED, kv_leases.MAX_LEASES)
             return self._refusal(LEASE_OVERHEAD_BYTES) or Result(DONE, (leases.grant(number, self._now_ms), number))
         if operation == KEEP_ALIVE:
@@ -352,7 +407,8 @@ class KeyValue:
         assert value is not None
         self._put(key, value)
         if operation == PUT_WITH_TTL:
-            self._leases.attach(key, self._leases.grant(lease, self._now_ms, True))
+            kind = EXEMPT if self._is_evictable(key) else IMPLICIT
+            self._leases.attach(key, self._leases.grant(lease, self._now_ms, kind))
             return [self.revision, self._leases.last]
         if lease:
             self._leases.attach(key, lease)
@@ -378,8 +434,8 @@ class KeyValue:
             self._history.add(key, value, held and held[:-8])
             if key in self._leases.of:
                 self._leases.detach(key)
-        if QUEUE_ROOT <= key < _AFTER_QUEUES:
-            self._get_queues().follow(key, 1 if held is None else 0)
+        if EVICTABLE_ROOT <= key < _AFTER_QUEUES:
+            self._update_indexes(key, held, 1 if held is None else 0)
 
     def _delete(self, key: bytes) -> None:
         if self._views:
@@ -391,8 +447,30 @@ class KeyValue:
             self.revision += 1
             self._history.add(key, None, held[:-8])
             self._leases.detach(key)
-        if QUEUE_ROOT <= key < _AFTER_QUEUES:
-            self._get_queues().follow(key, -1)
+        if EVICTABLE_ROOT <= key < _AFTER_QUEUES:
+            self._update_indexes(key, held, -1)
+
+    def _update_indexes(self, key: bytes, before: "bytes | None", change: int) -> None:
+        """Follow a write, which has changed the number of keys by `change`."""
+        if key >= QUEUE_ROOT:
+            self._get_queues().follow(key, change)
+        elif self._is_evictable(key):
+            if self._evictable is not None:
+                self._evictable.follow(key, before)
+            elif change >= 0:  # a key may also expire, and then a restored store may not know the level yet
+                self._get_evictable()
+
+    def _is_evictable(self, key: bytes) -> bool:
+        return key.startswith(EVICTABLE_ROOT) and (self._evictable is not None or self._entry_level >= CACHE_LEVEL)
+
+    def _get_evictable(self) -> EvictableKeys:
+        if self._evictable is None:
+            self._evictable = EvictableKeys(self._values)
+            self._evictable.adopt(self._order.since(EVICTABLE_ROOT))  # also those from a lower level
+        return self._evictable
+
+    def _evict_from(self, evictable: EvictableKeys) -> None:
+        evictable.evict(self._budget_of(evictable), self._delete)
 
     def _renew_lease_of(self, key: bytes) -> bool:
         """Renew a key's lease, and return whether it has one."""
@@ -427,7 +505,8 @@ class KeyValue:
         For `kv_commands.get`, the result's value is that of the key. For `kv_ranges.between`, it holds the store's
         revision, a list of items, and the first key that was left out (None if there is none). Each item is a key, its
         value, the revision of its last change, and its lease (0 for none). For `kv_leases.listing`, see `Leases.page`.
-        For `kv_commands.usage`, it holds `used_bytes`, the numbers of keys and of leases, and `quota_bytes`.
+        For `kv_commands.usage`, it holds `used_bytes`, the numbers of keys and of leases, and `quota_bytes`. For
+        `FULL_USAGE`, `eviction_usage` follows.
         """
         try:
             if query and query[0] == RANGE:
@@ -436,7 +515,9 @@ class KeyValue:
                 first, last, first_key = kv_leases.decode_listing(query)
                 return Result(DONE, self._leases.page(first, last, first_key, self._now_ms))
             if len(query) == 1 and query[0] == USAGE:
-                return Result(DONE, (self.used_bytes, len(self._values), self.lease_count, self.quota_bytes))
+                return Result(DONE, self._quota_usage())
+            if query == FULL_USAGE:
+                return Result(DONE, self._quota_usage() + self.eviction_usage())
             if query and query[:2] == QUEUE_PREFIX:
                 return self._get_queues().read(query)
             decoded = decode(query)
@@ -540,8 +621,9 @@ class KeyValue:
         count, items = len(self._values), view.items(leases.of.copy())
         quota_bytes = self._quota_bytes if self._level >= COUNTING_LEVEL else None
         details = () if quota_bytes is None else kv_history_details.encode(history)
+        eviction = None if self._evictable is None else (self._evictable.budget_bytes, self._evictable.evictions)
         return kv_snapshot.encode(
-            leases.last, leases.items(), history.first, history.items(), count, items, quota_bytes, details
+            leases.last, leases.items(), history.first, history.items(), count, items, quota_bytes, details, eviction
         )
 
     def restore(self, chunks: "Iterable[bytes]") -> None:
@@ -555,19 +637,24 @@ class KeyValue:
         values: dict[bytes, bytes] = {}
         order = Order(values)
         queues = None
+        evictable = None
         quota_bytes = None
         key_bytes = 0
         has_uncounted = False
         # Work as the chunks are consumed and leave little for the end, so that the caller can do other work between
         # chunks.
         if begin == kv_snapshot.MARK[:2]:
-            quota_bytes, leases, history, runs = kv_snapshot.decode_runs(chunks)
+            quota_bytes, eviction, leases, history, runs = kv_snapshot.decode_runs(chunks)
+            if eviction is not None:
+                evictable = EvictableKeys(values, *eviction)
             # Summaries let a watch start before the oldest retained change.
             oldest = min([history.first] + [summary.first for summary in history.summaries])
             for keys, held in runs:
                 order.add_next(keys)
                 values.update(zip(keys, held))
                 queues = _indexed(queues, keys, values)
+                if evictable is not None and keys[-1] >= EVICTABLE_ROOT:
+                    evictable.adopt(keys)
                 key_bytes += (KEY_OVERHEAD_BYTES - 8) * len(keys) + sum(map(len, keys)) + sum(map(len, held))
                 if oldest == FIRST_REVISION + 1 and not has_uncounted:
                     has_uncounted = any(value.endswith(FIRST_SUFFIX) for value in held)
@@ -589,6 +676,7 @@ class KeyValue:
         self._order.close()
         self._order = order
         self._leases = leases
+        self._evictable = evictable
         self._replace_history(history)
         self._replace_queues(queues)
         self._views = []  # existing views keep the old contents, which no longer change

@@ -27,6 +27,11 @@ MAX_LISTED_BYTES = 256 * 1024  # a response ends with the lease or key that reac
 _LISTED_BYTES = 32  # what a lease or a key adds to a response, besides the key itself
 _SPARE = 64  # stale heap entries allowed before a rebuild
 
+# The kinds of leases, as snapshots record them.
+GRANTED = 0
+IMPLICIT = 1
+EXEMPT = 2  # implicit, and created for an evictable key, so it does not count against the quota
+
 
 def grant(ttl_ms: int) -> bytes:
     """Encode a command that creates a lease.
@@ -88,13 +93,13 @@ class Lease:
         ttl_ms: its time to live.
         until_ms: the log time after which it expires.
         keys: the keys attached to it.
-        is_implicit: whether it ends when its last key leaves it.
+        kind: `GRANTED`, `IMPLICIT` or `EXEMPT`.
     """
 
-    __slots__ = ("is_implicit", "keys", "ttl_ms", "until_ms")
+    __slots__ = ("keys", "kind", "ttl_ms", "until_ms")
 
-    def __init__(self, ttl_ms: int, until_ms: int, is_implicit: bool = False) -> None:
-        self.is_implicit = is_implicit
+    def __init__(self, ttl_ms: int, until_ms: int, kind: int = GRANTED) -> None:
+        self.kind = kind
         self.ttl_ms = ttl_ms
         self.until_ms = until_ms
         self.keys: set[bytes] = set()
@@ -107,14 +112,14 @@ class Leases:
         by_id: every current lease by its id.
         of: the lease id of each key that is attached to a lease.
         last: the id of the newest lease, 0 if there was none.
-        granted: the number of leases that are not implicit.
+        counts: the number of leases of each kind.
         vacated: the implicit leases that have lost their last key during the current command.
     """
 
     def __init__(self) -> None:
         self.of: dict[bytes, int] = {}
         self.last = 0
-        self.granted = 0
+        self.counts = [0, 0, 0]
         self.vacated: list[int] = []
         self.by_id: dict[int, Lease] = {}
         # A heap of (expiry, lease id). An item may be stale: the lease may have been renewed or removed.
@@ -126,16 +131,16 @@ class Leases:
     def __contains__(self, id: int) -> bool:
         return id in self.by_id
 
-    def grant(self, ttl_ms: int, now_ms: int, is_implicit: bool = False) -> int:
+    def grant(self, ttl_ms: int, now_ms: int, kind: int = GRANTED) -> int:
         """Create a lease, and return its id, which is never used again."""
         self.last += 1
-        self.add(self.last, Lease(ttl_ms, now_ms + ttl_ms, is_implicit))
+        self.add(self.last, Lease(ttl_ms, now_ms + ttl_ms, kind))
         return self.last
 
     def add(self, id: int, lease: Lease) -> None:
         """Add a new lease, or one from a snapshot."""
         self.by_id[id] = lease
-        self.granted += not lease.is_implicit
+        self.counts[lease.kind] += 1
         heapq.heappush(self._by_end, (lease.until_ms, id))
         if len(self._by_end) > 2 * len(self.by_id) + _SPARE:
             self._by_end = [(lease.until_ms, id) for id, lease in self.by_id.items()]
@@ -161,7 +166,7 @@ class Leases:
         if id is not None:
             lease = self.by_id[id]
             lease.keys.discard(key)
-            if lease.is_implicit and not lease.keys:
+            if lease.kind != GRANTED and not lease.keys:
                 self.vacated.append(id)
 
     def end_vacated(self) -> None:
@@ -176,7 +181,7 @@ class Leases:
         lease = self.by_id.pop(id, None)
         if lease is None:
             return None
-        self.granted -= not lease.is_implicit
+        self.counts[lease.kind] -= 1
         keys = sorted(lease.keys)
         for key in keys:
             del self.of[key]
@@ -205,9 +210,9 @@ class Leases:
                 return gone
             gone.extend(self.end(heapq.heappop(self._by_end)[1]) or ())
 
-    def items(self) -> "list[tuple[int, int, int, bool]]":
-        """Return the id, the time to live and the expiry of every lease, and whether it is implicit, sorted by id."""
-        return [(id, lease.ttl_ms, lease.until_ms, lease.is_implicit) for id, lease in sorted(self.by_id.items())]
+    def items(self) -> "list[tuple[int, int, int, int]]":
+        """Return the id, the time to live, the expiry and the kind of every lease, sorted by id."""
+        return [(id, lease.ttl_ms, lease.until_ms, lease.kind) for id, lease in sorted(self.by_id.items())]
 
     def page(
         self, first: int, last: int, first_key: bytes, now_ms: int

@@ -4,7 +4,8 @@ The size is an estimate of the memory that the keys, values and leases take. It 
 every member refuses the same writes.
 
 The command is `PREFIX`, a 1-byte flag and the quota as an 8-byte number. If the flag is 1, the quota is a default,
-which takes effect only if no quota was ever set.
+which takes effect only if no quota was ever set. From feature level 7 on, the flag 2 sets the budget of the evictable
+keys instead (see `kv_eviction`), or with the number 0 resets it.
 """
 
 from .kv_commands import SET_QUOTA, MalformedCommand, OutOfBounds, check_end, take_number
@@ -24,6 +25,13 @@ UNLIMITED = MAX_NUMBER
 # The client port reserves commands with this prefix for admins, whatever the state machine. It is longer than the
 # operation alone so that no command of another machine matches by accident.
 PREFIX = bytes([SET_QUOTA]) + b"quorate.quota"
+BUDGET_PREFIX = PREFIX + b"\x02"
+
+# The default budget. No log entry records these, so changing them takes a new feature level.
+_QUOTA_PER_BUDGET = 5
+_BUDGET_WITHOUT_QUOTA_BYTES = 64 * 1024 * 1024
+
+BAD_FLAG = "the default flag must be 0 or 1, and the quota must not be 0"
 
 FULL = "the store is full"
 """The start of the problem in the result of a refused write."""
@@ -54,8 +62,34 @@ def decode(data: bytes) -> "tuple[int, bool]":
     quota_bytes, at = take_revision(data, at, "quota")
     check_end(data, at)
     if flag > 1 or quota_bytes == UNSET:
-        raise MalformedCommand("the default flag must be 0 or 1, and the quota must not be 0")
+        raise MalformedCommand(BAD_FLAG)
     return quota_bytes, flag == 1
+
+
+def set_budget(budget_bytes: "int | None") -> bytes:
+    """Encode a command that sets the eviction budget, or returns to the default if `budget_bytes` is None.
+
+    Raises:
+        OutOfBounds: the budget is neither None nor a positive integer.
+    """
+    if budget_bytes is None:
+        budget_bytes = UNSET
+    elif type(budget_bytes) is not int or not 0 < budget_bytes <= MAX_NUMBER:
+        allowed = "a positive number of bytes below 2**63, or None for the default"
+        raise OutOfBounds("budget", repr(budget_bytes), allowed)
+    return BUDGET_PREFIX + budget_bytes.to_bytes(8, "big")
+
+
+def decode_budget(data: bytes) -> int:
+    """Return the budget in a command, or raise `MalformedCommand`."""
+    budget_bytes, at = take_revision(data, len(BUDGET_PREFIX), "budget")
+    check_end(data, at)
+    return budget_bytes
+
+
+def default_budget(quota_bytes: "int | None") -> int:
+    """Return the eviction budget of a store with this quota, which says how much memory its members have."""
+    return _BUDGET_WITHOUT_QUOTA_BYTES if quota_bytes is None else quota_bytes // _QUOTA_PER_BUDGET
 
 
 def size_of(key: bytes, value: "bytes | None") -> int:

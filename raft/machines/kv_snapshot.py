@@ -1,14 +1,16 @@
 """The snapshot format of a store that counts revisions.
 
-A snapshot begins with two zero bytes and the format version: 1, or 2 from feature level 5 on. The format without
-revisions never begins with two zero bytes (see `kv_commands.encode_pairs`). The rest consists of:
+A snapshot begins with two zero bytes and the format version: 1, or 2 from feature level 5 on, or 3 once the store has
+had evictable keys or a budget for them. The format without revisions never begins with two zero bytes (see
+`kv_commands.encode_pairs`). The rest consists of:
 
-- in format 2, the quota (see `kv_quota`);
-- the id of the newest lease, the number of leases, and each lease's id, TTL and expiry, followed in format 2 by the
-  byte 1 if the lease is implicit, else 0;
+- from format 2 on, the quota (see `kv_quota`);
+- in format 3, the eviction budget and the number of evictions (see `kv_eviction`);
+- the id of the newest lease, the number of leases, and each lease's id, TTL and expiry, followed from format 2 on by
+  its 1-byte kind;
 - the revision of the first change in the history, the number of changes, and each change's key, followed by the byte 0
   for a deletion or the byte 1 and the value;
-- in format 2, the details of the history (see `kv_history_details`);
+- from format 2 on, the details of the history (see `kv_history_details`);
 - the number of keys, and each key with its value, the revision of its last change and its lease.
 
 Numbers have 8 bytes and are big-endian. The revision of the store is that of the last change in the history.
@@ -17,7 +19,7 @@ Numbers have 8 bytes and are big-endian. The revision of the store is that of th
 from . import kv_commands, kv_history_details
 from .kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES, MalformedCommand
 from .kv_history import History
-from .kv_leases import Lease, Leases
+from .kv_leases import EXEMPT, GRANTED, Lease, Leases
 from .kv_view import FIRST_SUFFIX, UNCOUNTED
 from .snapshot_reader import MalformedSnapshot, Reader
 
@@ -29,27 +31,36 @@ if TYPE_CHECKING:
 
     # Keys, and their values suffixed with their revisions.
     Run = tuple[list[bytes], list[bytes]]
+    # The budget and the number of evictions; None before format 3.
+    Eviction = tuple[int, int] | None
 
 MARK = b"\x00\x00\x01"
 MARK_2 = b"\x00\x00\x02"
+MARK_3 = b"\x00\x00\x03"
 _NO_LEASE = bytes(8)
 
 
 def encode(
     last_lease: int,
-    leases: "list[tuple[int, int, int, bool]]",
+    leases: "list[tuple[int, int, int, int]]",
     first: int,
     changes: "list[tuple[bytes, bytes | None]]",
     count: int,
     blocks: "Iterable[Iterable[Stored]]",
     quota_bytes: "int | None" = None,
     details: "Iterable[bytes]" = (),
+    eviction: "Eviction" = None,
 ) -> "Iterator[bytes]":
     """Encode contents incrementally; `count` is the number of items. The format is 1 if `quota_bytes` is None."""
-    yield MARK if quota_bytes is None else MARK_2 + _numbers(quota_bytes)
+    if quota_bytes is None:
+        yield MARK
+    elif eviction is None:
+        yield MARK_2 + _numbers(quota_bytes)
+    else:
+        yield MARK_3 + _numbers(quota_bytes, *eviction)
     yield _numbers(last_lease, len(leases))
-    for id, ttl_ms, until_ms, is_implicit in leases:
-        yield _numbers(id, ttl_ms, until_ms) + (b"" if quota_bytes is None else bytes([is_implicit]))
+    for id, ttl_ms, until_ms, kind in leases:
+        yield _numbers(id, ttl_ms, until_ms) + (b"" if quota_bytes is None else bytes([kind]))
     yield _numbers(first, len(changes))
     for key, value in changes:
         change = b"\x00" if value is None else b"\x01" + len(value).to_bytes(4, "big") + value
@@ -85,8 +96,8 @@ def _item_pieces(blocks: "Iterable[Iterable[Stored]]") -> "Iterator[bytes]":
         yield b"".join(parts)
 
 
-def decode_runs(chunks: "Iterable[bytes]") -> "tuple[int | None, Leases, History, Iterator[Run]]":
-    """Decode contents, split anywhere, into the quota (None in format 1), the leases, the history and runs of items.
+def decode_runs(chunks: "Iterable[bytes]") -> "tuple[int | None, Eviction, Leases, History, Iterator[Run]]":
+    """Decode contents, split anywhere, into the quota (None in format 1), the other sections, and runs of items.
 
     A run is a list of keys, and a list of values with revision suffixes. The leases are complete after the last run.
 
@@ -95,32 +106,36 @@ def decode_runs(chunks: "Iterable[bytes]") -> "tuple[int | None, Leases, History
     """
     reader = Reader(chunks)
     try:
-        quota_bytes, leases, history = _decode_head(reader)
-        return quota_bytes, leases, history, _runs(reader, _number(reader), leases)
+        quota_bytes, eviction, leases, history = _decode_head(reader)
+        return quota_bytes, eviction, leases, history, _runs(reader, _number(reader), leases)
     except MalformedSnapshot as error:
         raise MalformedCommand(str(error)) from None
 
 
-def _decode_head(reader: Reader) -> "tuple[int | None, Leases, History]":
+def _decode_head(reader: Reader) -> "tuple[int | None, Eviction, Leases, History]":
     mark = reader.take(len(MARK))
-    if mark != MARK and mark != MARK_2:
+    if mark not in (MARK, MARK_2, MARK_3):
         raise MalformedCommand("these contents are of a later format")
-    quota_bytes = _number(reader) if mark == MARK_2 else None
+    quota_bytes = None if mark == MARK else _number(reader)
+    eviction = (_number(reader), _number(reader)) if mark == MARK_3 else None
     leases = Leases()
     leases.last = _number(reader)
     for _ in range(_number(reader)):
         id = _number(reader)
         ttl_ms = _number(reader)
         until_ms = _number(reader)
-        leases.add(id, Lease(ttl_ms, until_ms, mark == MARK_2 and reader.take(1) != b"\x00"))
+        kind = GRANTED if mark == MARK else reader.take(1)[0]
+        if kind > EXEMPT:
+            raise MalformedCommand(f"there is no kind of lease {kind}")
+        leases.add(id, Lease(ttl_ms, until_ms, kind))
     first = _number(reader)
     changes = [(_key(reader), None if reader.take(1) == b"\x00" else _value(reader)) for _ in range(_number(reader))]
-    if mark == MARK_2:
-        return quota_bytes, leases, kv_history_details.decode(reader, first, changes)
+    if mark != MARK:
+        return quota_bytes, eviction, leases, kv_history_details.decode(reader, first, changes)
     history = History(first)
     for key, value in changes:
         history.add(key, value)
-    return quota_bytes, leases, history
+    return quota_bytes, eviction, leases, history
 
 
 def _runs(reader: Reader, count: int, leases: Leases) -> "Iterator[Run]":

@@ -115,7 +115,7 @@ class NoSideStore:
         if chunks is not None:
             store = KeyValue()
             store.restore(chunks)
-            if store.used_bytes:
+            if len(store) or store.lease_count:
                 raise MalformedSnapshot("it has a store beside another state machine, but this machine is the store")
 
 

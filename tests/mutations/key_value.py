@@ -109,13 +109,16 @@ KEY_VALUE = (
     ),
     _in_store("lease of a TTL outlives its key", "kv_leases", "self.vacated.append(id)", "pass"),
     _in_store(
-        "granted lease ends with its last key", "kv_leases", "lease.is_implicit and not lease.keys", "not lease.keys"
+        "granted lease ends with its last key",
+        "kv_leases",
+        "lease.kind != GRANTED and not lease.keys",
+        "not lease.keys",
     ),
     _in_store(
         "restore makes the lease of a TTL permanent",
         "kv_snapshot",
-        'reader.take(1) != b"\\x00"))',
-        'reader.take(1) == b""))',
+        "Lease(ttl_ms, until_ms, kind)",
+        "Lease(ttl_ms, until_ms)",
     ),
     _in_store(
         "restore forgets the quota", "kv", "self._quota_bytes = quota_bytes or UNSET", "self._quota_bytes = UNSET"

@@ -29,7 +29,7 @@ COMMANDS = (
     b"\6" + _ONE,  # a TTL that is too short
     b"\7" + _HUGE,  # a lease id that is too high
     b"\x0equorate.quota\0" + _ZERO,
-    b"\x0equorate.quota\2" + _ONE,
+    b"\x0equorate.quota\3" + _ONE,
     b"\xff" + _KEY,
     b"",
 )

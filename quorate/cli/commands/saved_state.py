@@ -42,7 +42,7 @@ def split(content: Iterable[bytes]) -> SavedState:
     for section, chunks in sections.decode(reader):
         if section == side_store.SECTION:
             store.restore(chunks)
-            is_beside = bool(store.used_bytes)  # a restore may add an empty section to any snapshot
+            is_beside = bool(len(store) or store.lease_count)  # a restore may add an empty section to any snapshot
     SessionTable(SessionLimits()).restore(reader)
     machine = b"".join(reader.rest())
     own = None if is_beside else _as_store(name, machine)

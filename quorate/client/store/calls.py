@@ -7,7 +7,7 @@ docs.
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from quorate.actors.arguments import as_bytes
 from quorate.actors.client.blocking_query import Waiter
@@ -25,7 +25,7 @@ from quorate.raft.machines.kv import DONE, Result
 from quorate.raft.machines.kv_commands import OutOfBounds
 from quorate.raft.machines.session_commands import StoreBytes
 
-from . import operations
+from . import operations, updates
 from .leases import AsyncLease, Lease
 from .mirrors import AsyncMirror, Mirror
 from .results import checked, granted, ttl_in_ms
@@ -157,6 +157,57 @@ class KeyValueCalls:
         `keep_lease` is set. Fails in the same ways as `put`.
         """
         return run(self._async.cas(key, expected, value, timeout, keep_lease=keep_lease))
+
+    @overload
+    def incr(self, key: bytes | str, amount: int = 1, *, ttl: float | None = None, timeout: float = 5.0) -> int: ...
+
+    @overload
+    def incr(
+        self,
+        key: bytes | str,
+        amount: int = 1,
+        *,
+        ttl: float | None = None,
+        create: bool = True,
+        maximum: int | None = None,
+        timeout: float = 5.0,
+    ) -> int | None: ...
+
+    def incr(
+        self,
+        key: bytes | str,
+        amount: int = 1,
+        *,
+        ttl: float | None = None,
+        create: bool = True,
+        maximum: int | None = None,
+        timeout: float = 5.0,
+    ) -> int | None:
+        """Add to the integer under a key, atomically and exactly once, and return the sum.
+
+            if client.incr("logins/ann", ttl=60) > 5:
+                print("too many in a minute")
+
+        The value is a signed 64-bit integer in decimal digits. A missing key counts as 0. Fails like `put`.
+
+        Args:
+            amount: may be negative.
+            ttl: applies only if this call creates the key. An existing key keeps its TTL or lease.
+            create: if False, leave a missing key alone, and return None.
+            maximum: if the sum would be larger, change nothing, and return None.
+
+        Raises:
+            NotANumber: the key holds something else. Nothing was changed.
+            CommandRefused: the sum would overflow. Nothing was changed.
+        """
+        return run(self._async.incr(key, amount, ttl=ttl, create=create, maximum=maximum, timeout=timeout))
+
+    def expire(self, key: bytes | str, ttl: float | None, *, timeout: float = 5.0) -> bool:
+        """Have a key deleted `ttl` seconds from now, or never if that is None. Return whether the key exists.
+
+        This is a `put` of the key's current value: it leaves its lease, gets a new revision, and watches see it.
+        """
+        return run(self._async.expire(key, ttl, timeout=timeout))
 
     # Many keys
 
@@ -508,6 +559,40 @@ class AsyncKeyValueCalls:
         if keep_lease and expected is not None:
             return await operations.cas_keeping_lease(self, key, expected, value, timeout)
         return (await self._command(command, timeout)).outcome == DONE
+
+    @overload
+    async def incr(
+        self, key: bytes | str, amount: int = 1, *, ttl: float | None = None, timeout: float = 5.0
+    ) -> int: ...
+
+    @overload
+    async def incr(
+        self,
+        key: bytes | str,
+        amount: int = 1,
+        *,
+        ttl: float | None = None,
+        create: bool = True,
+        maximum: int | None = None,
+        timeout: float = 5.0,
+    ) -> int | None: ...
+
+    async def incr(
+        self,
+        key: bytes | str,
+        amount: int = 1,
+        *,
+        ttl: float | None = None,
+        create: bool = True,
+        maximum: int | None = None,
+        timeout: float = 5.0,
+    ) -> int | None:
+        """Add to the integer under a key, atomically and exactly once, and return the sum."""
+        return await updates.incr(self, as_bytes("key", key), amount, ttl, create, maximum, timeout)
+
+    async def expire(self, key: bytes | str, ttl: float | None, *, timeout: float = 5.0) -> bool:
+        """Have a key deleted `ttl` seconds from now, or never if that is None. Return whether the key exists."""
+        return await updates.expire(self, as_bytes("key", key), ttl, timeout)
 
     # Many keys
 

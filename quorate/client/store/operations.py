@@ -10,7 +10,7 @@ from quorate.actors.errors import CommandRefused, LeaseExpired, TookEffect
 from quorate.raft.errors import NoEffect, OutcomeUnknown, ProposalRefused
 from quorate.raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
 from quorate.raft.machines.kv import NO_LEASE
-from quorate.raft.machines.kv_commands import COUNTING_LEVEL, DELETE_RANGE, SET_QUOTA, OutOfBounds
+from quorate.raft.machines.kv_commands import CACHE_LEVEL, COUNTING_LEVEL, DELETE_RANGE, SET_QUOTA, OutOfBounds
 
 from .protocols import Store
 from .results import in_doubt_without_result, is_unsupported
@@ -100,7 +100,11 @@ async def _read_and_delete_batch(
 
 async def usage(calls: Store, timeout: float) -> StoreUsage:
     """Return the size of the store and its quota."""
-    return StoreUsage(*await _new_query(calls, kv_commands.usage(), "report its usage", timeout))
+    deadline = Deadline(timeout)
+    with suppress(CommandRefused):  # by a release without eviction
+        result = await calls._query(kv_commands.FULL_USAGE, timeout)
+        return StoreUsage(*result.value)
+    return StoreUsage(*await _new_query(calls, kv_commands.usage(), "report its usage", deadline.left_s))
 
 
 async def renew(calls: Store, lease: int, timeout: float) -> float:
@@ -163,19 +167,30 @@ async def _new_query(calls: Store, query: bytes, purpose: str, timeout: float) -
 
 
 async def set_quota(calls: Store, quota: int | None, timeout: float) -> None:
-    """Set the quota. A cluster that has just started or been upgraded may need a moment to raise its feature level."""
-    command = kv_quota.set_quota(quota)
+    """Set the quota."""
+    too_low = (
+        f"a quota needs feature level {COUNTING_LEVEL}; run version 0.2 or later on all members, without "
+        "--feature-level"
+    )
+    await _set_limit(calls, kv_quota.set_quota(quota), too_low, timeout)
+
+
+async def set_eviction_budget(calls: Store, budget: int | None, timeout: float) -> None:
+    """Set the budget of the evictable keys."""
+    too_low = f"eviction needs feature level {CACHE_LEVEL}; upgrade all members, and run none with --feature-level"
+    await _set_limit(calls, kv_quota.set_budget(budget), too_low, timeout)
+
+
+async def _set_limit(calls: Store, command: bytes, too_low: str, timeout: float) -> None:
+    """Repeat a command while the feature level is too low, as it is for a moment after a start or an upgrade."""
     deadline = Deadline(timeout)
     while True:
         try:
             await calls._command(command, deadline.left_s)
             return
         except CommandRefused as error:
-            if not is_unsupported(error, SET_QUOTA):
+            if not is_unsupported(error, SET_QUOTA) and kv_quota.BAD_FLAG not in str(error):
                 raise
         await calls.loop.sleep(min(LEVEL_PAUSE_S, deadline.left_s))
         if deadline.left_s < 3 * LEVEL_PAUSE_S:  # leave the last attempt time to finish
-            raise CommandRefused(
-                f"a quota needs feature level {COUNTING_LEVEL}; run version 0.2 or later on all members, without "
-                "--feature-level"
-            )
+            raise CommandRefused(too_low)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True)
@@ -59,12 +59,19 @@ class StoreUsage:
         keys: the number of keys.
         leases: the number of leases, including those of keys with a TTL.
         quota: the size in bytes beyond which the store refuses to grow; None if it has no quota.
+        evictable_bytes: the size of the evictable keys and their values, plus 672 bytes each. `bytes` leaves them out.
+        eviction_budget: the size beyond which they are evicted; None if the member runs a release without eviction.
+        evictions: the number of keys evicted so far.
     """
 
     bytes: int
     keys: int
     leases: int
     quota: int | None
+    # Not compared, since programs compare a usage with one that they have built from the first four.
+    evictable_bytes: int = field(default=0, compare=False)
+    eviction_budget: int | None = field(default=None, compare=False)
+    evictions: int = field(default=0, compare=False)
 
 
 class BaseLease:
