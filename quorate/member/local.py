@@ -164,15 +164,21 @@ class _Read(LocalQuery):
         return node.reader.decode_result(answer)
 
 
+def stored_value(node: Replica, request: bytes) -> bytes | None:
+    """Answer a `kv_commands.get`. The caller holds the state lock."""
+    store = node.store
+    if store is None:  # the machine is a wrapper of the store
+        store = node.reader
+    value: bytes | None = store.read(request).value
+    return value
+
+
 class _Get(LocalQuery):
     def encode(self, key: bytes | str) -> bytes:
         return kv_commands.get(as_bytes("key", key))
 
     def answer(self, node: Replica, request: bytes) -> Any:
-        store = node.store
-        if store is None:  # the machine is a wrapper of the store
-            return node.reader.read(request).value
-        return store.read(request).value
+        return stored_value(node, request)
 
     def decode(self, node: Replica, answer: bytes | None) -> bytes | None:
         return answer

@@ -1,0 +1,256 @@
+"""Django's cache interface."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Iterator, Mapping
+from functools import cached_property
+from itertools import islice
+from typing import Any
+
+from asgiref.sync import sync_to_async
+from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
+from django.core.exceptions import SynchronousOnlyOperation
+
+from quorate.actors.errors import NotANumber
+from quorate.actors.runtime.loop import run
+from quorate.client.store.calls import AsyncKeyValueCalls
+from quorate.django.process import get_member
+from quorate.member.any_loop import awaitable_calls
+from quorate.member.local import Replica
+
+from . import entries, sessions, writes
+from .local import recent_replica, value_at
+from .options import Options, parse_options
+
+MAX_READS = 128  # in flight for one `get_many`, so that it cannot crowd out other requests
+
+Timeout = float | None
+Values = Mapping[Any, Any]
+_Encoded = list[tuple[Any, bytes | None]]
+
+
+class Cache(BaseCache):
+    """A cache in the cluster's store: `CACHES = {"default": {"BACKEND": "quorate.django.Cache"}}`.
+
+    Reads are linearizable, unless the option `LOCAL_READS` is set. A call that gets no answer within `CALL_TIMEOUT`
+    seconds raises `Unavailable`, or `OutcomeUnknown` if it may still take effect.
+    """
+
+    def __init__(self, location: str, params: dict[str, Any]) -> None:
+        super().__init__(params)
+        self._location = location
+        self._given_options = params.get("OPTIONS", {})
+
+    @cached_property
+    def options(self) -> Options:
+        """Validated at the first use, since Django creates every cache before our system check can explain it."""
+        return parse_options(self._location, self._given_options)
+
+    # Reads
+
+    def get(self, key: Any, default: Any = None, version: int | None = None) -> Any:
+        sessions.begin_read(key)
+        try:
+            data = self._read(key, version)
+        except Exception as error:
+            if sessions.is_only_copy(key):
+                return sessions.fail_read(key, error)
+            raise
+        return default if data is None else entries.decode(data)
+
+    async def aget(self, key: Any, default: Any = None, version: int | None = None) -> Any:
+        sessions.begin_read(key)
+        try:
+            data = await self._aread(key, version)
+        except Exception as error:
+            if sessions.is_only_copy(key):
+                return sessions.fail_read(key, error)
+            raise
+        return default if data is None else entries.decode(data)
+
+    def has_key(self, key: Any, version: int | None = None) -> bool:
+        return self._read(key, version) is not None
+
+    async def ahas_key(self, key: Any, version: int | None = None) -> bool:
+        return await self._aread(key, version) is not None
+
+    def get_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
+        found: dict[Any, bytes | None] = {}
+        for batch in _batches(keys):
+            pipeline = get_member().pipeline()
+            pending = {}
+            for key in batch:
+                replica = self._replica_for(key)
+                if replica is None:
+                    pending[key] = pipeline.get(self._key(key, version), self._timeout_s)
+                else:
+                    found[key] = value_at(replica, self._key(key, version))
+            for key, future in pending.items():
+                found[key] = future.get()
+        return _decoded(found)
+
+    async def aget_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
+        found: dict[Any, bytes | None] = {}
+        for batch in _batches(keys):
+            values = await asyncio.gather(*(self._aread(key, version) for key in batch))
+            found.update(zip(batch, values, strict=True))
+        return _decoded(found)
+
+    def _read(self, key: Any, version: int | None) -> bytes | None:
+        replica = self._replica_for(key)
+        if replica is not None:
+            return value_at(replica, self._key(key, version))
+        return get_member().get(self._key(key, version), self._timeout_s)
+
+    async def _aread(self, key: Any, version: int | None) -> bytes | None:
+        replica = self._replica_for(key)
+        if replica is not None:
+            return value_at(replica, self._key(key, version))
+        calls = await _awaitable()
+        return await calls.get(self._key(key, version), self._timeout_s)
+
+    def _replica_for(self, key: Any) -> Replica | None:
+        """Return the local state, if the key may be read from it. A login or a logout must hold everywhere at once."""
+        if not self.options.local_reads or sessions.is_session(key):
+            return None
+        return recent_replica(get_member())
+
+    # Writes
+
+    def set(self, key: Any, value: Any, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None) -> None:
+        run(self._set_many(_blocking(), [(key, _storable(key, value))], timeout, version))
+
+    async def aset(self, key: Any, value: Any, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None) -> None:
+        await self._set_many(await _awaitable(), [(key, await _astorable(key, value))], timeout, version)
+
+    def set_many(self, data: Values, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None) -> list[Any]:
+        encoded = [(key, _storable(key, value)) for key, value in data.items()]
+        return run(self._set_many(_blocking(), encoded, timeout, version))
+
+    async def aset_many(
+        self, data: Values, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None
+    ) -> list[Any]:
+        encoded = [(key, await _astorable(key, value)) for key, value in data.items()]
+        return await self._set_many(await _awaitable(), encoded, timeout, version)
+
+    def add(self, key: Any, value: Any, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
+        data = _storable(key, value)
+        return run(writes.add(_blocking(), self._key(key, version), data, self._ttl(timeout), self._timeout_s))
+
+    async def aadd(self, key: Any, value: Any, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
+        data = await _astorable(key, value)
+        return await writes.add(await _awaitable(), self._key(key, version), data, self._ttl(timeout), self._timeout_s)
+
+    def touch(self, key: Any, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
+        return run(writes.touch(_blocking(), self._key(key, version), self._ttl(timeout), self._timeout_s))
+
+    async def atouch(self, key: Any, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
+        return await writes.touch(await _awaitable(), self._key(key, version), self._ttl(timeout), self._timeout_s)
+
+    def incr(self, key: Any, delta: int = 1, version: int | None = None) -> int:
+        return run(self._incr(_blocking(), key, delta, version))
+
+    async def aincr(self, key: Any, delta: int = 1, version: int | None = None) -> int:
+        return await self._incr(await _awaitable(), key, delta, version)
+
+    def delete(self, key: Any, version: int | None = None) -> bool:
+        return run(writes.delete(_blocking(), self._key(key, version), self._timeout_s))
+
+    async def adelete(self, key: Any, version: int | None = None) -> bool:
+        return await writes.delete(await _awaitable(), self._key(key, version), self._timeout_s)
+
+    def delete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
+        run(self._delete_many(_blocking(), keys, version))
+
+    async def adelete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
+        await self._delete_many(await _awaitable(), keys, version)
+
+    def clear(self) -> None:
+        run(self._clear(_blocking()))
+
+    async def aclear(self) -> None:
+        await self._clear(await _awaitable())
+
+    async def aclose(self, **kwargs: Any) -> None:
+        """Do nothing, like `close`: the member outlives the request."""
+
+    async def _set_many(
+        self, calls: AsyncKeyValueCalls, encoded: _Encoded, timeout: Timeout, version: int | None
+    ) -> list[Any]:
+        """Return the keys whose values are too large. They are deleted, or their previous values would be served."""
+        changes = {self._key(key, version): data for key, data in encoded}
+        await writes.apply(calls, changes, self._ttl(timeout), self._timeout_s)
+        return [key for key, data in encoded if data is None]
+
+    async def _incr(self, calls: AsyncKeyValueCalls, key: Any, delta: int, version: int | None) -> int:
+        try:
+            total = await calls.incr(self._key(key, version), delta, create=False, timeout=self._timeout_s)
+        except NotANumber:
+            raise TypeError(f"the cached value of {key!r} is not a 64-bit integer") from None
+        if total is None:
+            raise ValueError(f"the key {key!r} is not in the cache; create it with add({key!r}, 0)")
+        return total
+
+    async def _delete_many(self, calls: AsyncKeyValueCalls, keys: Iterable[Any], version: int | None) -> None:
+        changes = {self._key(key, version): None for key in keys}
+        await writes.apply(calls, changes, None, self._timeout_s)
+
+    async def _clear(self, calls: AsyncKeyValueCalls) -> None:
+        await calls.delete_prefix(self._root, self._timeout_s)
+        await calls.delete_prefix(self._session_root, self._timeout_s)
+
+    # Keys and timeouts
+
+    @cached_property
+    def _root(self) -> bytes:
+        return entries.root_of("cache", self.options.location, self.key_prefix)
+
+    @cached_property
+    def _session_root(self) -> bytes:
+        return entries.root_of("sessions", self.options.location, self.key_prefix)
+
+    def _key(self, key: Any, version: int | None) -> bytes:
+        root = self._session_root if sessions.is_session(key) else self._root
+        return root + entries.segment(self.make_and_validate_key(key, version))
+
+    def _ttl(self, timeout: Timeout) -> float | None:
+        return entries.ttl_of(self.default_timeout if timeout is DEFAULT_TIMEOUT else timeout)
+
+    @property
+    def _timeout_s(self) -> float:
+        return self.options.call_timeout_s
+
+
+def _blocking() -> AsyncKeyValueCalls:
+    return get_member()._async
+
+
+async def _awaitable() -> AsyncKeyValueCalls:
+    return await awaitable_calls(get_member())
+
+
+def _storable(key: Any, value: Any) -> bytes | None:
+    """Encode a value, or return None if it is too large to cache."""
+    data = entries.encode(value)
+    if sessions.is_only_copy(key):
+        sessions.check_was_read(key)
+        return data  # if it is too large, the write raises: dropping it would log the user out
+    return data if writes.fits(data) else None
+
+
+async def _astorable(key: Any, value: Any) -> bytes | None:
+    try:
+        return _storable(key, value)
+    except SynchronousOnlyOperation:  # pickling a QuerySet runs its query
+        return await sync_to_async(_storable)(key, value)
+
+
+def _decoded(found: Mapping[Any, bytes | None]) -> dict[Any, Any]:
+    return {key: entries.decode(data) for key, data in found.items() if data is not None}
+
+
+def _batches(keys: Iterable[Any]) -> Iterator[list[Any]]:
+    remaining = iter(keys)
+    while batch := list(islice(remaining, MAX_READS)):
+        yield batch

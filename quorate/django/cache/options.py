@@ -1,0 +1,46 @@
+"""One cache's settings."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from django.core.exceptions import ImproperlyConfigured
+
+CALL_TIMEOUT_S = 10.0  # outlasts two elections, so that the loss of a leader fails no request
+
+_NAME = re.compile(r"[A-Za-z0-9_.-]{0,64}")
+
+
+@dataclass(frozen=True)
+class Options:
+    """The validated `LOCATION` and `OPTIONS` of an alias in `CACHES`."""
+
+    location: str
+    local_reads: bool
+    call_timeout_s: float
+
+
+def parse_options(location: object, given: Mapping[str, Any]) -> Options:
+    """Validate the settings, or raise `ImproperlyConfigured`. It quotes no value: those for Redis have passwords."""
+    if not isinstance(location, str) or not _NAME.fullmatch(location):
+        raise ImproperlyConfigured(
+            "the LOCATION of a Quorate cache is a name, not an address; remove it, or use up to 64 letters, digits, "
+            "dots, hyphens and underscores"
+        )
+    unknown = sorted(given.keys() - {"LOCAL_READS", "CALL_TIMEOUT"})
+    if unknown:
+        hint = ". The cluster's eviction budget limits its size" if "MAX_ENTRIES" in unknown else ""
+        raise ImproperlyConfigured(
+            f"the OPTIONS of a Quorate cache are LOCAL_READS and CALL_TIMEOUT; remove {', '.join(unknown)}{hint}"
+        )
+    local_reads = given.get("LOCAL_READS", False)
+    if not isinstance(local_reads, bool):
+        raise ImproperlyConfigured("the cache option LOCAL_READS must be True or False")
+    call_timeout_s = given.get("CALL_TIMEOUT", CALL_TIMEOUT_S)
+    if type(call_timeout_s) not in (int, float) or not 0 < call_timeout_s < math.inf:
+        raise ImproperlyConfigured("the cache option CALL_TIMEOUT must be a positive number of seconds")
+    return Options(location, local_reads, call_timeout_s)
