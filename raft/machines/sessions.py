@@ -209,6 +209,7 @@ class SessionMachine:
             session, done = table.use(id, lowest, first.stamp_ms), self._encoded(Result(DONE))
             if session is None or not table.keep_all(session, range(sequence, sequence + len(pairs)), done):
                 break
+            self._follow_level(first.index)
             store.pass_time(first.stamp_ms)
             store._put_all(pairs)
             replies += [done] * len(pairs)

@@ -78,3 +78,17 @@ def test_subclass_of_the_store_sees_every_put():
         machine = SnapshotSessionMachine(store, SessionLimits())
         machine.apply(opening)
         assert len(machine.apply_puts(puts)) == at_once
+
+
+def test_run_of_puts_evicts_from_the_entry_that_raises_the_level():
+    puts = [kv_commands.put(kv_commands.EVICTABLE_ROOT + b"%d" % n, bytes(200_000)) for n in range(7)]
+    commands = [open_as(FIRST_CHOSEN), plain(kv_quota.set_quota(5_000_000))]
+    commands += [in_session(FIRST_CHOSEN, n, 1, put) for n, put in enumerate(puts, 1)]
+    entries = [Entry(index, 1, COMMAND, command) for index, command in enumerate(commands, 1)]
+    store = KeyValue()
+    machine = SnapshotSessionMachine(store, SessionLimits())
+    machine._level_at = lambda index: 6 if index <= 2 else 7
+    one_by_one(machine, entries[:2])
+
+    assert len(machine.apply_puts(entries[2:])) == 7
+    assert len(store) == 4
