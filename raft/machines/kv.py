@@ -10,17 +10,7 @@ counting at the first transaction or lease command, and until then its state and
 releases. A new cluster begins with a transaction, so its revisions count from the first write at any level.
 """
 
-from . import (
-    kv_history,
-    kv_history_details,
-    kv_leases,
-    kv_quota,
-    kv_ranges,
-    kv_snapshot,
-    kv_transactions,
-    kv_updates,
-    result_codec,
-)
+from . import kv_history, kv_history_details, kv_leases, kv_quota, kv_ranges, kv_snapshot, kv_transactions, result_codec
 from .kv_commands import (
     CACHE_LEVEL,
     CAS,
@@ -53,7 +43,6 @@ from .kv_commands import (
     encode_pairs,
     put_in,
 )
-from .kv_eviction import EvictableKeys
 from .kv_history import FIRST_REVISION, History
 from .kv_leases import EXEMPT, GRANTED, IMPLICIT, Leases
 from .kv_outcomes import COMPACTED as COMPACTED
@@ -73,6 +62,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
     from typing import Any
 
+    from .kv_eviction import EvictableKeys
     from .kv_queues import Queues
     from .kv_transactions import Condition, Operation
 
@@ -149,13 +139,15 @@ class KeyValue:
 
     def eviction_usage(self) -> "tuple[int, int, int]":
         """Return the size of the evictable keys, their budget, and the number of evictions so far."""
-        evictable = self._evictable or EvictableKeys({})
+        evictable = self._evictable
+        if evictable is None:
+            return 0, kv_quota.default_budget(self.quota_bytes), 0
         return evictable.size_bytes, self._budget_of(evictable), evictable.evictions
 
     def _quota_usage(self) -> "tuple[int, int, int, int | None]":
         return self.used_bytes, len(self._values), self.lease_count, self.quota_bytes
 
-    def _budget_of(self, evictable: EvictableKeys) -> int:
+    def _budget_of(self, evictable: "EvictableKeys") -> int:
         return evictable.budget_bytes or kv_quota.default_budget(self.quota_bytes)
 
     def queue_counts(self) -> "list[tuple[bytes, int, int, int, int, int]]":
@@ -260,6 +252,8 @@ class KeyValue:
         return Result(DONE, held)
 
     def _apply_update(self, command: bytes) -> Result:
+        from . import kv_updates  # imported lazily, like the queues
+
         update = kv_updates.decode(command)
         put, result = update.resolve(self._value_of(update.key), self._leases.of.get(update.key, 0))
         if put is not None:
@@ -463,13 +457,13 @@ class KeyValue:
     def _is_evictable(self, key: bytes) -> bool:
         return key.startswith(EVICTABLE_ROOT) and (self._evictable is not None or self._entry_level >= CACHE_LEVEL)
 
-    def _get_evictable(self) -> EvictableKeys:
+    def _get_evictable(self) -> "EvictableKeys":
         if self._evictable is None:
-            self._evictable = EvictableKeys(self._values)
+            self._evictable = _new_evictable(self._values)
             self._evictable.adopt(self._order.since(EVICTABLE_ROOT))  # also those from a lower level
         return self._evictable
 
-    def _evict_from(self, evictable: EvictableKeys) -> None:
+    def _evict_from(self, evictable: "EvictableKeys") -> None:
         evictable.evict(self._budget_of(evictable), self._delete)
 
     def _renew_lease_of(self, key: bytes) -> bool:
@@ -646,7 +640,7 @@ class KeyValue:
         if begin == kv_snapshot.MARK[:2]:
             quota_bytes, eviction, leases, history, runs = kv_snapshot.decode_runs(chunks)
             if eviction is not None:
-                evictable = EvictableKeys(values, *eviction)
+                evictable = _new_evictable(values, *eviction)
             # Summaries let a watch start before the oldest retained change.
             oldest = min([history.first] + [summary.first for summary in history.summaries])
             for keys, held in runs:
@@ -716,6 +710,12 @@ def _new_queues(values: "dict[bytes, bytes]") -> "Queues":
     from .kv_queues import Queues  # imported lazily, because most stores have no queue
 
     return Queues(values)
+
+
+def _new_evictable(values: "dict[bytes, bytes]", budget_bytes: int = UNSET, evictions: int = 0) -> "EvictableKeys":
+    from .kv_eviction import EvictableKeys  # likewise
+
+    return EvictableKeys(values, budget_bytes, evictions)
 
 
 def _indexed(queues: "Queues | None", keys: "list[bytes]", values: "dict[bytes, bytes]") -> "Queues | None":

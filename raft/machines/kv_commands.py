@@ -43,7 +43,7 @@ QUEUE_ROOT = b"quorate/queues/"
 UPDATE_PREFIX = bytes([TRANSACTION, 254])  # see `kv_updates`; chosen like `QUEUE_PREFIX`
 EVICTABLE_ROOT = b"quorate/evictable/"  # see `kv_eviction`
 CACHE_LEVEL = 7  # for both
-FULL_USAGE = bytes([USAGE, 1])  # a query that covers the evictable keys too, which earlier clients do not expect
+FULL_USAGE = bytes([TRANSACTION, 253])  # `USAGE` with the evictable keys, which earlier clients do not expect
 
 MAX_KEY_BYTES = 1024  # keys stay in memory and appear in every listing; longer data belongs in values
 MAX_VALUE_BYTES = 1024 * 1024  # so that one command never delays replication for long

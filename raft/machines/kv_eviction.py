@@ -9,14 +9,13 @@ The order follows from the keys and their revisions, so snapshots do not record 
 import heapq
 
 from .kv_commands import EVICTABLE_ROOT
-from .kv_quota import KEY_OVERHEAD_BYTES, LEASE_OVERHEAD_BYTES, UNSET
+from .kv_quota import KEY_OVERHEAD_BYTES, LEASE_OVERHEAD_BYTES, MAX_EVICTIONS
 from .kv_view import revision_in
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-MAX_EVICTIONS = 4096  # for one command: enough for the largest write, but a lowered budget cannot stall the members
 _SPARE = 64  # stale heap entries allowed before a rebuild
 
 
@@ -41,7 +40,7 @@ class EvictableKeys:
         size_bytes: what counts against the budget. Each key is charged for a lease, since most have one.
     """
 
-    def __init__(self, values: "dict[bytes, bytes]", budget_bytes: int = UNSET, evictions: int = 0) -> None:
+    def __init__(self, values: "dict[bytes, bytes]", budget_bytes: int, evictions: int) -> None:
         self.budget_bytes = budget_bytes
         self.evictions = evictions
         self.size_bytes = 0

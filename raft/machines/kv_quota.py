@@ -27,9 +27,10 @@ UNLIMITED = MAX_NUMBER
 PREFIX = bytes([SET_QUOTA]) + b"quorate.quota"
 BUDGET_PREFIX = PREFIX + b"\x02"
 
-# The default budget. No log entry records these, so changing them takes a new feature level.
+# The default budget, and the pace of eviction. No log entry records these, so changing them takes a new feature level.
 _QUOTA_PER_BUDGET = 5
 _BUDGET_WITHOUT_QUOTA_BYTES = 64 * 1024 * 1024
+MAX_EVICTIONS = 4096  # for one command: enough for the largest write, but a lowered budget cannot stall the members
 
 BAD_FLAG = "the default flag must be 0 or 1, and the quota must not be 0"
 

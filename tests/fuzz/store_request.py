@@ -1,8 +1,9 @@
-"""A command or a query for the key-value store at feature level 5."""
+"""A command or a query for the key-value store at feature level 7."""
 
 from quorate.raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
 from quorate.raft.machines.kv import INVALID, KeyValue
-from quorate.raft.machines.kv_commands import COUNTING_LEVEL, DELETE, GET, PUT, PUT_WITH_TTL
+from quorate.raft.machines.kv_commands import CACHE_LEVEL, DELETE, EVICTABLE_ROOT, FULL_USAGE, GET, PUT, PUT_WITH_TTL
+from quorate.raft.machines.kv_updates import Increment, SetTtl
 
 FIRST_COMMANDS = (
     kv_quota.set_quota(3000),
@@ -20,6 +21,10 @@ def samples():
         kv_commands.cas(b"a", b"1", b"2"),
         kv_commands.usage(),
         kv_transactions.encode(conditions, operations, operations[:1]),
+        kv_quota.set_budget(1000),
+        Increment(b"b", -5, 0, False, 7).encode(),
+        Increment(EVICTABLE_ROOT + b"g/a", 1, 1000).encode(),
+        SetTtl(b"a", 100).encode(),
         kv_leases.keep_alive(2),
         kv_leases.revoke(2),
         kv_leases.listing(1, 2, b"a"),
@@ -30,12 +35,12 @@ def samples():
 
 def parse(data):
     store, copy = KeyValue(), KeyValue()
-    store.__quorate_level__(COUNTING_LEVEL)
+    store.__quorate_level__(CACHE_LEVEL)
     for command in FIRST_COMMANDS:
         store.apply(command)
     results = store.read(data), store.apply(data)
     for result in results:
         assert store.decode_result(store.encode_result(result)) == result
     copy.restore(store.snapshot())
-    assert copy.read(kv_commands.usage()) == store.read(kv_commands.usage())
+    assert copy.read(FULL_USAGE) == store.read(FULL_USAGE)
     return any(result.outcome != INVALID for result in results)

@@ -15,6 +15,7 @@ import pytest
 from quorate import (
     AsyncLock,
     AsyncMember,
+    Counter,
     Lock,
     Machine,
     Member,
@@ -247,6 +248,24 @@ def test_follower_watches_locks_and_administers(start, tmp_path):
     assert follower.cluster.transfer_leadership(other.name, timeout=T) == other.name
     follower.cluster.remove_member(leader.name, timeout=T)
     assert leader.name not in runtime_of(other).actor.configuration.members
+
+
+@pytest.mark.contract("C6")
+def test_addition_is_one_log_entry_however_many_threads_compete(start):
+    leader, follower, _ = roles(start(3))
+    follower.cluster.set_eviction_budget(None, T)  # waits for feature level 7
+    counter = Counter(follower, "n")
+    before = runtime_of(leader).actor.applied_index
+
+    with ThreadPoolExecutor(32) as pool:
+        sums = list(pool.map(lambda _: counter.add(1, T), range(640)))
+
+    assert sorted(sums) == list(range(1, 641))
+    entries = runtime_of(leader).actor.applied_index - before
+    assert 640 <= entries < 650  # the leader writes a few of its own
+    with follower.pipeline() as pipeline:
+        results = pipeline.incr("n", timeout=T), pipeline.expire("n", 600, timeout=T)
+    assert [result.get() for result in results] == [641, True]
 
 
 def test_threads_greenlets_and_a_pipeline_share_a_member(start):

@@ -17,7 +17,8 @@ from tests.support.seeds import first_run
 @pytest.mark.contract("C6", "C7")
 def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_share, monkeypatch):
     monkeypatch.setattr(store, "SMALL_SHARE", small_share)
-    monkeypatch.setattr(workload, "SHARE", 1.0)
+    monkeypatch.setattr(store, "HOSTILE_SHARE", 1.0)
+    monkeypatch.setattr(store, "CACHE_SHARE", 1.0)
     monkeypatch.setattr(workload, "QUOTA_SHARE", 1.0)
 
     def uses_everything(simulation):
@@ -26,6 +27,8 @@ def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_shar
             {command[0] for command in oracle.meanings.values()} == set(store._ENCODERS)
             and any(lease.is_implicit for state in oracle.states for lease in state.leases.values())
             and any(0 < state.quota < state.used_bytes for state in oracle.states)
+            and oracle.states[-1].evictions > 3
+            and len(simulation.workload.additions.operations) > 20
             and any(step == ("expire",) for _, step, _ in oracle._steps)
         )
 

@@ -8,8 +8,10 @@ from quorate import Client, CommandRefused, StoreUsage
 from quorate.raft.features import FEATURE_LEVEL
 from quorate.raft.machines import kv_commands, kv_history, kv_quota, kv_ranges, kv_transactions
 from quorate.raft.machines.kv import COMPACTED, INVALID
+from quorate.raft.machines.kv_updates import Increment, SetTtl
 from tests.support.daemons import Daemon, free_ports
 from tests.support.waiting import until
+from tests.upgrade import programs
 from tests.upgrade.programs import LEVEL, PREVIOUS_LEVEL
 
 WAIT_S = 30
@@ -98,3 +100,24 @@ def test_old_client_gets_an_error_from_a_full_store(release, member):
 
         assert len(errors) == 4 and all(kv_quota.FULL in error for error in errors)
         assert client.usage(WAIT_S).bytes == 0
+
+
+@pytest.mark.contract("C6", "M10")
+@pytest.mark.parametrize("commit", programs.LEVELS)
+def test_increments_and_eviction_switch_on_at_level_7(commit, member):
+    commands = Increment(b"n", 100).encode(), SetTtl(b"n", 100).encode(), kv_quota.set_budget(1)
+    with serve(member, **programs.released(commit).launch) as client:
+        assert client.incr("n", 2, ttl=3600, timeout=WAIT_S) == 2
+        assert client.expire("n", None, timeout=WAIT_S)
+        client.put("quorate/evictable/a", "", timeout=WAIT_S)
+        refusals = [client.propose(command, WAIT_S) for command in commands]
+        assert {result.outcome for result in refusals} == {INVALID}
+        if programs.LEVELS[commit] >= kv_commands.COUNTING_LEVEL:
+            assert client.usage(WAIT_S).eviction_budget is None
+
+    with serve(member) as client:
+        until(lambda: member.status["feature_level"] == FEATURE_LEVEL, "the feature level rises")
+        assert client.incr("n", timeout=WAIT_S) == 3
+        assert client.get("quorate/evictable/a", WAIT_S) == b""
+        client.cluster.set_eviction_budget(1, WAIT_S)
+        assert [(item.key, item.lease) for item in client.scan(timeout=WAIT_S)] == [(b"n", 0)]

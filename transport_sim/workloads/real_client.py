@@ -24,7 +24,15 @@ from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.raft.driver.requests import Propose
 from quorate.raft.errors import OutcomeUnknown, RaftError, UsageError
-from quorate.raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions, result_codec
+from quorate.raft.machines import (
+    kv_commands,
+    kv_history,
+    kv_leases,
+    kv_ranges,
+    kv_transactions,
+    kv_updates,
+    result_codec,
+)
 from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.session_commands import CLOSING_LEVEL, StoreBytes, close, plain
 from quorate.raft.machines.session_table import APPLIED
@@ -333,6 +341,13 @@ def meaning_of(request: bytes) -> Command:
         return "leases", *kv_leases.decode_listing(request)
     if code == kv_commands.USAGE:
         return ("usage",)
+    if request == kv_commands.FULL_USAGE:
+        return ("full-usage",)
+    if request.startswith(kv_commands.UPDATE_PREFIX):
+        update = kv_updates.decode(request)
+        if isinstance(update, kv_updates.SetTtl):
+            return "set-ttl", update.key, update.ttl_ms
+        return "incr", update.key, update.amount, update.ttl_ms, update.creates, update.maximum
     if code == kv_commands.CHANGES:
         key, flags, revision = kv_history.decode(request)
         return "changes", key, bool(flags & kv_history.PREFIX), revision, flags & ~kv_history.PREFIX

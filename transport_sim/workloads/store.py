@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 from quorate.raft.machines import kv, kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_transactions
 from quorate.raft.machines.kv import COMPACTED, DONE, INVALID, KeyValue, Result
 from quorate.raft.machines.kv_history import DETAILED, PREVIOUS
+from quorate.raft.machines.kv_updates import Increment, SetTtl
 from quorate.raft.machines.session_commands import STORE_LEVEL
 from quorate.raft.machines.side_store import FIRST_QUOTA_BYTES
 from quorate.raft.machines.snapshot_reader import Reader
@@ -39,9 +40,12 @@ SMALL_LIMITS = {
     "kv_ranges": {"_BLOCK": 2, "_RUN": 4, "_STEPS": 1, "_DEAD": 2, "_SHARE": 2, "MAX_ANSWER_BYTES": 120},
     "kv_leases": {"MAX_LEASES": 5, "MAX_LISTED_BYTES": 90, "_SPARE": -2},
     "kv_transactions": {"MAX_ANSWER_BYTES": 34},
+    "kv_quota": {"MAX_EVICTIONS": 2},
+    "kv_eviction": {"_SPARE": 2},
 }
 """With these, a dozen keys reach what otherwise takes thousands: compaction, split blocks, snapshots in many pieces."""
 HOSTILE_SHARE = 0.5  # share of our own runs in which hostile clients use the store
+CACHE_SHARE = 0.25  # share of those in which they also increment, change TTLs and write evictable keys
 SETUP_SHARE = 0.25  # share of our own runs in which leaders set up the store
 SMALL_SHARE = 0.8  # share of runs with reduced store limits; the others use the production limits
 
@@ -82,6 +86,10 @@ _ENCODERS: dict[str, Callable[..., bytes]] = {
     "revoke": kv_leases.revoke,
     "delete-range": kv_ranges.delete_between,
     "set-quota": kv_quota.set_quota,
+    "incr": lambda *fields: Increment(*fields).encode(),
+    "set-ttl": lambda *fields: SetTtl(*fields).encode(),
+    "set-budget": kv_quota.set_budget,
+    "full-usage": lambda: kv_commands.FULL_USAGE,
     "usage": kv_commands.usage,
     "leases": kv_leases.listing,
     "malformed": bytes,
@@ -101,18 +109,21 @@ class Oracle:
         states: the states by number; 0 is the empty store.
         events: for each state, the events that led to it.
         is_hostile: whether hostile clients use the store.
+        is_cache: whether they use it as a cache too.
         sets_up: whether leaders set up the store.
         scan_share: share of the commands after which a replica answers a query from `probe`.
         probe: returns a query for a state; by default for all keys, which forces the replica to sort them.
         derived: by state, what the first replica that took a snapshot there had derived from its contents.
         level_5_from_ms: the log time at which the store switches to feature level 5, unless the log does so earlier.
             Under faults, a cluster seldom hears from all members and raises its level in time.
+        level_7_from_ms: likewise for level 7.
         meanings: maps encoded bytes to the model's command or query.
     """
 
     def __init__(self, rng: RandomSource, may_be_hostile: bool = False) -> None:
         self.rng = rng
         self.is_hostile = may_be_hostile and rng.fork(" hostile").happens(HOSTILE_SHARE)
+        self.is_cache = self.is_hostile and rng.fork(" counters").happens(CACHE_SHARE)
         self.sets_up = rng.fork(" setup").happens(SETUP_SHARE)
         self.probe: Callable[[RandomSource, State], Command] = lambda rng, state: _SCAN
         self.derived: dict[int, dict[str, int]] = {}
@@ -121,6 +132,8 @@ class Oracle:
         self.events: list[tuple[Event, ...]] = [()]
         self.scan_share = rng.pick((0.0, 0.1, 0.5))
         self.level_5_from_ms = rng.fork(" level").pick((0, 0, 1500, 3000, math.inf))
+        self.level_7_from_ms = rng.fork(" level 7").pick((0, 0, 1000)) if self.is_cache else math.inf
+        self.level_5_from_ms = min(self.level_5_from_ms, self.level_7_from_ms)
         self.meanings: dict[bytes, Command] = {}
         self._steps: dict[tuple[int, Command, int], tuple[int, Answer | None]] = {}
 
@@ -143,7 +156,10 @@ class Oracle:
         return encoded
 
     def step(self, number: int, step: Command, now_ms: int) -> tuple[int, Answer | None]:
-        """Return the state after a command, ("expire",), ("level 5",) or ("skip", count, floor), and any result."""
+        """Return the state after a step, and any result.
+
+        A step is a command, ("at level 7", command), ("expire",), ("level 5",) or ("skip", count, floor).
+        """
         key = number, step, now_ms
         if key not in self._steps:
             state, answer = self.states[number], None
@@ -153,6 +169,8 @@ class Oracle:
                 state = state.at_level_5()
             elif step[0] == "skip":
                 state = state.skip(*step[1:])
+            elif step[0] == "at level 7":
+                state, answer = state.apply(step[1], now_ms, True)
             else:
                 state, answer = state.apply(step, now_ms)
             self._steps[key] = len(self.states), answer
@@ -194,7 +212,8 @@ class CheckedStore:
         self.expected = oracle.states[0]
         self._oracle = oracle
         self._number = 0
-        self._knows_level = self._is_new = False
+        self._level = 0
+        self._is_new = False
         self.now_ms = 0
         self._store: KeyValue = oracle.module.KeyValue()
         self._slow_snapshot: Iterator[bytes] | None = None
@@ -208,7 +227,7 @@ class CheckedStore:
     def __quorate_level__(self, level: int) -> None:
         """Pass on the feature level of the next entry."""
         self._store.__quorate_level__(level)
-        self._knows_level = True
+        self._level = level
         if level >= 5 and not self.expected.is_level_5:
             before = self.expected
             self._number, _ = self._oracle.step(self._number, ("level 5",), 0)  # a restored replica has no log time
@@ -228,9 +247,11 @@ class CheckedStore:
         """Apply a command and check its result."""
         meaning = self._oracle.meanings[command]
         self._is_new |= meaning == _FIRST_COMMAND
+        if self.now_ms >= self._oracle.level_7_from_ms and self.expected.is_level_5:
+            self.__quorate_level__(7)
         result = self._store.apply(command)
         known = len(self._oracle.states)
-        expected = self._step(meaning)
+        expected = self._step(("at level 7", meaning) if self._level >= 7 else meaning)
         _compare(meaning, result, expected)
         # Once per new state is enough, because replicas compare their encoded results.
         if self._number == known and self.decode_result(self.encode_result(result)) != result:
@@ -261,6 +282,9 @@ class CheckedStore:
             raise InvariantError("C6", f"at log time {self.now_ms} ms the store has {found}")
         if store.used_bytes != expected.used_bytes:
             raise InvariantError("C6", f"the store counts {store.used_bytes} bytes instead of {expected.used_bytes}")
+        if expected.evicts and store.eviction_usage() != expected.eviction_usage:
+            found = f"{store.eviction_usage()} instead of {expected.eviction_usage}"
+            raise InvariantError("C6", f"the evictable keys' size, budget and evictions are {found}")
 
     def due_ms(self) -> int | None:
         """Return and check the log time at which the next lease expires."""
@@ -298,7 +322,7 @@ class CheckedStore:
     def watcher(self, query: bytes) -> Callable[[], Result | None]:
         """Return the store's watcher, wrapped to check each result, including the decision to keep waiting."""
         meaning, new_watcher = self._oracle.meanings[query], partial(self._store.watcher, query)
-        if self._knows_level and meaning[3] <= 1 and _is_refused(self.expected, new_watcher()):
+        if self._level and meaning[3] <= 1 and _is_refused(self.expected, new_watcher()):
             return new_watcher()
         # Some watchers hide that they can wake the node, so that it polls them as it does those of users' machines.
         return (WakingWatcher if self._oracle.rng.happens(0.8) else CheckedWatcher)(self, meaning, new_watcher)

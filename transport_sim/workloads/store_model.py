@@ -6,8 +6,9 @@ States are immutable: a command returns a new state. Commands and queries are tu
     ("transaction", conditions, then, otherwise)
     ("grant", ttl_ms)  ("keep-alive", lease)  ("revoke", lease)
     ("delete-range", start, end, limit)  ("set-quota", quota, is_default)
+    ("incr", key, amount, ttl_ms, creates, maximum)  ("set-ttl", key, ttl_ms)  ("set-budget", budget)
     ("malformed", data)
-    ("usage",)  ("leases", first, last, first_key)
+    ("usage",)  ("full-usage",)  ("leases", first, last, first_key)
     ("range", start, end, limit)  ("changes", key, is_prefix, revision[, flags])
 
 A condition is ("value", key, value), ("revision", key, revision), ("absent", key, None) or ("present", key, None). An
@@ -17,6 +18,7 @@ operation of a transaction is ("put", key, value, lease), ("put-ttl", key, value
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -25,6 +27,7 @@ from itertools import accumulate
 from typing import Any, NamedTuple
 
 NO_QUOTA = 2**63 - 1
+EVICTABLE = b"quorate/evictable/"
 
 Command = tuple[Any, ...]
 Answer = tuple[str, Any]
@@ -48,6 +51,7 @@ class Lease(NamedTuple):
     ttl_ms: int
     until_ms: int
     is_implicit: bool
+    is_exempt: bool  # from the quota, because that put was of an evictable key
 
 
 @dataclass(frozen=True)
@@ -62,6 +66,8 @@ class State:
         changes: every change since then, compacted or not.
         first_kept: the oldest revision that is not compacted.
         checkpoints: from level 5 on, the first revision of each summary of changes, and the one after the last summary.
+        evicts: whether an evictable key has been put at level 7, or their budget set.
+        budget: for those keys, in bytes; 0 for the default.
     """
 
     limits: Any
@@ -74,18 +80,58 @@ class State:
     is_level_5: bool = False
     quota: int = 0
     checkpoints: tuple[int, ...] = ()
+    evicts: bool = False
+    budget: int = 0
+    evictions: int = 0
 
-    def apply(self, command: Command, now_ms: int) -> tuple[State, Answer]:
+    def apply(self, command: Command, now_ms: int, is_level_7: bool = False) -> tuple[State, Answer]:
         """Return the state after a command at this log time, and its result."""
         if not self.is_level_5 and _needs_level_5(command):
             return self, ("invalid", None)
-        state, answer = self._apply(command, now_ms)
-        in_use = {item.lease for item in state.items.values()}
-        leases = {id: lease for id, lease in state.leases.items() if id in in_use or not lease.is_implicit}
-        state = replace(state, leases=leases)
-        if self.quota and state.used_bytes > max(self.quota, self.used_bytes):
-            return self, ("invalid", None)
-        return state, answer
+        if not is_level_7 and command[0] in ("incr", "set-ttl", "set-budget"):
+            command = ("malformed", b"")
+        before = replace(self, evicts=True) if is_level_7 else self
+        state, answer = before._apply(command, now_ms)
+        state = state._without_vacated()
+        growth = state.used_bytes - before.used_bytes
+        if self.quota and growth > 0 and self.used_bytes + growth > self.quota:
+            return self._evict(), ("invalid", None)
+        written = [key for _, key, value in state.changes[len(self.changes) :] if value is not None]
+        if command[0] != "set-budget" and not any(map(state._is_evictable, written)):
+            state = replace(state, evicts=self.evicts)
+        return state._evict(), answer
+
+    def _without_vacated(self) -> State:
+        in_use = {item.lease for item in self.items.values()}
+        leases = {id: lease for id, lease in self.leases.items() if id in in_use or not lease.is_implicit}
+        return replace(self, leases=leases)
+
+    def _is_evictable(self, key: bytes) -> bool:
+        return self.evicts and key.startswith(EVICTABLE)
+
+    def _evict(self) -> State:
+        state = self
+        for _ in range(self.limits.kv_quota.MAX_EVICTIONS):
+            size_bytes, budget, evictions = state.eviction_usage
+            if size_bytes <= budget:
+                break
+            groups: dict[bytes, list[Item]] = {}
+            for item in state._evictable():
+                name, slash, _ = item.key.removeprefix(EVICTABLE).partition(b"/")
+                groups.setdefault(name + slash if slash else b"", []).append(item)
+            largest = max((groups[name] for name in sorted(groups)), key=_charge)
+            oldest = min(largest, key=lambda item: (item.revision, item.key))
+            state = replace(state._delete(oldest.key), evictions=evictions + 1)._without_vacated()
+        return state
+
+    def _evictable(self) -> list[Item]:
+        return [item for item in self.items.values() if self._is_evictable(item.key)]
+
+    @cached_property
+    def eviction_usage(self) -> tuple[int, int, int]:
+        """The size of the evictable keys, their budget, and the number of evictions."""
+        default = 64 * 2**20 if self.quota in (0, NO_QUOTA) else self.quota // 5
+        return _charge(self._evictable()), self.budget or default, self.evictions
 
     def at_level_5(self) -> State:
         """Return the state in which the first entry of feature level 5 is applied."""
@@ -101,6 +147,14 @@ class State:
                 return reduce(State._delete, keys[:limit], self), ("done", answer)
             case ("set-quota", quota, is_default):
                 return self if is_default and self.quota else replace(self, quota=quota or NO_QUOTA), ("done", None)
+            case ("set-budget", budget):
+                return replace(self, budget=budget or 0), ("done", None)
+            case ("incr", *arguments):
+                return self._increment(now_ms, *arguments)
+            case ("set-ttl", key, ttl_ms) if key in self.items:
+                return self._put_with_ttl(key, self.items[key].value, ttl_ms, now_ms), ("done", True)
+            case ("set-ttl", _, _):
+                return self, ("done", False)
             case ("put", key, value):
                 return self._put(key, value), ("done", None)
             case ("get", _):
@@ -133,6 +187,21 @@ class State:
                 return self._end(lease), ("done", lease in self.leases)
         raise ValueError(f"{command!r} is not a command of the key-value store")
 
+    def _increment(
+        self, now_ms: int, key: bytes, amount: int, ttl_ms: int, creates: bool, maximum: int | None
+    ) -> tuple[State, Answer]:
+        item = self.items.get(key)
+        if item and not re.fullmatch(rb"-?[0-9]{1,19}", item.value):
+            return self, ("conflict", item.value)
+        total = amount + (int(item.value) if item else 0)
+        if not (item or creates) or (maximum is not None and total > maximum):
+            return self, ("done", None)
+        if not -(2**63) <= total < 2**63:
+            return self, ("invalid", None)
+        if item:
+            return self._put(key, b"%d" % total, item.lease), ("done", total)
+        return self._put_with_ttl(key, b"%d" % total, ttl_ms, now_ms), ("done", total)
+
     def expire(self, now_ms: int) -> State:
         """Return the state without the leases that have expired by this log time, removing the earliest first."""
         state = self
@@ -156,13 +225,17 @@ class State:
     @cached_property
     def used_bytes(self) -> int:
         """The size that counts against the quota."""
-        return sum(160 + len(item.key) + len(item.value) for item in self.items.values()) + 512 * len(self.leases)
+        items = [item for item in self.items.values() if not self._is_evictable(item.key)]
+        leases = [lease for lease in self.leases.values() if not lease.is_exempt]
+        return sum(160 + len(item.key) + len(item.value) for item in items) + 512 * len(leases)
 
     def read(self, query: Command, now_ms: int = 0) -> Answer:
         """Answer any query but one for changes."""
         if query[0] == "usage":
             quota = None if self.quota in (0, NO_QUOTA) else self.quota
             return "done", (self.used_bytes, len(self.items), len(self.leases), quota)
+        if query[0] == "full-usage":
+            return "done", self.read(("usage",))[1] + self.eviction_usage
         if query[0] == "leases":
             return "done", self._listing(now_ms, *query[1:])
         if query[0] == "get":
@@ -184,7 +257,7 @@ class State:
         for id in sorted(id for id in self.leases if first <= id <= last):
             if free_bytes <= 0:
                 return listed, (id, b"")
-            ttl_ms, until_ms, _ = self.leases[id]
+            ttl_ms, until_ms, *_ = self.leases[id]
             keys = [item.key for item in self._between(first_key if id == first else b"", None) if item.lease == id]
             sizes = list(accumulate((32 + len(key) for key in keys), initial=32))
             count = bisect_left(sizes, free_bytes, 1)
@@ -201,9 +274,11 @@ class State:
         if not self.revision:
             return {"keys": b"".join(_sized(item.key, 2) + _sized(item.value, 4) for item in items)}
         head = b"\0\0\2" + _numbers(self.quota) if self.is_level_5 else b"\0\0\1"
+        if self.evicts:
+            head = b"\0\0\3" + _numbers(self.quota, self.budget, self.evictions)
         leases = [
-            _numbers(id, ttl_ms, until_ms) + (bytes([is_implicit]) if self.is_level_5 else b"")
-            for id, (ttl_ms, until_ms, is_implicit) in sorted(self.leases.items())
+            _numbers(id, ttl_ms, until_ms) + (bytes([is_implicit + is_exempt]) if self.is_level_5 else b"")
+            for id, (ttl_ms, until_ms, is_implicit, is_exempt) in sorted(self.leases.items())
         ]
         changes = [
             _sized(key, 2) + (b"\0" if value is None else b"\1" + _sized(value, 4))
@@ -245,7 +320,7 @@ class State:
                 results.append(key in state.items)
                 state = state._delete(key)
             elif kind == "put-ttl":
-                state = state._grant(lease, now_ms, True)._put(key, value, state.last_lease + 1)
+                state = state._put_with_ttl(key, value, lease, now_ms)
                 results.append([state.revision, state.last_lease])
             else:
                 state = state._put(key, value, lease)
@@ -254,9 +329,16 @@ class State:
             return self, ("invalid", None)
         return state, ("done", (holds, state.revision, results))
 
-    def _grant(self, ttl_ms: int, now_ms: int, is_implicit: bool) -> State:
+    def _grant(self, ttl_ms: int, now_ms: int, is_implicit: bool, is_exempt: bool = False) -> State:
         id = self.last_lease + 1
-        return replace(self, last_lease=id, leases={**self.leases, id: Lease(ttl_ms, now_ms + ttl_ms, is_implicit)})
+        lease = Lease(ttl_ms, now_ms + ttl_ms, is_implicit, is_exempt)
+        return replace(self, last_lease=id, leases={**self.leases, id: lease})
+
+    def _put_with_ttl(self, key: bytes, value: bytes, ttl_ms: int, now_ms: int) -> State:
+        if not ttl_ms:
+            return self._put(key, value)
+        state = self._grant(ttl_ms, now_ms, True, self._is_evictable(key))
+        return state._put(key, value, state.last_lease)
 
     def _end(self, lease: int) -> State:
         state = replace(self, leases={other: each for other, each in self.leases.items() if other != lease})
@@ -290,6 +372,10 @@ class State:
             while exceed(first, limits._LEFT_CHANGES, limits._LEFT_BYTES):
                 first += 1
         return replace(self, items=items, revision=revision, changes=changes, first_kept=first, checkpoints=marks)
+
+
+def _charge(evictable: list[Item]) -> int:
+    return sum(672 + len(item.key) + len(item.value) for item in evictable)
 
 
 def _needs_level_5(command: Command) -> bool:

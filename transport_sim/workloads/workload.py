@@ -16,17 +16,17 @@ from quorate.raft.machines.kv_history import DETAILED, PREVIOUS
 from quorate.transport_sim.faults.injector import MAX_PAUSE_US
 from quorate.transport_sim.histories.budget import Budget, OutOfBudget
 from quorate.transport_sim.histories.models import problem_of
-from quorate.transport_sim.histories.operation import CAS, DELETE, GET, PUT, Operation
+from quorate.transport_sim.histories.operation import ADD, CAS, DELETE, GET, PUT, Operation
 from quorate.transport_sim.histories.recorder import Pending, Recorder
 from quorate.transport_sim.histories.search import Search
-from quorate.transport_sim.histories.validation import REGISTER
+from quorate.transport_sim.histories.validation import COUNTER, REGISTER
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.rng import RandomSource
 
 from . import malformed
 from .requests import Request, SimClient
 from .store import CheckedStore, Oracle
-from .store_model import Command, Item, State
+from .store_model import EVICTABLE, Command, Item, State
 
 MAX_OPERATIONS = 150
 """Maximum number of operations per process, which keeps the check of a long run fast."""
@@ -49,6 +49,10 @@ QUIET = b"a/2/quiet"  # a key and prefix that nobody writes
 TTLS_MS = (100, 100, 300, 1000)
 QUOTA_SHARE = 0.5  # share of the runs with `StoreClients` in which they set quotas
 FREE_BYTES = (-200, 0, 2, 170, 400, 700, None, None)  # what a new quota leaves; None removes the quota
+EVICTABLE_KEYS = tuple(EVICTABLE + name for name in (b"p/1", b"p/2", b"p/3", b"p/4/", b"s/1", b"s/2", b"x", b"y"))
+BUDGETS = (1, 1400, 2100, 2100, 2800, 3500, None)  # such a key takes about 700 bytes
+COUNTER_KEY = "counter"
+ADDERS = 3
 
 Steps = Generator[Request, Any, Any]
 
@@ -71,7 +75,8 @@ class Workload:
     Attributes:
         model: the model of the keys, one of `histories.MODELS`.
         keys: the key names.
-        history: all operations.
+        history: all operations on the registers.
+        additions: those on a counter, which further processes increment if the store is used as a cache.
         clients: the processes.
         hostile_payload: see `HostileClient.payload`.
         pause_s: typical pause of a process between two operations, in seconds.
@@ -90,6 +95,9 @@ class Workload:
         self._oracle = oracle
         self._store_clients = StoreClients(rng, oracle, clock, max(self.pause_s, 0.1))
         self.clients = [*[self._work] * PROCESSES, *self._store_clients.clients]
+        self.additions = Recorder(clock, COUNTER)
+        if oracle.is_cache:
+            self.clients += [self._add] * ADDERS
         self.hostile_payload = self._store_clients.hostile_payload
         self.undecided = 0
         self._allowance_s = allowance_s
@@ -107,6 +115,10 @@ class Workload:
         for key in self.keys:
             self.end_read(self.history.begin(FINAL_READER, GET, key), store.read(self.query(key)))
         self.undecided = judge(self.history.operations, self.model, self._allowance_s)
+        if self._oracle.is_cache:
+            total = store.read(self.query(COUNTER_KEY)).value
+            self.additions.begin(FINAL_READER, GET, COUNTER_KEY).end(int(total or 0))
+            self.undecided += judge(self.additions.operations, COUNTER, self._allowance_s)
 
     def query(self, key: str) -> bytes:
         """Return the query for the value of a register."""
@@ -127,6 +139,17 @@ class Workload:
         for count in range(MAX_OPERATIONS):
             yield from self._do_one(client, number, f"{number}.{count}")
             yield client.sleep(client.rng.unit() * 2 * self.pause_s)
+
+    def _add(self, client: SimClient) -> Steps:
+        number = int(client.name.removeprefix("_add"))
+        for _ in range(MAX_OPERATIONS):
+            amount = client.rng.between(1, 9)
+            operation = self.additions.begin(number, ADD, COUNTER_KEY, amount)
+            command = self._oracle.encode(("incr", COUNTER_KEY.encode(), amount, 0, True, None))
+            result = yield from self._call(client, operation, command)
+            if result is not None:
+                operation.end(result.value)
+            yield client.sleep(client.rng.unit() * 0.6)
 
     def _do_one(self, client: SimClient, number: int, unique: str) -> Generator[Request, Any, None]:
         rng = client.rng
@@ -156,6 +179,12 @@ class Workload:
         in_transaction = client.rng.happens(0.3) and client.now >= self._store_clients.counting_from_s
         arguments = [None if text is None else text.encode() for text in (key, value, expected)]
         data = self._oracle.encode((_transaction if in_transaction else _command)(op, *arguments))
+        result = yield from self._call(client, operation, data)
+        if result is not None:
+            operation.end(_outcome(op, result, in_transaction))
+
+    def _call(self, client: SimClient, operation: Pending, data: bytes) -> Steps:
+        """Return the result of a write, or None if it was refused or its outcome is unknown."""
         try:
             result = yield client.call(data, self._timeout_s, session=not client.rng.happens(self._sessionless))
         except Unavailable:
@@ -163,10 +192,10 @@ class Workload:
         except (OutcomeUnknown, ResultNotKept):
             pass  # with no end time, the operation may take effect at any later time, or never
         else:
-            if result.outcome == INVALID:  # the store is full
-                operation.discard()
-            else:
-                operation.end(_outcome(op, result, in_transaction))
+            if result.outcome != INVALID:
+                return result
+            operation.discard()  # the store is full, or its feature level is too low
+        return None
 
 
 def _text(result: Result) -> str | None:
@@ -219,6 +248,8 @@ class StoreClients:
         self._oracle = oracle
         self._pause_s = pause_s
         self._keys: Sequence[bytes] = rng.shuffle(KEYS)[: rng.pick((3, 6, len(KEYS), len(KEYS)))]
+        if oracle.is_cache:
+            self._keys = (*self._keys[:3], *EVICTABLE_KEYS)
         self._clock = clock
         self._hostile = rng.fork(" hostile")
         self._values = 0
@@ -259,7 +290,8 @@ class StoreClients:
     def _query(self, rng: RandomSource) -> Command:
         lease = self._lease(rng)
         leases = "leases", rng.pick((0, lease)), rng.pick((lease, 2**62)), rng.pick(PREFIXES)
-        return rng.pick((self._range(rng), leases, leases, ("usage",)))
+        usage = "full-usage" if self._oracle.is_cache and rng.happens(0.5) else "usage"
+        return rng.pick((self._range(rng), leases, leases, (usage,)))
 
     def _changes(self, rng: RandomSource, revision: int) -> Command:
         is_prefix = rng.happens(0.6)
@@ -271,7 +303,19 @@ class StoreClients:
         state = self._oracle.states[-1]
         return rng.pick((*state.leases, *state.leases, state.last_lease + 1))
 
+    def _cache_command(self, rng: RandomSource) -> Command:
+        if rng.happens(0.15):
+            return "set-budget", rng.pick(BUDGETS)
+        key = rng.pick(self._keys)
+        ttl_ms = rng.pick((0, 0, *TTLS_MS))
+        if rng.happens(0.3):
+            return "set-ttl", key, ttl_ms
+        amount = rng.pick((1, 1, 1, 0, -7, 2**63 - 1, -(2**63)))
+        return "incr", key, amount, ttl_ms, rng.happens(0.8), rng.pick((None, None, None, 0, 1, 2))
+
     def _command(self, rng: RandomSource) -> Command:
+        if self._oracle.is_cache and rng.happens(0.5):
+            return self._cache_command(rng)
         if self._sets_quotas and rng.happens(0.1):
             free, used = rng.pick(FREE_BYTES), self._oracle.states[-1].used_bytes
             return "set-quota", None if free is None else max(used + free, 1), rng.happens(0.2)

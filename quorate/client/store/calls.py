@@ -25,7 +25,7 @@ from quorate.raft.machines.kv import DONE, Result
 from quorate.raft.machines.kv_commands import OutOfBounds
 from quorate.raft.machines.session_commands import StoreBytes
 
-from . import operations, updates
+from . import operations
 from .leases import AsyncLease, Lease
 from .mirrors import AsyncMirror, Mirror
 from .results import checked, granted, ttl_in_ms
@@ -588,10 +588,14 @@ class AsyncKeyValueCalls:
         timeout: float = 5.0,
     ) -> int | None:
         """Add to the integer under a key, atomically and exactly once, and return the sum."""
+        from . import updates  # few programs need it
+
         return await updates.incr(self, as_bytes("key", key), amount, ttl, create, maximum, timeout)
 
     async def expire(self, key: bytes | str, ttl: float | None, *, timeout: float = 5.0) -> bool:
         """Have a key deleted `ttl` seconds from now, or never if that is None. Return whether the key exists."""
+        from . import updates  # few programs need it
+
         return await updates.expire(self, as_bytes("key", key), ttl, timeout)
 
     # Many keys
