@@ -12,7 +12,8 @@ CLUSTER = {"clients.md": ONE, "command-line.md": ONE, "metrics.md": ONE, "recipe
 PLUGIN = "export PYTEST_PLUGINS=quorate.transport_sim.pytest_plugin\n"
 
 EMBEDDED = dict.fromkeys(
-    ("README.md", "member.md", "simulate.md"), "unset QUORATE_LISTEN QUORATE_CLIENT_LISTEN QUORATE_HTTP\n" + PLUGIN
+    ("README.md", "member.md", "rate-limits.md", "simulate.md"),
+    "unset QUORATE_LISTEN QUORATE_CLIENT_LISTEN QUORATE_HTTP\n" + PLUGIN,
 )
 """Pages with embedded members, which must not inherit the addresses that stand in for a daemon's defaults."""
 

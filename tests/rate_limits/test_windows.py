@@ -1,0 +1,201 @@
+"""The strategies, on three members with a virtual clock."""
+
+import random
+import time
+
+import gevent
+import pytest
+from limits import parse
+from limits.errors import StorageError
+from limits.strategies import STRATEGIES
+
+from quorate.client.store.calls import AsyncKeyValueCalls
+from quorate.errors import InvalidConfig, OutcomeUnknown, QuorateError
+from quorate.limits import Storage, windows
+from tests.support.local_fixtures import cluster, nothing_left_behind, time_lapse
+
+__all__ = ["cluster", "nothing_left_behind", "time_lapse"]
+
+pytestmark = pytest.mark.contract("J5")
+
+FIXED, MOVING, SLIDING = "fixed-window", "moving-window", "sliding-window-counter"
+every_strategy = pytest.mark.parametrize("strategy", [FIXED, MOVING, SLIDING])
+
+
+@pytest.fixture
+def limiter(cluster, strategy):
+    cluster.cluster.set_eviction_budget(None)  # waits for the feature level
+    return STRATEGIES[strategy](Storage(client=cluster))
+
+
+@pytest.fixture
+def commands(limiter, monkeypatch):
+    """The commands that are sent to the store."""
+    sent = []
+    send = AsyncKeyValueCalls._command
+
+    def record(self, command, timeout):
+        sent.append(command)
+        return send(self, command, timeout)
+
+    monkeypatch.setattr(AsyncKeyValueCalls, "_command", record)
+    return sent
+
+
+def admitted(limiter, limit, callers, hits=1):
+    greenlets = [gevent.spawn(lambda: sum(limiter.hit(limit) for _ in range(hits))) for _ in range(callers)]
+    return sum(greenlet.get() for greenlet in greenlets)
+
+
+@pytest.mark.parametrize(("strategy", "entries"), [(FIXED, 1), (MOVING, 2), (SLIDING, 2)])
+def test_contenders_get_exactly_the_limit_with_few_small_entries(limiter, commands, entries):
+    callers, hits = 32, 5
+
+    assert admitted(limiter, parse("100/hour"), callers, hits) == 100
+
+    assert len(commands) <= entries * callers * hits + callers  # each may have tried to begin the period
+    assert max(map(len, commands)) < 400
+
+
+@pytest.mark.parametrize("strategy", [MOVING])
+def test_moving_window_rejects_without_writing(limiter, commands):
+    limiter.hit(parse("1/hour"))
+    commands.clear()
+
+    assert not limiter.hit(parse("1/hour"))
+    assert commands == []
+
+
+@every_strategy
+def test_wall_clocks_do_not_affect_what_is_admitted(limiter, monkeypatch):
+    results = []
+    for now in (1e9, 2e9, 0.5e9, 1e9 + 60, 3e9):
+        monkeypatch.setattr(time, "time", lambda now=now: now)
+        results.append(limiter.hit(parse("3/minute")))
+
+    assert results == [True, True, True, False, False]
+
+
+@every_strategy
+def test_reset_time_counts_down_on_an_idle_cluster(limiter):
+    limit = parse("1/minute")
+    limiter.hit(limit)
+
+    gevent.sleep(5)
+
+    before = time.time()
+    assert before + 54 < limiter.get_window_stats(limit).reset_time < time.time() + 55.1
+
+
+@pytest.mark.parametrize("strategy", [SLIDING])
+def test_previous_period_counts_less_as_time_passes(limiter):
+    limit = parse("4 per 4 seconds")
+    assert admitted(limiter, limit, 6) == 4
+
+    gevent.sleep(5.5)
+    assert admitted(limiter, limit, 6) == 2  # 2.5 of the 4 still count
+    gevent.sleep(1)
+    assert admitted(limiter, limit, 6) == 1
+    gevent.sleep(2)
+    assert admitted(limiter, limit, 6) == 2  # 2.6 of the 3 still count
+
+
+@pytest.mark.parametrize("strategy", [MOVING])
+@pytest.mark.parametrize("seed", range(10))
+def test_no_moving_window_exceeds_the_limit_while_callers_stall_and_leaders_die(cluster, limiter, monkeypatch, seed):
+    rng = random.Random(seed)
+    send = AsyncKeyValueCalls._command
+    hits = []
+
+    def stall_and_send(self, command, timeout):
+        gevent.sleep(rng.choice([0, 0, 0.02, 0.3]))
+        return send(self, command, timeout)
+
+    def call():
+        for _ in range(25):
+            cost = rng.randint(1, 3)
+            began = time.monotonic()
+            if limiter.hit(parse("6 per 2 seconds"), cost=cost):
+                hits.append((began, time.monotonic(), cost))
+            gevent.sleep(rng.random())
+
+    monkeypatch.setattr(AsyncKeyValueCalls, "_command", stall_and_send)
+    callers = [gevent.spawn(call) for _ in range(8)]
+    for _ in range(2):
+        gevent.sleep(rng.uniform(2, 5))
+        leader = cluster.wait_for_leader()
+        cluster.kill(leader)
+        cluster.restart(leader)
+    gevent.joinall(callers, raise_error=True)
+
+    for start, _, _ in hits:
+        assert sum(cost for began, ended, cost in hits if start <= began and ended < start + 2) <= 6
+    assert sum(cost for _, _, cost in hits) > 18
+
+
+@pytest.mark.parametrize("strategy", [MOVING, SLIDING])
+def test_caller_that_was_frozen_while_the_total_started_over_is_not_admitted(limiter, monkeypatch):
+    limit = parse("1/second")
+    incr = AsyncKeyValueCalls.incr
+    monkeypatch.setattr(windows, "MAX_TIMEOUT_S", 5)
+
+    def freeze_and_incr(*arguments, **options):
+        monkeypatch.setattr(AsyncKeyValueCalls, "incr", incr)
+        gevent.sleep(8)
+        assert limiter.hit(limit)
+        return incr(*arguments, **options)
+
+    limiter.hit(limit)
+    gevent.sleep(2.5)
+    monkeypatch.setattr(AsyncKeyValueCalls, "incr", freeze_and_incr)
+
+    with pytest.raises(OutcomeUnknown):
+        limiter.hit(limit)
+
+
+@every_strategy
+def test_keys_have_any_length_are_not_revealed_and_expire(cluster, limiter, monkeypatch):
+    monkeypatch.setattr(windows, "MAX_TIMEOUT_S", 0)
+    names = ["secret" * 1000 + end for end in ("a", "\udcff", "a")]
+
+    assert [limiter.hit(parse("1/second"), name) for name in names] == [True, True, False]
+
+    assert not any(b"secret" in item.key for item in cluster.scan())
+    gevent.sleep(3)
+    assert list(cluster.scan()) == []
+
+
+@every_strategy
+def test_limits_and_other_keys_leave_each_other_alone(cluster, limiter):
+    limit = parse("1/hour")
+    cluster.cluster.set_eviction_budget(20_000)
+    limiter.hit(limit)
+
+    for page in range(10):
+        cluster.put(f"quorate/evictable/cache/{page}", bytes(4000))
+
+    assert cluster.usage().evictions > 0
+    assert not limiter.hit(limit)
+    limiter.storage.reset()
+    assert limiter.hit(limit)
+    assert cluster.get("quorate/evictable/cache/9")
+
+
+@every_strategy
+@pytest.mark.parametrize(("wrap", "error"), [(False, QuorateError), (True, StorageError)])
+def test_hit_raises_without_a_quorum(cluster, strategy, wrap, error):
+    storage = Storage(client=cluster, timeout=0.5, wrap_exceptions=wrap)
+    cluster.kill(0)
+    cluster.kill(1)
+
+    assert not storage.check()
+    with pytest.raises(error):
+        STRATEGIES[strategy](storage).hit(parse("1/hour"))
+
+
+@pytest.mark.parametrize("strategy", [MOVING, SLIDING])
+def test_only_a_fixed_window_may_last_a_year(limiter):
+    assert limiter.hit(parse("1 per 6 months"))
+    with pytest.raises(InvalidConfig, match="use the fixed-window strategy"):
+        limiter.hit(parse("1/year"))
+    assert STRATEGIES[FIXED](limiter.storage).hit(parse("1/year"))
