@@ -173,7 +173,7 @@ class _Cluster:
     def _write_on(self) -> None:
         while True:
             number = len(self.acknowledged_s)
-            self.client.put(f"key {number}", str(number), TIMEOUT_S)
+            self.client.put(f"key {number}", str(number), timeout=TIMEOUT_S)
             self.acknowledged_s.append(time.monotonic())
 
 

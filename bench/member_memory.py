@@ -58,11 +58,11 @@ def measure(keys: int, value_bytes: int, churn: bool) -> dict[str, int]:
 def _write(client: Client, keys: int, value_bytes: int) -> None:
     pipeline, value = client.pipeline(), b"x" * value_bytes
     window = min(MAX_IN_FLIGHT, MAX_IN_FLIGHT_BYTES // value_bytes)
-    pending = deque([pipeline.put(b"key-0", value, TIMEOUT_S)])
+    pending = deque([pipeline.put(b"key-0", value, timeout=TIMEOUT_S)])
     for number in range(1, keys):
         if len(pending) == window:
             pending.popleft().get()
-        pending.append(pipeline.put(b"key-%d" % number, value, TIMEOUT_S))
+        pending.append(pipeline.put(b"key-%d" % number, value, timeout=TIMEOUT_S))
     for write in pending:
         write.get()
 

@@ -13,10 +13,10 @@ def test_three_daemons_keep_a_write_when_the_leader_is_killed(tmp_path):
         daemons = [stack.enter_context(closing(daemon)).start() for daemon in trio(tmp_path)]
         until(lambda: all(daemon.is_ready for daemon in daemons), "are all daemons ready")
         client = stack.enter_context(Client([daemon.client_address for daemon in daemons]))
-        client.put("before", "1", T)
+        client.put("before", "1", timeout=T)
 
         until(lambda: leader_of(daemons), "is there a leader").kill()
-        client.put("after", "2", T)
+        client.put("after", "2", timeout=T)
 
         assert (client.get("before", T), client.get("after", T)) == (b"1", b"2")
         assert [daemon.stop() for daemon in daemons if daemon.runs] == [0, 0]

@@ -66,7 +66,7 @@ class _Load:
 
 def _read(member: Member, load: _Load) -> None:
     key = load.next_key()
-    member.put(key, load.value, TIMEOUT_S)
+    member.put(key, load.value, timeout=TIMEOUT_S)
     get = member.local.get if load.is_local else member.get
     while load.is_running():
         begun_s = perf_counter()
@@ -80,7 +80,7 @@ def _write_one_at_a_time(member: Member, load: _Load) -> None:
     while load.is_running():
         begun_s = perf_counter()
         try:
-            member.put(load.next_key(), load.value, TIMEOUT_S)
+            member.put(load.next_key(), load.value, timeout=TIMEOUT_S)
             load.record(begun_s)
         except RaftError:
             load.failed += 1
@@ -91,7 +91,7 @@ def _write_in_a_pipeline(member: Member, load: _Load) -> None:
     with member.pipeline() as pipeline:
         while load.is_running():
             while len(in_flight) < load.outstanding:
-                in_flight.append((perf_counter(), pipeline.put(load.next_key(), load.value, TIMEOUT_S)))
+                in_flight.append((perf_counter(), pipeline.put(load.next_key(), load.value, timeout=TIMEOUT_S)))
             begun_s, future = in_flight.popleft()
             try:
                 future.get()
@@ -105,7 +105,7 @@ async def _write_in_tasks(member: AsyncMember, load: _Load) -> None:
         while load.is_running():
             begun_s = perf_counter()
             try:
-                await member.put(load.next_key(), load.value, TIMEOUT_S)
+                await member.put(load.next_key(), load.value, timeout=TIMEOUT_S)
                 load.record(begun_s)
             except RaftError:
                 load.failed += 1

@@ -33,7 +33,7 @@ class _Filling:
     def begin(self) -> None:
         if self._begun < self._keys:
             self._begun += 1
-            self._pipeline.put(b"key-%d" % self._begun, self._value, TIMEOUT_S).when_done(self._done)
+            self._pipeline.put(b"key-%d" % self._begun, self._value, timeout=TIMEOUT_S).when_done(self._done)
 
     def _done(self, error: BaseException | None) -> None:
         if error is not None:

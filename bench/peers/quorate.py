@@ -21,7 +21,7 @@ class Quorate:
         self.pids = [daemon.pid for daemon in daemons]
         self.endpoints = ",".join(daemon.client_address for daemon in daemons)
         with Client(self.endpoints) as client:
-            client.put("begin", "", TIMEOUT_S)
+            client.put("begin", "", timeout=TIMEOUT_S)
 
     def measure(self, load: Load, seconds: float) -> Measured:
         return measure(self.endpoints, load.outstanding, seconds=seconds, value_bytes=VALUE_BYTES, reads=load.reads)

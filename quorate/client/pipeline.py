@@ -10,7 +10,7 @@ from gevent import get_hub, getcurrent, sleep
 from gevent._hub_local import get_hub_if_exists
 from gevent.pool import Pool
 
-from quorate.actors.arguments import as_bytes
+from quorate.actors.arguments import as_bytes, warns_of_positional_timeout
 from quorate.actors.errors import WrongThread
 from quorate.actors.runtime import background
 from quorate.actors.runtime.default_loop import GEVENT
@@ -97,6 +97,7 @@ class Pipeline:
         self._pool.spawn(work)
         return future
 
+    @warns_of_positional_timeout
     def put(
         self,
         key: bytes | str,

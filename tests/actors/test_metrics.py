@@ -79,7 +79,7 @@ def test_cluster_activity_is_reflected_in_metrics(tmp_path):
     with LocalCluster(3, metrics=metrics, directory=tmp_path) as cluster:
         leader = cluster.wait_for_leader(T)
         for number in range(5):
-            cluster.put(f"k{number}", "v", T)
+            cluster.put(f"k{number}", "v", timeout=T)
         until(lambda: raft_status(cluster, leader).applied_index == raft_status(cluster, leader).last_index)
         text = metrics.text()
         status = raft_status(cluster, leader)
@@ -100,7 +100,7 @@ def test_cluster_activity_is_reflected_in_metrics(tmp_path):
 
         follower = next(node for node in cluster.members if node != leader)
         cluster.kill(follower)
-        cluster.put("k", "v", T)
+        cluster.put("k", "v", timeout=T)
         until(lambda: value(metrics.text(), "cluster_failure_tolerance", node=leader) == 0)
         text = metrics.text()
         assert value(text, "raft_follower_lag_entries", node=leader, follower=follower) > 0
@@ -128,7 +128,7 @@ def test_store_metrics_follow_the_store():
 
 def test_cluster_collects_no_metrics_when_metrics_are_off():
     with LocalCluster(1) as cluster:
-        cluster.put("k", "v", T)
+        cluster.put("k", "v", timeout=T)
         node = cluster._nodes["n1"].supervisor
         assert node._actor._metrics is None
 
@@ -136,12 +136,12 @@ def test_cluster_collects_no_metrics_when_metrics_are_off():
 def test_metrics_can_be_reused_by_successive_clusters():
     metrics = Metrics()
     with LocalCluster(1, metrics=metrics) as cluster:
-        cluster.put("k", "v", T)
+        cluster.put("k", "v", timeout=T)
         with pytest.raises(InvalidConfig, match="no other cluster"):
             LocalCluster(1, metrics=metrics)
-        cluster.put("k", "v", T)
+        cluster.put("k", "v", timeout=T)
     with LocalCluster(1, metrics=metrics) as cluster:
-        cluster.put("k", "v", T)
+        cluster.put("k", "v", timeout=T)
         assert value(metrics.text(), "raft_elections_won_total", node="n1") == 2
 
 
@@ -446,7 +446,7 @@ def test_open_cluster_sends_metrics_to_statsd(daemon):
 def test_final_counts_are_flushed_on_close(daemon):
     host, port = daemon.getsockname()
     with LocalCluster(1, metrics=Metrics(f"{host}:{port}")) as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
         last_index = raft_status(cluster, "n1").last_index
     sent = 0
     with gevent.Timeout(T):

@@ -64,7 +64,7 @@ def test_id_that_escapes_the_directory_is_rejected(id, tmp_path):
     with LocalCluster(1, directory=tmp_path / "here") as cluster:
         with pytest.raises(InvalidConfig, match="name of a directory"):
             cluster.add(id, timeout=T)
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
     assert victim.is_dir()
     assert sorted(path.name for path in tmp_path.rglob("*")) == sorted(
         ["here", "n1", "victim", *files_in(tmp_path / "here" / "n1")]
@@ -75,7 +75,7 @@ def test_ids_with_a_leading_dot_or_spaces_remain_valid(tmp_path):
     with LocalCluster(1, directory=tmp_path) as cluster:
         cluster.add(".hidden", timeout=T)
         cluster.add("with space", timeout=T)
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
     with LocalCluster(1, directory=tmp_path) as cluster:
         assert cluster.members == (".hidden", "n1", "with space")
         assert cluster.get("key", timeout=T) == b"value"
@@ -95,14 +95,14 @@ def test_removing_a_member_deletes_only_its_own_files(sync, tmp_path):
         cluster.remove("n3", T)
         assert files_in(tmp_path / "n3") == {"notes.part": b"mine"}
     with LocalCluster(2, directory=tmp_path, sync=sync) as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
     assert (tmp_path / "n2" / "notes.part").read_text() == "mine"
 
 
 @pytest.mark.long
 def test_no_sync_cluster_deletes_no_directory_while_any_is_in_use(tmp_path):
     with LocalCluster(2, directory=tmp_path) as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
     before = files_in(tmp_path / "n1")
     storage = DirectoryStorage(tmp_path / "n2", "n2")
     storage.load()
@@ -134,7 +134,7 @@ def test_directory_in_use_by_another_cluster_is_not_deleted(tmp_path):
             other._nodes._factory._directory = tmp_path
             with pytest.raises(DirectoryInUse):
                 other.add("n2", timeout=T)
-        one.put("key", "value", T)
+        one.put("key", "value", timeout=T)
     with LocalCluster(directory=tmp_path) as one:
         assert one.get("key", timeout=T) == b"value"
 
@@ -151,7 +151,7 @@ def test_directory_of_a_different_member_is_not_deleted(tmp_path):
 @pytest.mark.long
 def test_imported_member_directory_survives_failed_adds(tmp_path):
     with LocalCluster(1, directory=tmp_path / "cluster") as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
         cluster.backup(tmp_path / "file")
         prepared = tmp_path / "cluster" / "n4"
         import_snapshot(tmp_path / "file", prepared, "n4")
@@ -179,9 +179,9 @@ def test_imported_member_directory_survives_failed_adds(tmp_path):
 @pytest.mark.long
 def test_directory_of_another_clusters_member_is_rejected_and_preserved(tmp_path):
     with LocalCluster(2, directory=tmp_path / "other") as other:
-        other.put("key", "value", T)
+        other.put("key", "value", timeout=T)
     with LocalCluster(1, directory=tmp_path / "own") as cluster:
-        cluster.put("key", "another", T)
+        cluster.put("key", "another", timeout=T)
         (tmp_path / "other" / "n2").rename(tmp_path / "own" / "n2")
         before = files_in(tmp_path / "own" / "n2")
         with pytest.raises(DirectoryInTheWay):

@@ -105,7 +105,7 @@ def test_member_reports_restore_progress_and_completes(on_disk, tmp_path):
         away = others(cluster, cluster.wait_for_leader(T))[0]
         cluster.kill(away)
         for number in range(60):
-            cluster.put(f"key {number}", b"%d" % number * 10_000, T)
+            cluster.put(f"key {number}", b"%d" % number * 10_000, timeout=T)
         # Until the others have stored their snapshots, the member could catch up from their logs.
         until(lambda: all(each.raft.first_index > 20 for each in cluster.status() if each.running))
         for _ in ("it is sent a snapshot", "it starts from its own"):

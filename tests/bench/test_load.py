@@ -30,7 +30,9 @@ def test_every_command_is_applied_and_answered_once(in_flight):
 def test_load_continues_with_unknown_outcomes_after_leader_loss():
     answers = []
     with LocalCluster(3) as cluster:
-        cluster.put("first", "value", T)  # until a new cluster has its feature level, its leader appends no command
+        cluster.put(
+            "first", "value", timeout=T
+        )  # until a new cluster has its feature level, its leader appends no command
         cut_off = cluster.wait_for_leader(T)
         cluster.partition([cut_off])
 

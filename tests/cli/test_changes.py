@@ -24,11 +24,11 @@ def test_changes_outlast_the_history(closing, latest, expected):
     backlog, values = Backlog(watch, latest), latest_values(cluster, b"k", T)
     events = iter(backlog)
     assert next(values).value is None
-    cluster.put("k", "1", T)
+    cluster.put("k", "1", timeout=T)
     assert next(events).value == b"1"
 
-    cluster.put("k", "2", T)
-    last = cluster.put_item("k", "3", T).revision
+    cluster.put("k", "2", timeout=T)
+    last = cluster.put_item("k", "3", timeout=T).revision
     until(lambda: backlog.select([], [], [], 0) and watch.revision > last)
     for _ in range(90):
         write_other_keys(cluster)
@@ -41,6 +41,6 @@ def test_changes_outlast_the_history(closing, latest, expected):
 
 def test_latest_value_of_the_longest_key_is_not_that_of_the_next_key(closing):
     cluster = closing(LocalCluster(1))
-    cluster.put("other", "value", T)
+    cluster.put("other", "value", timeout=T)
 
     assert next(latest_values(cluster, b"k" * MAX_KEY_BYTES, T)).value is None

@@ -142,7 +142,7 @@ def after_first_page(monkeypatch, action):
 def test_paged_listing_names_the_revision_of_its_first_page(shell, nodes, monkeypatch):
     with Client(endpoints_of(nodes)) as client:
         revision = client.txn().put("a", "1").put("b", "1").commit(20).revision
-    after_first_page(monkeypatch, lambda client: client.put("a", "2", 20))
+    after_first_page(monkeypatch, lambda client: client.put("a", "2", timeout=20))
 
     listing = shell.json("get", "--prefix", "")
     assert ([item["value"] for item in listing["items"]], listing["revision"]) == (["1", "1"], revision)
@@ -240,14 +240,14 @@ def test_watch_prints_changes(shell, nodes):
             assert told[0] == {"revision": begin, "change": "put", "key": "k1", "base64": "/wo="}
             assert told[1] == {"revision": begin + 1, "change": "delete", "key": "k1", "value": None}
 
-            client.put("k3", "3", 20)
+            client.put("k3", "3", timeout=20)
             assert people.stdout.readline() == b"%d put k3 3\n" % (begin + 3)
             people.send_signal(signal.SIGINT)
             assert people.wait(20) == 130
             assert people.stderr.read().strip() == b"quorate: interrupted"
 
             programs.stdout.close()
-            client.put("k3", "4", 20)
+            client.put("k3", "4", timeout=20)
             assert programs.wait(20) == 141
             assert programs.stderr.read() == b""
         finally:

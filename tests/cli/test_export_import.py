@@ -35,7 +35,7 @@ def test_round_trip_preserves_any_bytes_across_pages_and_batches(shell, client, 
     largest = {bytes([first]) * MAX_KEY_BYTES: bytes(MAX_VALUE_BYTES) for first in range(3)}
     shell("import", input=numbered(1100))
     for key, value in (odd | largest).items():
-        client.put(key, value, T)
+        client.put(key, value, timeout=T)
     before, file = contents(client), tmp_path / "keys.jsonl"
 
     summary = shell.json("export", str(file))
@@ -62,7 +62,9 @@ def test_export_to_stdout_has_only_the_items_of_get(shell):
 def test_export_reports_changes_between_its_pages(shell, client, monkeypatch):
     shell("import", input=numbered(1001))
     read = Client.range
-    monkeypatch.setattr(Client, "range", lambda *given, **more: client.put("0000", "new", T) or read(*given, **more))
+    monkeypatch.setattr(
+        Client, "range", lambda *given, **more: client.put("0000", "new", timeout=T) or read(*given, **more)
+    )
 
     assert "so this is not a snapshot" in shell.run("export").stderr
 
@@ -85,7 +87,7 @@ def test_failed_export_leaves_the_old_file_and_no_other(shell, tmp_path, monkeyp
 
 def test_keys_with_a_lease_are_imported_only_on_request(shell, client):
     client.put("lock", "me", T, ttl=3600)
-    client.put("plain", "1", T)
+    client.put("plain", "1", timeout=T)
     exported = shell("export")
     client.delete_prefix("", T, allow_empty=True)
 

@@ -34,7 +34,7 @@ def serve(tmp_path, closing):
 def stock(serve):
     shell, client = serve(Stock)
     Stock.on(client).reserve("ann", 3, 3_600_000, timeout=T)
-    client.put("k", "v", T)
+    client.put("k", "v", timeout=T)
     return shell
 
 

@@ -38,7 +38,7 @@ def at(node, *arguments):
 def test_control_characters_in_a_value_are_escaped_on_a_terminal(node):
     value = f"first\t{CLEAR}\nsecond {CLIPBOARD}\xff".encode("latin-1")
     with Client(node.port.address) as client:
-        client.put("k", value, 20)
+        client.put("k", value, timeout=20)
 
     screen, code = on_terminal(*at(node, "get", "k"))
     assert (screen.expandtabs(), code) == (
@@ -50,7 +50,7 @@ def test_control_characters_in_a_value_are_escaped_on_a_terminal(node):
 
 def test_piped_output_has_the_raw_bytes_of_a_value(node):
     with Client(node.port.address) as client:
-        client.put("k", f"{CLEAR}\xff".encode("latin-1"), 20)
+        client.put("k", f"{CLEAR}\xff".encode("latin-1"), timeout=20)
 
     command = Child([sys.executable, "-m", "quorate", *at(node, "get", "k")], stdout=PIPE)
 

@@ -70,7 +70,7 @@ def test_admin_calls_work_on_a_local_cluster(background, tmp_path):
 
 def test_backup_from_another_thread_may_outlast_its_timeout(closing, tmp_path, monkeypatch):
     client = closing(Client(endpoints_of(cluster(closing, tmp_path, ids=("n1",)))))
-    in_a_thread(lambda: client.put("key", "value", T))
+    in_a_thread(lambda: client.put("key", "value", timeout=T))
     finish = BackupWriter.finish
     monkeypatch.setattr(BackupWriter, "finish", lambda writer: time.sleep(2.2) or finish(writer))
     monkeypatch.setattr("quorate.client.dispatch.background.LATE_S", 0.0)

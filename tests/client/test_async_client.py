@@ -46,7 +46,7 @@ def restart(nodes):
 def test_512_concurrent_calls_are_batched_and_each_applied_once(tmp_path, closing):
     nodes = cluster(closing, tmp_path, machine=CountingStore)
     front = closing(InAsyncio(endpoints_of(nodes), machine=CountingStore))
-    front.put("k", "0", T)
+    front.put("k", "0", timeout=T)
     statistics = front.client._core.links._network.statistics
     before = statistics.frames_sent
 
@@ -140,13 +140,13 @@ def test_asyncio_timeout_cancels_a_call(nodes, front):
 
     async def put():
         async with asyncio.timeout(0.1):
-            await front.client.put("k", "2", 30)
+            await front.client.put("k", "2", timeout=30)
 
     with pytest.raises(TimeoutError):
         front.run(put())
     assert not sessions_of(front)._session._pending
     restart(nodes)
-    front.put("k", "3", 30)
+    front.put("k", "3", timeout=30)
     assert front.get("k") == b"3"
 
 
@@ -198,13 +198,13 @@ def test_unauthorized_keys_are_rejected_and_roles_are_enforced(tmp_path, closing
         return closing(InAsyncio(endpoints_of(nodes), keys=ring.keys[label], server_keys=ring.keys[server].public))
 
     alice = client_of("alice")
-    alice.put("k", "1", 30)
+    alice.put("k", "1", timeout=30)
     with pytest.raises(Unauthorized):
         alice.transfer()
     with pytest.raises(NotAdmitted):
-        client_of("stranger").put("k", "2", 30)
+        client_of("stranger").put("k", "2", timeout=30)
     with pytest.raises((NotAdmitted, Unavailable)):  # a node with another key cannot say why, and hangs up
-        client_of("alice", server="stranger").put("k", "2", 0.3)
+        client_of("alice", server="stranger").put("k", "2", timeout=0.3)
     assert dict(node.machine.items())[b"k"] == b"1"
 
 
@@ -269,7 +269,7 @@ def test_watch_loses_no_event_after_a_cancellation_or_a_killed_leader(nodes, fro
     front.delete("k1")
     killed = leading(nodes)
     killed.stop()
-    front.put("k2", "2", 30)
+    front.put("k2", "2", timeout=30)
     assert front.run(take(watch, 3)) == [(b"k1", b"1"), (b"k1", None), (b"k2", b"2")]
     killed.start(None)
 

@@ -178,7 +178,7 @@ def test_download_stays_on_its_connection_when_another_one_becomes_preferable(tm
 def test_backup_beyond_the_limit_blames_the_other_backups(tmp_path, closing, monkeypatch):
     node = one_node(tmp_path, closing)
     client = closing(Client(node.port.address))
-    client.put("key", "value", 30)
+    client.put("key", "value", timeout=30)
     monkeypatch.setattr(backups, "IDLE_S", 3600)
     for number in range(backups.MAX_BACKUPS):
         node.port._backups.begin(b"%d" % number, lambda error, result: None)

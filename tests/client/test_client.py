@@ -142,7 +142,7 @@ def test_client_finds_a_leader_whose_address_is_announced_late(nodes, connect):
     leader = leading(nodes)
     address = known.pop(leader.id)
     client = connect(followers_of(nodes)[0].port.address)
-    putting = gevent.spawn(client.put, "k", "v", T)
+    putting = gevent.spawn(client.put, "k", "v", timeout=T)
     until(lambda: client._core.links.leader() == leader.id)
     gevent.sleep(0.2)
     assert not putting.ready()
@@ -159,7 +159,7 @@ def test_pipelined_requests_are_batched(nodes, blocking):
     before = leader.statistics.frames_sent
 
     with blocking.pipeline() as pipeline:
-        stored = [pipeline.put(f"k{number}", str(number), T) for number in range(1000)]
+        stored = [pipeline.put(f"k{number}", str(number), timeout=T) for number in range(1000)]
     for future in stored:
         future.get()
     with blocking.pipeline() as pipeline:
@@ -176,7 +176,7 @@ def test_pipeline_keeps_large_values_within_the_node_frame_limit(tmp_path, closi
     blocking.put("k", "0")
 
     with blocking.pipeline() as pipeline:
-        stored = [pipeline.put(f"k{number}", bytes(400_000), T) for number in range(25)]
+        stored = [pipeline.put(f"k{number}", bytes(400_000), timeout=T) for number in range(25)]
 
     assert [future.get() for future in stored] == [None] * 25
     assert TOO_LARGE not in leading(nodes).statistics.refused
@@ -238,7 +238,7 @@ def test_client_works_with_a_custom_state_machine(tmp_path, connect, closing):
         client.read("nonsense")
     with pytest.raises(UnsupportedResult):
         client.read(object())
-    client.put("k", "1", T)
+    client.put("k", "1", timeout=T)
     plain = connect(endpoints_of(nodes))
     assert plain.cas("k", "1", "2", T)
     assert client.get("k", T) == b"2"
@@ -264,7 +264,7 @@ def test_single_endpoint_client_finds_a_newly_elected_leader(nodes, connect):
     client = connect(behind.port.address)
 
     gevent.spawn_later(0.5, lambda: [node.start(None) for node in others])
-    client.put("k", "2", 10)
+    client.put("k", "2", timeout=10)
 
     assert leading(nodes) is not behind
     assert client.get("k") == b"2"
@@ -335,11 +335,11 @@ def test_calls_fail_without_a_quorum_and_succeed_after_recovery(nodes, client):
 
     stopwatch = Stopwatch()
     with pytest.raises(OutcomeUnknown):  # the leader has taken it
-        client.put("k", "1", 0.3)
+        client.put("k", "1", timeout=0.3)
     assert stopwatch.seconds < 1
     until(lambda: leader.status.role != "leader")
     with pytest.raises(Unavailable, match="n1: .*n2: .*n3: ") as caught:
-        client.put("k", "2", 0.3)
+        client.put("k", "2", timeout=0.3)
     assert set(caught.value.attempts) == set(IDS)
 
     for node in nodes:
@@ -367,7 +367,7 @@ def test_unreachable_endpoints_are_reported(connect):
     client = connect("127.0.0.1:1, 127.0.0.1:2")
 
     with pytest.raises(Unavailable, match=f"127.0.0.1:1: no connection.*{NotConnected.advice}"):
-        client.put("k", "1", 0.2)
+        client.put("k", "1", timeout=0.2)
     assert [(found.endpoint, found.node) for found in client.status(0.1)] == [
         ("127.0.0.1:1", None),
         ("127.0.0.1:2", None),
@@ -393,7 +393,7 @@ def test_stopped_node_reports_that_it_is_down(nodes, client):
         node.stop()
 
     with pytest.raises(Unavailable, match="n1: down; n2: down; n3: down.; restart a majority of them"):
-        client.put("k", "1", 0.3)
+        client.put("k", "1", timeout=0.3)
     assert [found.node["role"] for found in client.status()] == ["down"] * 3
 
 
@@ -466,7 +466,7 @@ def test_invalid_arguments_are_rejected(client, connect):
     with pytest.raises(InvalidConfig, match="server_keys"):
         connect("a:1", server_keys="x")
     with pytest.raises(InvalidConfig, match="timeout"):
-        client.put("k", "1", -1)
+        client.put("k", "1", timeout=-1)
     with pytest.raises(InvalidConfig, match="consistency"):
         client.get("k", consistency="stale")
     with pytest.raises(UnknownNode):
@@ -480,7 +480,7 @@ def test_invalid_arguments_are_rejected(client, connect):
         client.propose(bytes(CONFIG.max_entry_bytes), T)
     with pytest.raises(EntryTooLarge):
         client.propose(bytes(2 * CONFIG.max_entry_bytes), T)
-    client.put("k", bytes(1 << 20), T)
+    client.put("k", bytes(1 << 20), timeout=T)
     assert client.get("k", T) == bytes(1 << 20)
 
 

@@ -56,7 +56,7 @@ class Worker:
     def _store(self, timeout):
         key = f"{self.number}-{self._steps}"
         try:
-            self.client.put(key, "1", timeout)
+            self.client.put(key, "1", timeout=timeout)
         except (OutcomeUnknown, Unavailable):
             return
         self.stored.append(key)
@@ -76,7 +76,7 @@ class Worker:
                 found = self.client.get(key, timeout)
                 pending.end(None if found is None else found.decode())
             elif op == PUT:
-                pending.end(self.client.put(key, value, timeout))
+                pending.end(self.client.put(key, value, timeout=timeout))
             elif op == DELETE:
                 pending.end(self.client.delete(key, timeout))
             else:
@@ -90,7 +90,7 @@ class Worker:
 @pytest.mark.contract("C1", "C2", "C3")
 def test_history_is_linearizable_with_one_leader_killed_and_one_frozen(members, connect, closing):
     observer = connect()
-    observer.put("k0", "0", 20)
+    observer.put("k0", "0", timeout=20)
     recorder = Recorder(time.monotonic, KV)
     recorder.begin(0, PUT, "k0", "0").end()
     workers = [closing(Worker(number, connect(), recorder, closing)) for number in range(CLIENTS)]
@@ -98,13 +98,13 @@ def test_history_is_linearizable_with_one_leader_killed_and_one_frozen(members, 
 
     killed = leader_of(observer, members)
     killed.kill()
-    observer.put("after", killed.id, 20)
+    observer.put("after", killed.id, timeout=20)
     gevent.sleep(0.3)
     killed.run()
     gevent.sleep(0.7)
     frozen = leader_of(observer, members)
     frozen.process.send_signal(signal.SIGSTOP)
-    observer.put("after", frozen.id, 20)
+    observer.put("after", frozen.id, timeout=20)
     gevent.sleep(0.3)
     frozen.process.send_signal(signal.SIGCONT)
     gevent.sleep(0.7)
@@ -132,7 +132,7 @@ async def load_of_asyncio(members):
     """Counts with many calls under way while the leader is killed; returns what was answered, and the total."""
     endpoints = [member.endpoint for member in members]
     async with AsyncClient(endpoints, machine=CountingStore) as client:
-        await client.put("total", "0", 20)
+        await client.put("total", "0", timeout=20)
         counted = []
 
         async def count(calls):
@@ -161,7 +161,7 @@ def test_asyncio_calls_apply_once_when_the_leader_is_killed(members):
 @pytest.mark.contract("C1")
 def test_pipelined_calls_apply_once_when_the_leader_is_killed(members, connect):
     client = connect()
-    client.put("total", "0", 20)
+    client.put("total", "0", timeout=20)
     killed = leader_of(client, members)
     with client.pipeline() as pipeline:
         before = [pipeline.propose(b"+total", 30) for _ in range(500)]

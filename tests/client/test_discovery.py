@@ -64,11 +64,11 @@ def test_client_survives_the_death_of_its_only_endpoint(kind, nodes, closing, mo
     monkeypatch.setattr(cluster_connections, "REFRESH_S", 3600)  # the first hello must be enough
     leader = leading(nodes)
     client = closing(FRONT_ENDS[kind](leader.port.address))
-    client.put("k", "1", T)
+    client.put("k", "1", timeout=T)
     leader.close()
 
     assert client.get("k", T) == b"1"
-    client.put("k", "2", T)
+    client.put("k", "2", timeout=T)
 
 
 def test_idle_clients_locks_and_watches_survive_the_replacement_of_all_members(tmp_path, closing):
@@ -84,14 +84,14 @@ def test_idle_clients_locks_and_watches_survive_the_replacement_of_all_members(t
         in_pool(pool, gevent.get_hub)
         sleeper = in_pool(pool, lambda: Client(first))
         try:
-            in_pool(pool, lambda: sleeper.put("other", "1", T))
+            in_pool(pool, lambda: sleeper.put("other", "1", timeout=T))
             for id in ("n2", "n3"):
                 old, node = node, replace(node, id, tmp_path, closing)
                 for client in (holder, unused, on_asyncio, sleeper):
                     until(lambda client=client, id=id: id in known(client))
                 old.close()
 
-            in_pool(pool, lambda: sleeper.put("k", "1", T))
+            in_pool(pool, lambda: sleeper.put("k", "1", timeout=T))
         finally:
             in_pool(pool, sleeper.close)
             in_pool(pool, lambda: gevent.get_hub().destroy(destroy_loop=True))
@@ -115,7 +115,7 @@ def test_client_learns_the_key_of_a_new_member_at_its_endpoint(tmp_path, closing
     (n1,) = cluster(closing, tmp_path, ids=("n1",), ring=ring, config=TRIO)
     endpoint = n1.port.address
     client = closing(Client(endpoint, keys=ring.keys["ann"], server_keys=ring.keys["n1"].public))
-    client.put("k", "1", T)
+    client.put("k", "1", timeout=T)
 
     n2 = replace(n1, "n2", tmp_path, closing, security=ring.security("n2"))
     until(lambda: "n2" in known(client))
@@ -138,7 +138,7 @@ def test_unreachable_announced_addresses_do_not_displace_the_endpoints(tmp_path,
         closed.bind(("127.0.0.1", 0))
         node.port._addresses[node.id] = f"127.0.0.1:{closed.getsockname()[1]}"
     client = closing(Client(endpoints))
-    client.put("k", "1", T)
+    client.put("k", "1", timeout=T)
 
     assert known(client) == {"n1", "n2"}
     until(lambda: [status.endpoint for status in client.status(T, cluster=True)] == endpoints)
@@ -153,7 +153,7 @@ def test_served_client_connects_to_a_discovered_member_only_when_asked_to(tmp_pa
     learner.start(None)
     until(lambda: leader.actor.cluster and learner.actor.incarnation)
     client = closing(Client(leader.port.address))
-    client.put("k", "1", T)
+    client.put("k", "1", timeout=T)
     client.cluster.add_member("n2", learner.transport.address, learner.actor.incarnation, learner=True, timeout=T)
     until(lambda: known(client) == {"n1", "n2"})
 
@@ -181,7 +181,7 @@ def test_announced_address_of_another_cluster_gets_no_requests(has_id, tmp_path,
     until(lambda: other.statistics.client_requests)
     own.close()
 
-    for call in (client.get, client.get_stale, lambda key, timeout: client.put(key, "1", timeout)):
+    for call in (client.get, client.get_stale, lambda key, timeout: client.put(key, "1", timeout=timeout)):
         with pytest.raises(Unavailable):
             call("k", 0.3)
     assert delivered == []
@@ -193,11 +193,11 @@ def test_client_leaves_an_endpoint_that_another_cluster_has_taken_over(nodes, tm
     endpoint = leader.port.address
     with ThreadPoolExecutor(1) as pool:
         client = closing(Client(endpoint))
-        client.put("k", "1", T)
+        client.put("k", "1", timeout=T)
         leader.close()
         other = other_cluster(endpoint, leader.id, tmp_path, closing)
 
-        client.put("k", "2", T)
+        client.put("k", "2", timeout=T)
         assert in_pool(pool, lambda: client.get("k", T)) == b"2"  # the second core must not adopt the other cluster
     assert dict(other.machine.items()) == {}
 
@@ -206,9 +206,9 @@ def test_leaderless_cluster_is_not_reported_as_replaced_when_the_endpoints_were_
     (old,) = cluster(closing, tmp_path, ids=("n1",), config=TRIO)
     endpoint = old.port.address
     client = closing(Client([endpoint, endpoint]))  # two, so that they outnumber the remaining member
-    client.put("k", "1", T)
+    client.put("k", "1", timeout=T)
     new = replace(old, "n2", tmp_path, closing)
-    client.put("k", "2", T)
+    client.put("k", "2", timeout=T)
     until(lambda: known(client) == {"n2"})
     old.close()
     new.port.drain(0)  # it reports no leader, as during an election
@@ -223,7 +223,7 @@ def test_leaderless_cluster_is_not_reported_as_replaced_when_the_endpoints_were_
 def test_client_without_discovery_stays_on_its_endpoints(tmp_path, closing):
     (old,) = cluster(closing, tmp_path, ids=("n1",), config=TRIO)
     client = closing(Client(old.port.address, discover=False))
-    client.put("k", "1", T)
+    client.put("k", "1", timeout=T)
     replace(old, "n2", tmp_path, closing)
     until(lambda: old.status.role != "leader")
 

@@ -12,7 +12,7 @@ T = 20
 
 
 def test_client_reconnects_after_a_fork(client):
-    client.put("key", "parent", T)
+    client.put("key", "parent", timeout=T)
     lease = client.grant(60, T)
 
     def use():
@@ -27,7 +27,7 @@ def test_client_reconnects_after_a_fork(client):
 
 
 def test_any_thread_may_use_the_client_first_after_a_fork(client):
-    assert in_a_thread(lambda: client.put("key", "parent", T)) is None
+    assert in_a_thread(lambda: client.put("key", "parent", timeout=T)) is None
     assert in_a_fork(lambda: (in_a_thread(lambda: client.get("key", T)), client.get("key", T))) == str((b"parent",) * 2)
     assert in_a_thread(lambda: client.get("key", T)) == b"parent"
 
@@ -37,12 +37,12 @@ def test_forked_child_can_create_its_own_client(client, endpoints):
         with Client(endpoints) as own:
             return own.get("key", T)
 
-    client.put("key", "parent", T)
+    client.put("key", "parent", timeout=T)
     assert in_a_fork(use) == "b'parent'"
 
 
 def test_closing_a_client_in_a_forked_child_leaves_it_open_in_the_parent(client):
-    client.put("key", "parent", T)
+    client.put("key", "parent", timeout=T)
     assert in_a_fork(client.close) == "None"
     assert in_a_fork(lambda: (client.close(), client.get("key", T))).startswith("ClientClosed")
     assert client.get("key", T) == b"parent"
@@ -80,7 +80,7 @@ def test_forked_child_does_not_inherit_the_parents_lock_waiters(client):
 
 def test_watch_continues_after_a_fork(client):
     with client.watch("key") as watch:
-        client.put("key", "1", T)
+        client.put("key", "1", timeout=T)
         assert in_a_fork(lambda: watch.next(T).value) == "b'1'"
         assert in_a_fork(watch.close) == "None"
         assert watch.next(T).value == b"1"

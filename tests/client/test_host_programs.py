@@ -61,7 +61,7 @@ from quorate import Client, Lock
 client = Client()
 lock = Lock(client, "lock", ttl=600)
 lock.acquire(60)
-client.put("worker", "here", 60)
+client.put("worker", "here", timeout=60)
 watch = client.watch("jobs", timeout=60)
 
 def goodbye(*_):
@@ -116,12 +116,12 @@ def leave(frame):
 
 CALL_AT_EVERY_POINT = """
 with Client() as client:
-    client.put("inner", "-1", 60)
+    client.put("inner", "-1", timeout=60)
     for point in itertools.count():
         def handler(frame):
             assert client.cas("inner", str(point - 1), str(point), 60)
 
-        if not with_handler_at(point, handler, lambda: client.put("outer", str(point), 60)):
+        if not with_handler_at(point, handler, lambda: client.put("outer", str(point), timeout=60)):
             break
         assert client.get("outer", 60) == client.get("inner", 60) == str(point).encode()
 print(point > 20)
@@ -130,10 +130,10 @@ print(point > 20)
 INTERRUPT_CLIENT = """
 client, slowed_down = Client(), False
 for point in itertools.count():
-    client.put("key", "before", 60)
-    if not with_handler_at(point, globals()[sys.argv[1]], lambda: client.put("key", "interrupted", 60)):
+    client.put("key", "before", timeout=60)
+    if not with_handler_at(point, globals()[sys.argv[1]], lambda: client.put("key", "interrupted", timeout=60)):
         break
-    client.put("key", "after", 20)
+    client.put("key", "after", timeout=20)
     if client._dispatcher.here().is_thread_safe:  # a new client has connections of its own again
         client.close()
         client, slowed_down = Client(), True
@@ -144,8 +144,8 @@ INTERRUPT_BACKGROUND_CLUSTER = """
 with LocalCluster(1, limits=SessionLimits(window=1), background=True) as cluster:
     for handler in (ctrl_c, leave):
         for point in itertools.count():
-            cluster.put("key", "before", 20)
-            if not with_handler_at(point, handler, lambda: cluster.put("key", "interrupted", 20)):
+            cluster.put("key", "before", timeout=20)
+            if not with_handler_at(point, handler, lambda: cluster.put("key", "interrupted", timeout=20)):
                 break
         print(point > 20)
 """
@@ -203,7 +203,7 @@ import atexit
 @atexit.register  # before the import, so that it runs after the library's own exit handlers
 def goodbye():
     for each in clients:
-        each.put("key", "goodbye", 20)
+        each.put("key", "goodbye", timeout=20)
         print(each.get("key", 20).decode())
     with Client() as late:
         print(late.delete("key", 20))
@@ -222,7 +222,7 @@ thread.join()
 owner = Owner()
 owner.client = clients[-1]
 for each in clients:
-    each.put("key", "hello", 60)
+    each.put("key", "hello", timeout=60)
 """
 
 FORGOTTEN_ASYNC_CLIENT = """
@@ -230,7 +230,7 @@ import asyncio, gc, os
 from quorate import AsyncClient
 
 async def task():
-    await AsyncClient().put("key", "value", 60)
+    await AsyncClient().put("key", "value", timeout=60)
 
 descriptors = []
 for _ in range(3):
@@ -256,7 +256,7 @@ import multiprocessing, os
 from quorate import Client
 
 def work(client, number):
-    client.put(f"jobs/{number}", "done", 60)
+    client.put(f"jobs/{number}", "done", timeout=60)
     return len(os.listdir("/dev/fd"))
 
 if __name__ == "__main__":
@@ -277,7 +277,7 @@ def test_pickle_holds_the_path_of_the_key_file_but_not_the_secret(secured):
         pickled = pickle.dumps(client)
     assert key_file.read_bytes().strip() not in pickled
     with pickle.loads(pickled) as copy:
-        copy.put("key", "value", T)
+        copy.put("key", "value", timeout=T)
     with pytest.raises(ClientClosed):
         pickle.dumps(copy)
 
@@ -298,13 +298,13 @@ def test_copy_of_a_client_stays_with_the_cluster_of_the_original(tmp_path, closi
     (node,) = cluster(closing, tmp_path, ids=("n1",))
     endpoint = node.port.address
     with Client(endpoint) as client:
-        client.put("key", "value", T)
+        client.put("key", "value", timeout=T)
         pickled = pickle.dumps(client)
     node.close()
     other_cluster(endpoint, "n1", tmp_path, closing)
 
     with pickle.loads(pickled) as copy, pytest.raises(AnotherCluster):
-        copy.put("key", "value", T)
+        copy.put("key", "value", timeout=T)
 
 
 # Arguments and variables
@@ -316,7 +316,7 @@ def test_client_without_endpoints_reads_the_variables_of_the_command_line(secure
     monkeypatch.setenv("QUORATE_CLIENT_KEY_FILE", str(key_file))
     monkeypatch.setenv("QUORATE_SERVER_KEY", f"{server_key} {server_key}")
     with Client() as client:
-        client.put("key", "value", T)
+        client.put("key", "value", timeout=T)
 
     with Client(endpoints) as without_keys:  # explicit endpoints switch all three variables off
         assert without_keys.get("key", T) is None

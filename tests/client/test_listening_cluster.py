@@ -32,7 +32,7 @@ def test_blocking_and_asyncio_clients_share_the_cluster(cluster):
             return await client.get("shared", T)
 
     with Client(cluster.endpoints) as client:
-        client.put("shared", "1", T)
+        client.put("shared", "1", timeout=T)
 
     assert asyncio.run(get()) == cluster.get("shared", T) == b"1"
 
@@ -51,11 +51,11 @@ def test_command_line_connects_from_another_process(cluster):
 def test_endpoints_follow_kills_restarts_and_membership_changes():
     with LocalCluster(3, listen=True) as cluster, Client(cluster.endpoints) as client:
         first = cluster.endpoints
-        client.put("key", "1", T)
+        client.put("key", "1", timeout=T)
         leader = cluster.wait_for_leader(T)
 
         cluster.kill(leader)
-        client.put("key", "2", T)
+        client.put("key", "2", timeout=T)
         assert {each.node["id"] for each in client.status(T) if each.node["role"] == "down"} == {leader}
 
         cluster.restart(leader)
@@ -68,7 +68,7 @@ def test_endpoints_follow_kills_restarts_and_membership_changes():
         *others, added = cluster.endpoints.split(",")
         assert others == kept
         with Client(added) as newcomer:
-            newcomer.put("key", "3", T)
+            newcomer.put("key", "3", timeout=T)
         assert client.get("key", T) == b"3"
         until(lambda: not is_listening(removed))
 

@@ -28,7 +28,7 @@ def test_leader_search_backs_off(closing, tmp_path):
     client = closing(Client(node.port.address))
 
     with pytest.raises(Unavailable):
-        client.put("k", "v", 1.5)
+        client.put("k", "v", timeout=1.5)
 
     assert node.statistics.client_requests < 40
 
@@ -59,7 +59,7 @@ def test_idle_client_accumulates_no_monitor_events_for_a_down_member(closing):
 
 
 def test_full_pipeline_batch_is_sent_by_the_event_loop(client, monkeypatch):
-    client.put("key", "value", 30.0)
+    client.put("key", "value", timeout=30.0)
     start, senders = client._core.links.start, []
     monkeypatch.setattr(
         client._core.session, "_submit", lambda messages: senders.append(gevent.getcurrent()) or start(messages)
@@ -67,13 +67,13 @@ def test_full_pipeline_batch_is_sent_by_the_event_loop(client, monkeypatch):
 
     with client.pipeline() as pipeline:
         for _ in range(BATCH_ITEMS):
-            pipeline.put("key", "value", 30.0)
+            pipeline.put("key", "value", timeout=30.0)
         assert senders == [gevent.get_hub()]
 
 
 def test_pipeline_timeout_begins_when_the_caller_lets_the_request_be_sent(client):
     with client.pipeline() as pipeline:
-        stored = pipeline.put("key", "value", 30.0)
+        stored = pipeline.put("key", "value", timeout=30.0)
         stored.begun_s -= 60  # as if the caller had then read its input for a minute
 
     assert stored.get() is None

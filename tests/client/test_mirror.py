@@ -67,7 +67,7 @@ def test_mirror_survives_a_restart_and_reports_a_restore(tmp_path, closing):
     member.kill()
     assert mirror.next(0.1) is None
     member.start()
-    client.put("p/a", "1", T)
+    client.put("p/a", "1", timeout=T)
     assert mirror.next(T).value == b"1"
 
     member.kill()

@@ -34,7 +34,7 @@ def nodes(tmp_path, closing):
 
 def test_waiter_gets_the_lock_after_the_holder_and_the_leader_are_killed(nodes, closing):
     client = closing(Client(endpoints_of(nodes)))
-    client.put("k", "1", T)
+    client.put("k", "1", timeout=T)
     command = [sys.executable, "-c", HOLDER, ",".join(endpoints_of(nodes)), str(TTL)]
     holder = Child(command, cwd=CHECKOUT, stdout=PIPE)
     try:
@@ -104,7 +104,7 @@ def test_election_winner_stays_leader_when_its_connections_are_lost(nodes, closi
                 link._channel._hang_up()
                 link._channel.reconsider()
             assert one.status(0)[0].node is None
-            one.put("k", str(number), T)
+            one.put("k", str(number), timeout=T)
     assert elected.leads
     assert elected.txn().put("k", "3").commit(T).succeeded
     elected.resign(T)

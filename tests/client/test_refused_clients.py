@@ -47,7 +47,11 @@ def refusal_of(client, closing):
     """What every sort of call is told, and soon."""
     closing(client)
     stopwatch = Stopwatch()
-    for call in (lambda: client.get("k", LONG), lambda: client.put("k", "v", LONG), lambda: client.remove("n1", LONG)):
+    for call in (
+        lambda: client.get("k", LONG),
+        lambda: client.put("k", "v", timeout=LONG),
+        lambda: client.remove("n1", LONG),
+    ):
         with pytest.raises(Unauthorized) as caught:
             call()
     assert stopwatch.seconds < 10
@@ -87,16 +91,16 @@ def test_client_is_told_that_the_server_key_does_not_match(node, ring, closing):
 
 def test_client_recovers_when_its_revoked_key_is_allowed_again(node, ring, closing):
     client = closing(Client(node.port.address, keys=ring.keys["ann"], server_keys=ring.keys["n1"].public))
-    client.put("k", "v", T)
+    client.put("k", "v", timeout=T)
 
     line = ring.lines.pop("ann")
     ring.write()
     node.network.security.allow_list.reload()
     node.port.keys_changed()
     with pytest.raises((Unauthorized, OutcomeUnknown)):
-        client.put("k", "w", LONG)  # it may have gone before the client learned that it was cut off
+        client.put("k", "w", timeout=LONG)  # it may have gone before the client learned that it was cut off
     with pytest.raises(Unauthorized):
-        client.put("k", "w", LONG)
+        client.put("k", "w", timeout=LONG)
 
     ring.lines["ann"] = line
     ring.write()
@@ -116,7 +120,7 @@ def test_rejection_is_raised_if_no_other_node_is_reachable(node, ring, closing):
     client = closing(Client(endpoints, keys=ring.keys["nobody"], server_keys=ring.keys["n1"].public))
 
     with pytest.raises(Unauthorized):
-        client.put("k", "v", 1.0)
+        client.put("k", "v", timeout=1.0)
 
 
 def test_rejecting_node_is_skipped_while_others_accept_the_client(tmp_path, ring, closing):
@@ -141,7 +145,7 @@ def test_silent_node_is_not_mistaken_for_a_rejection(ring, closing, monkeypatch)
     client = closing(Client(f"127.0.0.1:{mute.getsockname()[1]}", keys=ring.keys["ann"], server_keys=OTHERS))
 
     with pytest.raises(Unavailable):
-        client.put("k", "v", 1.5)
+        client.put("k", "v", timeout=1.5)
 
 
 @pytest.mark.parametrize("label", ["nobody", None])

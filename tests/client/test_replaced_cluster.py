@@ -20,7 +20,7 @@ def test_client_reports_that_its_cluster_was_replaced(tmp_path, closing, monkeyp
     for each in silent:
         each.bind(("127.0.0.1", 0))
     client = closing(Client([str(place), *(f"127.0.0.1:{each.getsockname()[1]}" for each in silent)]))
-    client.put("k", "1", 20)
+    client.put("k", "1", timeout=20)
     watch = client.watch("k", timeout=20)
     own.close()
     (tmp_path / "other").mkdir()
@@ -51,5 +51,5 @@ def test_leftover_member_does_not_pin_a_new_client_to_the_old_cluster(tmp_path, 
     restored = closing(ServedNode("n2", tmp_path / "restored", {}, advertise="127.0.0.1:0", listen_to_clients=place))
     restored.start(configuration_of([restored]))
 
-    client.put("k", "1", 20)
+    client.put("k", "1", timeout=20)
     assert client.get("k") == b"1"

@@ -25,7 +25,7 @@ def test_every_client_reaches_the_store_beside_a_typed_machine(kind, tmp_path, c
 
     for machine in (KeyValue, Stock, None):
         client = closing(FRONT_ENDS[kind](endpoints, machine=machine))
-        client.put("k", large, T)
+        client.put("k", large, timeout=T)
         assert client.get("k", T) == client.get_stale("k", T).value == large
         assert client.delete("k", T)
 
@@ -38,7 +38,7 @@ def test_a_pipeline_mixes_both_recipients_and_watches_need_no_watcher_in_the_mac
 
     for _ in range(2):  # the second round takes the fast path
         with client.pipeline() as pipeline:
-            puts = [pipeline.put(str(number), "v", T) for number in range(10)]
+            puts = [pipeline.put(str(number), "v", timeout=T) for number in range(10)]
             sums = [pipeline.propose(b"1", T) for _ in range(10)]
         with other.pipeline() as pipeline:
             gets = [pipeline.get(str(number), T) for number in range(10)]
@@ -74,7 +74,7 @@ def test_a_plain_client_shares_the_one_store_of_a_renamed_subclass(tmp_path, clo
 
     (node,) = cluster(closing, tmp_path, ids=ALONE, machine=Renamed)
 
-    closing(Client(node.port.address)).put("k", "v", T)
+    closing(Client(node.port.address)).put("k", "v", timeout=T)
 
     assert node.machine.items() == [(b"k", b"v")]
 
@@ -87,7 +87,7 @@ def test_store_calls_below_level_5_name_the_cause_and_the_remedy(tmp_path, closi
     client.propose(b"1", T)
 
     with pytest.raises(Unavailable, match=r"needs feature level 5.*start every member"):
-        client.put("k", "v", 2)
+        client.put("k", "v", timeout=2)
 
 
 @pytest.mark.contract("C6", "C12")
@@ -97,7 +97,7 @@ def test_only_an_admin_sets_the_quota_of_the_store_beside_a_machine(tmp_path, cl
     ring.write()
     (node,) = cluster(closing, tmp_path, ids=ALONE, ring=ring, machine=Sums)
     alice = closing(Client(node.port.address, keys=ring.keys["alice"], server_keys=[ring.keys["n1"].public]))
-    alice.put("k", "v", T)
+    alice.put("k", "v", timeout=T)
     sessionless = plain(StoreBytes(kv_quota.set_quota(None)))
 
     with pytest.raises(Unauthorized):

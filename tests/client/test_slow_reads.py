@@ -34,7 +34,7 @@ def get_without_a_task(client, key, timeout):
 def test_overdue_read_is_sent_once_and_answered(closing, tmp_path, monkeypatch, get):
     (node,) = cluster(closing, tmp_path, ids=("n1",))
     client = closing(Client(endpoints_of([node])))
-    client.put("slow key", "value", T)
+    client.put("slow key", "value", timeout=T)
     held, overdue = [], []
     serve, report = node.port._listener._on_request, node_connection.report_overdue
 
@@ -56,7 +56,7 @@ def test_overdue_read_is_sent_once_and_answered(closing, tmp_path, monkeypatch, 
 
 def test_lost_read_is_repeated_after_half_of_its_time(closing, tmp_path):
     client = closing(Client(endpoints_of(cluster(closing, tmp_path, ids=("n1",)))))
-    client.put("key", "value", T)
+    client.put("key", "value", timeout=T)
     core = client._core
     attempts = ReadAttempts(core.links)
     attempts.unanswered["n1"] = begun_s = core.now_s() - T / 2
@@ -69,7 +69,7 @@ def test_lost_read_is_repeated_after_half_of_its_time(closing, tmp_path):
 
 def test_failed_attempts_leave_no_cycle_that_would_keep_the_answer(closing, tmp_path, monkeypatch, request):
     client = closing(Client(endpoints_of(cluster(closing, tmp_path, ids=("n1",)))))
-    client.put("key", "value", T)
+    client.put("key", "value", timeout=T)
     failures, receive = [], ReadAttempts.receive
 
     def fail_twice(attempts, member, error, result):

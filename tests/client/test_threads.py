@@ -57,7 +57,7 @@ def test_threads_that_share_a_lock_wait_for_each_other(client):
 
     def add():
         with lock:
-            client.put("sum", str(int(client.get("sum", T) or 0) + 1), T)
+            client.put("sum", str(int(client.get("sum", T) or 0) + 1), timeout=T)
 
     adding = [gevent.spawn(thread, add) for thread in (in_a_thread, directly, in_a_thread, in_a_thread)]
     gevent.joinall(adding, T, raise_error=True)
@@ -78,7 +78,7 @@ def test_traceback_through_a_lock_does_not_keep_the_greenlet_of_a_finished_threa
 
 
 def test_timeout_of_zero_takes_what_is_free(client):
-    client.put("warm", "up", T)
+    client.put("warm", "up", timeout=T)
     lock, election, barrier = Lock(client, "lock", ttl=60), Election(client, "e", ttl=60), Barrier(client, "b", 1)
     assert (lock.acquire(0), election.campaign("me", 0), barrier.enter(0)) == (True, True, True)
     assert (Lock(client, "lock").acquire(0), Election(client, "e").campaign("you", 0)) == (False, False)
@@ -102,7 +102,7 @@ def test_lock_loss_immediately_wakes_a_waiter_in_another_thread(client):
 def test_client_creates_no_gevent_loop_in_a_plain_thread(endpoints):
     def use():
         with Client(endpoints) as own:
-            own.put("key", "value", T)
+            own.put("key", "value", timeout=T)
             return own.get("key", T)
 
     def wrong():
@@ -120,7 +120,7 @@ def test_a_pipeline_works_in_every_thread(client):
     for pipeline in (here, there):
 
         def use(pipeline=pipeline):
-            stored = [pipeline.put(f"key {number}", "1", T) for number in range(20)]
+            stored = [pipeline.put(f"key {number}", "1", timeout=T) for number in range(20)]
             pipeline.wait()
             assert [future.get() for future in stored] == [None] * 20
             return pipeline.get("key 19", T).get(timeout=T), pipeline.call(client.get, "none", T).get()
@@ -141,7 +141,7 @@ def test_completed_future_immediately_wakes_a_waiter_in_another_thread():
 
 
 def test_interrupted_call_on_shared_connections_is_cancelled(client, monkeypatch):
-    shared = in_a_thread(lambda: (client.put("before", "", T), client._dispatcher.here())[1])
+    shared = in_a_thread(lambda: (client.put("before", "", timeout=T), client._dispatcher.here())[1])
     asked = []
 
     def lose(member, request):
@@ -151,7 +151,7 @@ def test_interrupted_call_on_shared_connections_is_cancelled(client, monkeypatch
     monkeypatch.setattr(shared.core.session, "_submit", lambda messages: False)
     monkeypatch.setattr(shared.core.requester, "_submit", lose)
     monkeypatch.setattr(client._dispatcher, "here", lambda: shared)
-    putting = gevent.spawn(client.put, "key", "value", 10 * T)
+    putting = gevent.spawn(client.put, "key", "value", timeout=10 * T)
     until(lambda: asked)
 
     putting.kill()
@@ -165,7 +165,7 @@ def test_watch_can_be_passed_between_threads(client):
         seen = []
         for number in range(3):
             for taker in (lambda take: take(), in_a_thread):
-                client.put("key", str(number), T)
+                client.put("key", str(number), timeout=T)
                 seen.append(taker(lambda: watch.next(T)))
         revisions = [event.revision for event in seen]
         assert revisions == list(range(revisions[0], revisions[0] + 6))
@@ -194,7 +194,7 @@ def test_any_thread_can_close_a_watch(client, taker):
 
 def test_any_thread_can_close_a_client(endpoints):
     client = Client(endpoints)
-    client.put("key", "value", T)
+    client.put("key", "value", timeout=T)
     assert in_a_thread(lambda: client.get("key", T)) == b"value"
     waiter = client.waiter(T)
     waiting = gevent.spawn(directly, lambda: waiter.ask(b""))
@@ -236,7 +236,7 @@ def test_client_can_be_closed_after_its_thread_exits(endpoints):
     def make():
         gevent.sleep(0)  # so the thread has a loop
         client = Client(endpoints)
-        client.put("key", "value", T)
+        client.put("key", "value", timeout=T)
         return client
 
     before = open_descriptors()
@@ -253,7 +253,7 @@ def test_greenlets_run_while_their_thread_waits_for_the_background_thread(client
     def use():
         ran = []
         gevent.spawn(ran.append, "meanwhile")
-        client.put("key", "value", T)
+        client.put("key", "value", timeout=T)
         return ran
 
     assert in_a_thread(use) == ["meanwhile"]
@@ -263,9 +263,9 @@ def test_greenlets_run_while_their_thread_waits_for_the_background_thread(client
 def test_calls_time_out_while_the_background_thread_is_blocked(client, monkeypatch):
     monkeypatch.setattr("quorate.client.dispatch.background.LATE_S", 0.1)
     goes_on = threading.Event()
-    assert in_a_thread(lambda: client.put("key", "1", T)) is None
+    assert in_a_thread(lambda: client.put("key", "1", timeout=T)) is None
     background.spawn(goes_on.wait)
-    for call in (lambda: client.get("key", 0.1), lambda: client.put("key", "2", 0.1)):
+    for call in (lambda: client.get("key", 0.1), lambda: client.put("key", "2", timeout=0.1)):
         error = in_a_thread(call)
         assert (type(error), "the background thread is blocked" in str(error)) == (Unavailable, True)
     goes_on.set()

@@ -147,7 +147,7 @@ def test_dropped_watch_frees_its_slot(owner, tmp_path, closing, monkeypatch):
 
 @pytest.mark.contract("C7")
 def test_events_carry_previous_values_and_mark_the_end_of_a_transaction(client, closing):
-    client.put("a", "1", NEXT_S)
+    client.put("a", "1", timeout=NEXT_S)
     until(lambda: all(each.node["feature_level"] >= 5 for each in client.status(NEXT_S)), timeout=NEXT_S)
     plain, detailed = closing(client.watch(prefix="")), closing(client.watch("a", previous=True))
 
@@ -164,14 +164,14 @@ def test_watch_survives_rolling_restarts_and_leader_changes(nodes, client, closi
     acknowledged = 0
     for node in nodes:
         for _ in range(5):
-            client.put("k", str(acknowledged), 20)
+            client.put("k", str(acknowledged), timeout=20)
             acknowledged += 1
         node.port.drain(0.5)
         node.stop()
-        client.put("k", str(acknowledged), 20)
+        client.put("k", str(acknowledged), timeout=20)
         acknowledged += 1
         node.start(everybody)
-        client.put("k", str(acknowledged), 20)
+        client.put("k", str(acknowledged), timeout=20)
         acknowledged += 1
 
     until(lambda: len(collector.events) >= acknowledged, timeout=NEXT_S)
@@ -352,5 +352,5 @@ def test_leaderless_node_redirects_its_watches(tmp_path, closing):
     for node in others:
         node.start(everybody)
     until(lambda: leader_of(nodes) is not None, timeout=NEXT_S)
-    client.put("k", "1", 20)
+    client.put("k", "1", timeout=20)
     until(lambda: watch.events, timeout=NEXT_S)

@@ -26,7 +26,7 @@ class Writer:
         for number in range(10_000):
             value = b"%d" % number
             try:
-                self._client.put(f"k{number % 3}", value, LONG_TIMEOUT_S)
+                self._client.put(f"k{number % 3}", value, timeout=LONG_TIMEOUT_S)
                 self.acknowledged.append(value)
             except OutcomeUnknown:
                 self.in_doubt.append(value)
@@ -39,7 +39,7 @@ class Writer:
 @pytest.mark.contract("C1")
 def test_watch_survives_kills_of_leaders_and_of_the_serving_node(members, connect, closing):
     client = connect()
-    client.put("k0", "before", LONG_TIMEOUT_S)
+    client.put("k0", "before", timeout=LONG_TIMEOUT_S)
     collector = closing(Collector(client.watch(prefix="k", timeout=LONG_TIMEOUT_S)))
     begin = client.txn().get("k0").commit(LONG_TIMEOUT_S).revision + 1
     writer = closing(Writer(connect()))

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.real_time  # the time of tests is that of one thread
 @pytest.fixture
 def cluster():
     with LocalCluster(1, background=True) as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
         yield cluster
 
 
@@ -46,7 +46,7 @@ def test_background_cluster_can_be_called_from_any_thread(cluster):
 
 def test_watch_can_be_ended_from_any_thread(cluster):
     with cluster.watch("watched") as watch:
-        cluster.put("watched", "1", T)
+        cluster.put("watched", "1", timeout=T)
         assert in_a_thread(lambda: watch.next(T)).value == b"1"
         taking = gevent.spawn(in_a_thread, lambda: list(watch))
         gevent.sleep(0)
@@ -100,7 +100,7 @@ def test_forked_child_cannot_use_or_close_the_parents_cluster(cluster):
 def test_a_subclass_keeps_its_methods(tmp_path):
     class Greeting(LocalCluster):
         def greet(self):
-            self.put("greeting", "hello", T)
+            self.put("greeting", "hello", timeout=T)
             return self.get("greeting", T)
 
     with Greeting(1, directory=tmp_path, background=True) as cluster:

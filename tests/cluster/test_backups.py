@@ -42,7 +42,7 @@ def writer(cluster, acknowledged, name):
     count = 0
     while True:
         count += 1
-        cluster.put(name, str(count), T)
+        cluster.put(name, str(count), timeout=T)
         acknowledged[name] = count
 
 
@@ -71,17 +71,17 @@ def test_backup_contains_all_acknowledged_writes_despite_concurrent_writes(tmp_p
         with LocalCluster(directory=tmp_path / f"new{number}") as restored:
             for name, count in before.items():
                 assert int(restored.get(name, T)) >= count
-            restored.put("and", "on", T)
+            restored.put("and", "on", timeout=T)
             until(lambda restored=restored: level(restored))
 
 
 @pytest.mark.contract("L1")
 def test_partitioned_member_cannot_serve_a_backup(tmp_path):
     with LocalCluster(3) as cluster:
-        cluster.put("key", "old", T)
+        cluster.put("key", "old", timeout=T)
         cut_off = cluster.wait_for_leader(T)
         cluster.partition([cut_off], others(cluster, cut_off))
-        cluster.put("key", "new", T)
+        cluster.put("key", "new", timeout=T)
         written = cluster.backup(tmp_path / "backup", T)
         cluster.heal()
         for member in others(cluster, cut_off):
@@ -100,7 +100,7 @@ def test_command_retried_across_a_restore_is_applied_once(tmp_path):
         session = cluster._core.requester.call(partial(Propose, register()), T).value
         command = in_session(session, 1, 1, kv_commands.cas(b"key", None, b"first"))
         reply = cluster._core.requester.call(partial(Propose, command), T)
-        cluster.put("key", "second", T)
+        cluster.put("key", "second", timeout=T)
         written = cluster.backup(tmp_path / "backup")
         later = cluster._core.requester.call(partial(Propose, register()), T).value
     restore(written.file, tmp_path / "new", THREE)
@@ -117,17 +117,17 @@ def test_command_retried_across_a_restore_is_applied_once(tmp_path):
 @pytest.mark.contract("M9")
 def test_index_and_term_never_decrease_across_a_restore(tmp_path):
     with LocalCluster(3, directory=tmp_path / "old") as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
         written = cluster.backup(tmp_path / "backup")
         for _ in range(3):
-            cluster.put("key", "later", T)
+            cluster.put("key", "later", timeout=T)
             cluster.transfer(timeout=T)
         old = leader_status(cluster)
     began = restore(written.file, tmp_path / "new", THREE)
     assert (began.index, began.term) == (written.snapshot.index + SKIPPED, written.snapshot.term + SKIPPED)
     assert began.stamp_ms == written.snapshot.stamp_ms
     with LocalCluster(directory=tmp_path / "new") as cluster:
-        cluster.put("key", "new", T)
+        cluster.put("key", "new", timeout=T)
         new = leader_status(cluster)
     assert new.term > began.term > old.term
     assert new.last_index > began.index > old.last_index
@@ -138,10 +138,10 @@ def test_index_and_term_never_decrease_across_a_restore(tmp_path):
 @pytest.mark.long
 def test_members_of_the_old_cluster_are_refused(tmp_path):
     with LocalCluster(4, directory=tmp_path / "old") as cluster:
-        cluster.put("key", "old", T)
+        cluster.put("key", "old", timeout=T)
         until(lambda: level(cluster))
         written = cluster.backup(tmp_path / "backup")
-        cluster.put("key", "lost", T)
+        cluster.put("key", "lost", timeout=T)
     restore(written.file, tmp_path / "new", THREE)
     # One comes back under the id of a member of the new cluster, one under an id that is new to it.
     shutil.rmtree(tmp_path / "new" / "n3")
@@ -149,7 +149,7 @@ def test_members_of_the_old_cluster_are_refused(tmp_path):
 
     with LocalCluster(directory=tmp_path / "new") as cluster:
         assert cluster.wait_for_leader(T) != "n3"
-        cluster.put("key", "new", T)
+        cluster.put("key", "new", timeout=T)
         shutil.copytree(tmp_path / "old" / "n4", tmp_path / "new" / "n4")
         with pytest.raises((NotCaughtUp, OutcomeUnknown)):
             cluster.add("n4", timeout=1.5)
@@ -158,12 +158,12 @@ def test_members_of_the_old_cluster_are_refused(tmp_path):
             assert cluster.machine(member).items() == []  # they restart, and hear from nobody how far to apply
             assert raft_status(cluster, member).last_index < SKIPPED
         assert cluster.get("key", T) == b"new"
-        cluster.put("key", "newer", T)
+        cluster.put("key", "newer", timeout=T)
 
 
 def test_restored_cluster_can_add_members_and_take_backups(tmp_path):
     with LocalCluster(1) as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
         cluster.backup(tmp_path / "backup")
     restore(tmp_path / "backup", tmp_path / "new", {"n1": "", "x": ""})
     with LocalCluster(directory=tmp_path / "new") as cluster:
@@ -180,7 +180,7 @@ def test_restored_cluster_can_add_members_and_take_backups(tmp_path):
 def test_event_loop_keeps_running_during_a_large_backup(tmp_path):
     with LocalCluster(3) as cluster:
         for number in range(64):
-            cluster.put(f"key {number}", bytes(500_000), T)
+            cluster.put(f"key {number}", bytes(500_000), timeout=T)
         turns = 0
 
         def count():
@@ -249,9 +249,9 @@ def test_member_seeded_from_a_snapshot_is_sent_the_remaining_log(tmp_path):
     events = []
     with LocalCluster(3, directory=tmp_path / "data", watch=events.append) as cluster:
         for number in range(50):
-            cluster.put(str(number), "value", T)
+            cluster.put(str(number), "value", timeout=T)
         cluster.backup(tmp_path / "backup", T)
-        cluster.put("later", "value", T)
+        cluster.put("later", "value", timeout=T)
         taken = import_snapshot(tmp_path / "backup", tmp_path / "data" / "n4", "n4")
         cluster.add("n4", timeout=T)
         until(lambda: level(cluster))
@@ -262,7 +262,7 @@ def test_member_seeded_from_a_snapshot_is_sent_the_remaining_log(tmp_path):
         cluster.kill("n1")
         cluster.kill("n2")
         cluster.restart("n1")
-        cluster.put("with", "n4", T)
+        cluster.put("with", "n4", timeout=T)
     with LocalCluster(directory=tmp_path / "data") as cluster:
         assert cluster.get("with", T) == b"n4"
 
@@ -270,7 +270,7 @@ def test_member_seeded_from_a_snapshot_is_sent_the_remaining_log(tmp_path):
 @pytest.mark.contract("M6")
 def test_snapshot_import_rejects_the_id_of_an_existing_member(tmp_path):
     with LocalCluster(1, directory=tmp_path / "data") as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
         cluster.backup(tmp_path / "backup", T)
     # As n1, alone, it would go on by itself: the same cluster twice, with two histories.
     with pytest.raises(NotImportable, match="'n1' is a member in this snapshot"):
@@ -282,7 +282,7 @@ def test_snapshot_import_rejects_the_id_of_an_existing_member(tmp_path):
 def test_member_seeded_from_another_clusters_snapshot_is_rejected(tmp_path, monkeypatch):
     for name in ("one", "other"):
         with LocalCluster(1, directory=tmp_path / name) as cluster:
-            cluster.put("key", name, T)
+            cluster.put("key", name, timeout=T)
             cluster.backup(tmp_path / f"{name}.backup", T)
     with LocalCluster(directory=tmp_path / "one") as cluster:
         import_snapshot(tmp_path / "other.backup", tmp_path / "one" / "n2", "n2")
@@ -328,7 +328,7 @@ def test_backup_must_be_called_from_the_clusters_thread(tmp_path):
 
 def test_backup_reports_its_metadata(tmp_path):
     with LocalCluster(2) as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
         written = cluster.backup(str(tmp_path / "backup"), T)
         status = leader_status(cluster)
     with opened_backup(tmp_path / "backup") as file:

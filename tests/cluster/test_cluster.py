@@ -27,7 +27,7 @@ from tests.support.waiting import T, until
 def test_clusters_of_every_size_elect_and_replicate(nodes):
     with LocalCluster(nodes) as cluster:
         assert cluster.wait_for_leader(T) in cluster.members
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
 
         until(lambda: level(cluster))
         assert contents(cluster) == [[(b"key", b"value")]] * nodes
@@ -35,7 +35,7 @@ def test_clusters_of_every_size_elect_and_replicate(nodes):
 
 def test_key_value_operations_work(cluster):
     assert cluster.get("key", T) is None
-    cluster.put("key", b"1", T)
+    cluster.put("key", b"1", timeout=T)
     assert cluster.get(b"key", T) == b"1"
     assert cluster.cas("key", "2", "3", T) is False
     assert cluster.cas("key", "1", "3", T) is True
@@ -47,7 +47,7 @@ def test_key_value_operations_work(cluster):
 
 @pytest.mark.parametrize("kind", [bytes, bytearray, memoryview])
 def test_any_bytes_like_object_can_be_stored(cluster, kind):
-    cluster.put(kind(b"key"), kind(b"value"), T)
+    cluster.put(kind(b"key"), kind(b"value"), timeout=T)
 
     assert cluster.get("key", T) == b"value"
 
@@ -78,7 +78,7 @@ def test_all_followers_agree_on_one_leader(cluster):
 
 
 def test_many_greenlets_share_one_cluster(cluster):
-    writers = [gevent.spawn(cluster.put, f"key {number}", b"value", T) for number in range(64)]
+    writers = [gevent.spawn(cluster.put, f"key {number}", b"value", timeout=T) for number in range(64)]
 
     gevent.joinall(writers, timeout=T, raise_error=True)
 
@@ -220,11 +220,11 @@ def test_oversized_command_is_rejected_immediately():
         LocalCluster(1, config=Config(max_entry_bytes=16)) as cluster,
         pytest.raises(EntryTooLarge, match="limit is 16"),
     ):
-        cluster.put("key", bytes(32), T)
+        cluster.put("key", bytes(32), timeout=T)
 
 
 def test_closed_cluster_raises_on_use(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     waiting = gevent.spawn(lambda: cluster.wait_for_leader(T))
     cluster.close()
     cluster.close()
@@ -260,7 +260,7 @@ def test_pending_calls_fail_when_the_cluster_closes():
 
 def test_write_in_flight_at_close_has_an_unknown_outcome(tmp_path):
     with LocalCluster(3, directory=tmp_path) as cluster:
-        cluster.put("key", "0", T)
+        cluster.put("key", "0", timeout=T)
         leader = cluster.wait_for_leader(T)
         last_index = next(status for status in cluster.status() if status.id == leader).raft.last_index
         cluster.partition([leader], others(cluster, leader))
@@ -290,7 +290,7 @@ def in_another_thread(*uses):
 
 
 def test_calls_from_another_thread_are_rejected(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
 
     outcomes = in_another_thread(
@@ -325,7 +325,7 @@ def test_calls_from_another_thread_are_rejected(cluster):
 def test_cluster_works_outside_the_main_thread():
     def use():
         with LocalCluster(3) as cluster:
-            cluster.put("key", "1", T)
+            cluster.put("key", "1", timeout=T)
             value = cluster.get("key", T)
         gevent.get_hub().destroy(destroy_loop=True)
         return value

@@ -182,7 +182,7 @@ def incarnation(directory):
 @pytest.mark.contract("D6", "M6")
 def test_restarted_no_sync_node_is_rejected_until_re_added(tmp_path):
     with LocalCluster(3, directory=tmp_path, sync="never") as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
         # Before that it may come back with another directory: nothing that it has promised counts yet.
         until(lambda: "n2" in raft_status(cluster, "n1").configuration.incarnations)
         before = incarnation(tmp_path / "n2")
@@ -205,7 +205,7 @@ def test_restarted_no_sync_node_is_rejected_until_re_added(tmp_path):
 @pytest.mark.contract("D6")
 def test_restarted_sole_no_sync_member_does_not_bootstrap_a_new_cluster(tmp_path):
     with LocalCluster(1, directory=tmp_path, sync="never") as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
         cluster.kill("n1")
         cluster.restart("n1")
         cluster.sleep(1.0)
@@ -217,7 +217,7 @@ def test_restarted_sole_no_sync_member_does_not_bootstrap_a_new_cluster(tmp_path
 @pytest.mark.contract("D6")
 def test_no_sync_cluster_starts_empty_in_an_existing_directory(tmp_path):
     with LocalCluster(2, directory=tmp_path, sync="never") as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
         cluster.add("n3", timeout=T)
         with pytest.raises(DirectoryInUse):
             LocalCluster(2, directory=tmp_path, sync="never")
@@ -230,23 +230,23 @@ def test_no_sync_cluster_starts_empty_in_an_existing_directory(tmp_path):
 
 def lose_the_newest_entries(cluster, directory, losses):
     """Writes ten entries that everybody acknowledges, and brings back what n2's directory held before them."""
-    cluster.put("key", "first", T)
+    cluster.put("key", "first", timeout=T)
     until(lambda: level(cluster))
     leader = cluster.wait_for_leader(T)
     if leader == "n2":
         cluster.transfer("n1", T)
-    cluster.put("key", "second", T)
+    cluster.put("key", "second", timeout=T)
     until(lambda: level(cluster))
     gevent.sleep(1.5)  # who is idle writes down how far it is durable
     before = {path: path.read_bytes() for path in (directory / "n2").iterdir()}
     for number in range(10):
-        cluster.put(str(number), "lost", T)
+        cluster.put(str(number), "lost", timeout=T)
     until(lambda: level(cluster))
     cluster.kill("n2")
     for path, content in before.items():
         path.write_bytes(content)
     cluster.restart("n2")
-    cluster.put("key", "third", T)
+    cluster.put("key", "third", timeout=T)
     until(lambda: losses)
 
 

@@ -15,8 +15,8 @@ pytestmark = pytest.mark.real_time  # the time of tests runs on the loop that a 
 
 def test_cluster_is_usable_only_in_the_process_that_created_it(tmp_path):
     with LocalCluster(1, directory=tmp_path) as cluster:
-        cluster.put("key", "parent", T)
-        told = in_a_fork(lambda: cluster.put("key", "child", T))
+        cluster.put("key", "parent", timeout=T)
+        told = in_a_fork(lambda: cluster.put("key", "child", timeout=T))
         assert told.startswith("WrongThread: a cluster can only be used in the process that created it")
         assert in_a_fork(cluster.close) == "None"
         assert cluster.get("key", T) == b"parent"
@@ -25,7 +25,7 @@ def test_cluster_is_usable_only_in_the_process_that_created_it(tmp_path):
 def test_forked_child_does_not_keep_the_parents_directory_locked(tmp_path):
     read, write = os.pipe()
     with LocalCluster(1, directory=tmp_path) as cluster:
-        cluster.put("key", "parent", T)
+        cluster.put("key", "parent", timeout=T)
         forked = gevent.spawn(in_a_fork, lambda: os.read(read, 1))
         gevent.sleep(0)
     with LocalCluster(directory=tmp_path) as cluster:
@@ -66,11 +66,11 @@ def test_child_forked_from_a_greenlet_does_not_run_the_parents_loop():
 def test_forked_child_can_start_its_own_cluster():
     def begin():
         with LocalCluster(3) as own:
-            own.put("key", "child", T)
+            own.put("key", "child", timeout=T)
             return own.get("key", T)
 
     with LocalCluster(3) as cluster:
-        cluster.put("key", "parent", T)
+        cluster.put("key", "parent", timeout=T)
         assert in_a_fork(begin) == "b'child'"
         assert cluster.get("key", T) == b"parent"
 

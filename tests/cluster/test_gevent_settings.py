@@ -26,7 +26,7 @@ def fdatasync(file):
         sync(file)
 
 with LocalCluster(1, directory=sys.argv[1]) as cluster:
-    cluster.put("key", "1", 20)
+    cluster.put("key", "1", timeout=20)
     os.fdatasync = fdatasync
     disk.acquire()
     writing = gevent.spawn(cluster.put, "key", "2", 20)
@@ -62,14 +62,14 @@ import subprocess
 import gevent
 
 with LocalCluster(1) as cluster:
-    cluster.put("key", "parent", 20)
+    cluster.put("key", "parent", timeout=20)
     copied = gevent.spawn(gevent.sleep, 1000)
     gevent.sleep(0)
     child = os.fork()
     if not child:
         copied.kill()
         with LocalCluster(1) as own:
-            own.put("key", "child", 20)
+            own.put("key", "child", timeout=20)
             shown = subprocess.run(["echo", "done"], capture_output=True).stdout
             os._exit(0 if (shown, own.get("key", 20)) == (b"done\\n", b"child") else 1)
     copied.kill()

@@ -11,7 +11,7 @@ def leader_of(cluster):
 
 
 def test_idle_leader_runs_one_batch_per_heartbeat_round(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     until(lambda: level(cluster))
     leader = leader_of(cluster)
     turns = []
@@ -27,7 +27,7 @@ def test_idle_leader_runs_one_batch_per_heartbeat_round(cluster):
 
 
 def test_read_does_not_wait_for_the_next_heartbeat(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = leader_of(cluster)
     gevent.sleep(0.2)
     before = leader._node.leading.round

@@ -26,10 +26,10 @@ WRITE = """
 from actors import LocalCluster
 
 def write(cluster):
-    cluster.put("key", "value", 60)
+    cluster.put("key", "value", timeout=60)
     print("ready", flush=True)
     while True:
-        cluster.put("key", "value", 60)
+        cluster.put("key", "value", timeout=60)
 """
 
 CATCH = (
@@ -79,7 +79,7 @@ def interrupted(action, calls):
 # With a window of one, a command that an interrupt leaves pending blocks the next.
 with LocalCluster(1, limits=SessionLimits(window=1)) as cluster:
     counter = Counter(cluster, "counter")
-    for action in (lambda: cluster.put("key", "value", 20), lambda: counter.value(20)):
+    for action in (lambda: cluster.put("key", "value", timeout=20), lambda: counter.value(20)):
         for calls in itertools.count():
             action()
             if not interrupted(action, calls):

@@ -33,7 +33,7 @@ def test_lease_expiry_deletes_keys_on_every_member_without_a_client_command(clus
     begun = time.monotonic()
     lease = cluster.grant(0.4, 20)
     cluster.put("k", "1", 20, lease=lease)
-    cluster.put("other", "1", 20)
+    cluster.put("other", "1", timeout=20)
 
     machines = [cluster.machine(id) for id in cluster.members]
     until(lambda: all([key for key, _ in machine.items()] == [b"other"] for machine in machines), timeout=20)
@@ -102,17 +102,17 @@ def test_watch_survives_a_kill_partition_or_leader_change(cluster):
     events = []
     watch = cluster.watch(prefix="")
     greenlet = gevent.spawn(lambda: events.extend(watch))
-    cluster.put("0", "", 20)
+    cluster.put("0", "", timeout=20)
     first = cluster.leader()
     cluster.kill(first)
-    cluster.put("1", "", 20)
+    cluster.put("1", "", timeout=20)
     cluster.restart(first)
     cut_off = cluster.wait_for_leader(20)
     cluster.partition([cut_off])
-    cluster.put("2", "", 20)
+    cluster.put("2", "", timeout=20)
     cluster.heal()
     cluster.transfer(timeout=20)
-    cluster.put("3", "", 20)
+    cluster.put("3", "", timeout=20)
 
     until(lambda: watch.revision >= 6, timeout=20)
     watch.close()
@@ -153,7 +153,7 @@ def test_transaction_is_atomic(cluster):
     assert moved.delete("lock").put("x", "2").commit(20).results == [True, taken.revision + 2]
     with pytest.raises(OutOfBounds):
         cluster.txn().put("", "1").commit(20)
-    cluster.put("large", bytes(1024 * 1024), 20)
+    cluster.put("large", bytes(1024 * 1024), timeout=20)
     with pytest.raises(CommandRefused, match="at most 2097152 are allowed"):
         cluster.txn().get("large").get("large").get("large").commit(20)
 
@@ -222,7 +222,7 @@ def test_machine_without_a_watcher_has_no_waiter_but_its_store_has_watches():
         with pytest.raises(NotWatchable, match="Plain has no method watcher"):
             cluster.waiter()
         with cluster.watch("k", timeout=30) as watch:
-            cluster.put("k", "v", 30)
+            cluster.put("k", "v", timeout=30)
             assert watch.next(30).value == b"v"
 
 

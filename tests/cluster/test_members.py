@@ -33,14 +33,14 @@ QUICK = Config(election_timeout_ms=100, heartbeat_interval_ms=20)
 
 def test_a_cluster_grows_under_writes():
     with LocalCluster(1) as cluster:
-        cluster.put("key", "0", T)
+        cluster.put("key", "0", timeout=T)
         for number, expected in ((1, "n2"), (2, "n3")):
             assert cluster.add(timeout=T) == expected
-            cluster.put("key", str(number), T)
+            cluster.put("key", str(number), timeout=T)
 
         until(lambda: voters(cluster) == ("n1", "n2", "n3"))
         cluster.kill("n1")
-        cluster.put("key", "without the first", T)
+        cluster.put("key", "without the first", timeout=T)
         assert cluster.get("key", T) == b"without the first"
         cluster.restart("n1")
         until(lambda: level(cluster))
@@ -52,7 +52,7 @@ def test_add_returns_once_the_new_voter_has_caught_up():
     events = []
     with LocalCluster(1, watch=events.append) as cluster:
         for number in range(50):
-            cluster.put(f"key {number}", "value", T)
+            cluster.put(f"key {number}", "value", timeout=T)
         cluster.add(timeout=T)
 
         assert voters(cluster) == ("n1", "n2")
@@ -67,26 +67,26 @@ def test_add_returns_once_the_new_voter_has_caught_up():
 def test_learner_does_not_count_for_quorum_until_promoted():
     with LocalCluster(1) as cluster:
         assert cluster.add(learner=True, timeout=T) == "n2"
-        cluster.put("key", "1", T)
+        cluster.put("key", "1", timeout=T)
         until(lambda: level(cluster))
         assert [raft_status(cluster, node).learner for node in ("n1", "n2")] == [False, True]
         assert contents(cluster) == [[(b"key", b"1")]] * 2
 
         cluster.kill("n2")
-        cluster.put("key", "2", T)
+        cluster.put("key", "2", timeout=T)
         cluster.restart("n2")
         cluster.promote("n2", T)
 
         until(lambda: voters(cluster) == ("n1", "n2"))
         cluster.kill("n2")
         with pytest.raises(OutcomeUnknown):
-            cluster.put("key", "3", 0.1)
+            cluster.put("key", "3", timeout=0.1)
 
 
 @pytest.mark.contract("M4")
 def test_lagging_member_stays_a_learner_and_can_be_promoted_later():
     with LocalCluster(1, config=QUICK) as cluster:
-        cluster.put("key", "1", T)
+        cluster.put("key", "1", timeout=T)
         cluster._nodes.network.cut("n1", "n2")
 
         with pytest.raises(NotCaughtUp, match="n2 is not catching up"):
@@ -113,7 +113,7 @@ def test_node_can_be_added_with_an_explicit_id_and_priority():
 
 def test_joined_node_restarts_with_its_stored_state():
     with LocalCluster(1) as cluster:
-        cluster.put("key", "1", T)
+        cluster.put("key", "1", timeout=T)
         cluster.add(timeout=T)
         until(lambda: level(cluster))
         cluster.kill("n2")
@@ -131,7 +131,7 @@ def test_joined_node_restarts_with_its_stored_state():
 
 @pytest.mark.contract("M5")
 def test_removed_leader_transfers_leadership_and_leaves_the_cluster(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
 
     cluster.remove(leader, T)
@@ -140,7 +140,7 @@ def test_removed_leader_transfers_leadership_and_leaves_the_cluster(cluster):
     with pytest.raises(UnknownNode):
         cluster.machine(leader)
     assert cluster.wait_for_leader(T) in cluster.members
-    cluster.put("key", "2", T)
+    cluster.put("key", "2", timeout=T)
     until(lambda: voters(cluster) == cluster.members)
     until(lambda: level(cluster))
     assert contents(cluster) == [[(b"key", b"2")]] * 2
@@ -154,13 +154,13 @@ def test_down_node_can_be_removed_and_the_quorum_shrinks(cluster):
     cluster.remove(gone, T)
 
     assert set(cluster.members) == {leader, left}
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
 
 
 @pytest.mark.contract("M6")
 def test_last_voter_cannot_be_removed():
     with LocalCluster(1) as cluster:
-        cluster.put("key", "1", T)
+        cluster.put("key", "1", timeout=T)
         cluster.add(learner=True, timeout=T)
 
         for leave in (cluster.remove, cluster.demote):
@@ -195,7 +195,7 @@ def test_ids_are_not_reused(cluster):
 def test_joint_consensus_replaces_most_members_at_once():
     events = []
     with LocalCluster(3, watch=events.append) as cluster:
-        cluster.put("key", "1", T)
+        cluster.put("key", "1", timeout=T)
         leader = cluster.wait_for_leader(T)
         old = others(cluster, leader)
 
@@ -208,14 +208,14 @@ def test_joint_consensus_replaces_most_members_at_once():
         joint = [c for c in at_leader if c.joint]
         assert [(set(c.voters), c.outgoing) for c in joint] == [({leader, "n4", "n5"}, ("n1", "n2", "n3"))]
         assert at_leader[-1] == joint[0].left()
-        cluster.put("key", "2", T)
+        cluster.put("key", "2", timeout=T)
         until(lambda: level(cluster))
         assert contents(cluster) == [[(b"key", b"2")]] * 3
 
 
 def test_each_add_returns_once_its_node_is_a_voter():
     with LocalCluster(1) as cluster:
-        cluster.put("key", "1", T)
+        cluster.put("key", "1", timeout=T)
         for members in (("n1", "n2"), ("n1", "n2", "n3"), ("n1", "n2", "n3", "n4")):
             cluster.add(timeout=T)
             assert voters(cluster) == members
@@ -224,7 +224,7 @@ def test_each_add_returns_once_its_node_is_a_voter():
 @pytest.mark.contract("M2")
 def test_concurrent_membership_changes_are_serialized():
     with LocalCluster(1) as cluster:
-        cluster.put("key", "1", T)
+        cluster.put("key", "1", timeout=T)
         adding = [gevent.spawn(cluster.add, timeout=T) for _ in range(4)]
         gevent.joinall(adding, timeout=T, raise_error=True)
 
@@ -233,7 +233,7 @@ def test_concurrent_membership_changes_are_serialized():
 
 
 def test_change_completes_despite_a_leader_crash(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
     for other in others(cluster, leader):
         cluster.cut(other, leader)  # the change reaches the leader's log, and what it is told comes to nothing
@@ -262,7 +262,7 @@ def test_rejected_change_leaves_no_node_behind(cluster):
 @pytest.mark.contract("C2")
 def test_in_doubt_add_raises_outcome_unknown_and_keeps_the_new_node_running(cluster):
     leader = cluster.wait_for_leader(T)
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     for other in others(cluster, leader):
         cluster.cut(leader, other)
     with pytest.raises(OutcomeUnknown):
@@ -314,7 +314,7 @@ def test_invalid_changes_raise_specific_errors_and_have_no_effect(cluster):
 
 @pytest.mark.contract("M6")
 def test_wiped_node_is_rejected_until_re_added(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     until(lambda: level(cluster))
     until(lambda: len(leader_status(cluster).configuration.incarnations) == 3)
     empty = others(cluster, cluster.wait_for_leader(T))[0]
@@ -330,7 +330,7 @@ def test_wiped_node_is_rejected_until_re_added(cluster):
     assert len(cluster.machine(empty)) == 0
     with pytest.raises(InvalidChange, match="its id is bound to incarnation"):
         cluster.promote(empty, T)
-    cluster.put("key", "2", T)
+    cluster.put("key", "2", timeout=T)
 
     cluster.remove(empty, T)
     cluster.add(empty, timeout=T)
@@ -344,7 +344,7 @@ def test_wiped_node_is_rejected_until_re_added(cluster):
 @pytest.mark.contract("M6")
 def test_wiped_node_cannot_vote_twice(cluster):
     """Of three, one is cut off and one has forgotten all: what is left is no majority."""
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     until(lambda: len(leader_status(cluster).configuration.incarnations) == 3)
     until(lambda: level(cluster))
     empty, cut_off = others(cluster, cluster.wait_for_leader(T))
@@ -354,10 +354,10 @@ def test_wiped_node_cannot_vote_twice(cluster):
     cluster.restart(empty)
 
     with pytest.raises((Unavailable, OutcomeUnknown)):
-        cluster.put("key", "2", 1.0)
+        cluster.put("key", "2", timeout=1.0)
 
     cluster.restart(cut_off)
-    cluster.put("key", "3", T)
+    cluster.put("key", "3", timeout=T)
 
 
 def test_storage_of_a_running_node_cannot_be_erased(cluster):

@@ -21,14 +21,14 @@ from tests.support.waiting import T, until
 
 @pytest.mark.contract("S4")
 def test_old_leader_catches_up_on_writes_made_during_its_outage(cluster):
-    cluster.put("before", "1", T)
+    cluster.put("before", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
     term = raft_status(cluster, leader).term
 
     cluster.kill(leader)
     assert cluster.leader() is None
     assert cluster.status()[cluster.members.index(leader)].running is False
-    cluster.put("meanwhile", "2", T)
+    cluster.put("meanwhile", "2", timeout=T)
     successor = cluster.wait_for_leader(T)
     assert successor != leader
     assert raft_status(cluster, successor).term > term
@@ -41,7 +41,7 @@ def test_old_leader_catches_up_on_writes_made_during_its_outage(cluster):
 
 def test_cluster_keeps_its_data_after_a_full_outage(cluster):
     for number in range(20):
-        cluster.put(f"key {number:02}", f"{number}", T)
+        cluster.put(f"key {number:02}", f"{number}", timeout=T)
     terms = {member.id: member.raft.term for member in cluster.status()}
     for node in range(3):
         cluster.kill(node)
@@ -59,7 +59,7 @@ def test_cluster_keeps_its_data_after_a_full_outage(cluster):
 
 
 def test_write_without_a_majority_never_succeeds(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
     for follower in others(cluster, leader):
         cluster.kill(follower)
@@ -75,7 +75,7 @@ def test_write_without_a_majority_never_succeeds(cluster):
 
 
 def test_leader_crash_gives_a_sessionless_caller_outcome_unknown(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
     last_index = raft_status(cluster, leader).last_index
     cluster.partition([leader])
@@ -88,7 +88,7 @@ def test_leader_crash_gives_a_sessionless_caller_outcome_unknown(cluster):
 
 
 def test_write_queued_at_a_dead_leader_is_completed_by_the_next_leader(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
     write = gevent.spawn(outcome, cluster, "key", "2")
     gevent.sleep(0)  # the write is told to the leader, whose turn has not come
@@ -122,14 +122,14 @@ def test_in_flight_disk_write_is_lost_on_power_failure(monkeypatch):
 
 
 def test_isolated_leaders_writes_end_as_unknown_and_are_discarded(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
     cluster.partition([leader])
 
     with pytest.raises(OutcomeUnknown):
         cluster.propose(kv_commands.put(b"key", b"2"), T, session=False)
     until(lambda: raft_status(cluster, leader).role != "leader")
-    cluster.put("other", "3", T)
+    cluster.put("other", "3", timeout=T)
     assert cluster.leader() != leader
 
     cluster.heal()
@@ -138,7 +138,7 @@ def test_isolated_leaders_writes_end_as_unknown_and_are_discarded(cluster):
 
 
 def test_partitioned_node_does_not_raise_its_term(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     follower = others(cluster, cluster.wait_for_leader(T))[0]
     cluster.partition([follower])
     until(lambda: raft_status(cluster, follower).role == "pre-candidate")
@@ -146,7 +146,7 @@ def test_partitioned_node_does_not_raise_its_term(cluster):
 
     cluster.sleep(1.0)  # several election timeouts
     assert raft_status(cluster, follower).term == term
-    cluster.put("key", "2", T)
+    cluster.put("key", "2", timeout=T)
 
     cluster.heal()
     until(lambda: level(cluster))
@@ -154,12 +154,12 @@ def test_partitioned_node_does_not_raise_its_term(cluster):
 
 
 def test_follower_catches_up_after_inbound_message_loss(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
     deaf = others(cluster, leader)[0]
     for sender in others(cluster, deaf):
         cluster.cut(sender, deaf)
-    cluster.put("key", "2", T)
+    cluster.put("key", "2", timeout=T)
     assert cluster.machine(deaf).items() != [(b"key", b"2")]
 
     cluster.heal()
@@ -174,7 +174,7 @@ def test_leader_that_cannot_send_is_replaced(cluster):
 
     until(lambda: cluster.leader() not in (None, leader))
     until(lambda: raft_status(cluster, leader).role != "leader")
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
 
     cluster.heal()
     until(lambda: level(cluster))
@@ -205,7 +205,7 @@ class Fragile(KeyValue):
 
 def test_machine_exception_stops_its_node_and_is_logged_once(logged):
     with LocalCluster(3, machine=Fragile) as cluster:
-        cluster.put("key", "1", T)
+        cluster.put("key", "1", timeout=T)
         leader = cluster.wait_for_leader(T)
         cluster.machine(leader).broken = True
 
@@ -220,7 +220,7 @@ def test_machine_exception_stops_its_node_and_is_logged_once(logged):
         assert "in apply)" in logged[0]
         assert logged[0].count("\n") == 1
 
-        cluster.put("key", "3", T)  # the others carry on
+        cluster.put("key", "3", timeout=T)  # the others carry on
         cluster.restart(leader)
         until(lambda: level(cluster))
         assert contents(cluster) == [[(b"key", b"3")]] * 3
@@ -285,7 +285,7 @@ def test_queued_requests_of_a_failed_node_are_rejected_with_the_cause(logged):
 
 
 def test_node_stopped_through_pykka_is_down_and_can_be_restarted(cluster, logged):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     pykka.ActorRegistry.stop_all(timeout=T)
     assert [(member.running, member.failure) for member in cluster.status()] == [(False, None)] * 3
 

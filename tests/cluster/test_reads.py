@@ -21,11 +21,11 @@ def lengths(cluster):
 
 @pytest.mark.contract("L1")
 def test_read_on_any_member_sees_acknowledged_writes_without_appending(cluster):
-    cluster.put("key", "0", T)
+    cluster.put("key", "0", timeout=T)
     until(lambda: level(cluster))
     before = lengths(cluster)[0]
     for number in range(1, 31):
-        cluster.put("key", str(number), T)
+        cluster.put("key", str(number), timeout=T)
         for node in cluster.members:
             assert cluster.read(kv_commands.get(b"key"), T, node=node).value == b"%d" % number
     assert cluster.get("key", T) == b"30"
@@ -36,11 +36,11 @@ def test_read_on_any_member_sees_acknowledged_writes_without_appending(cluster):
 
 @pytest.mark.contract("L1")
 def test_partitioned_member_serves_no_fresh_read(cluster):
-    cluster.put("key", "old", T)
+    cluster.put("key", "old", timeout=T)
     until(lambda: level(cluster))
     old = cluster.wait_for_leader(T)
     cluster.partition([old])
-    cluster.put("key", "new", T)
+    cluster.put("key", "new", timeout=T)
 
     assert cluster.get("key", T) == b"new"
     with pytest.raises(Unavailable, match=f"no node served the read .*{old}: no answer"):
@@ -49,13 +49,13 @@ def test_partitioned_member_serves_no_fresh_read(cluster):
 
 
 def test_stale_read_reports_its_maximum_age(cluster):
-    cluster.put("key", "old", T)
+    cluster.put("key", "old", timeout=T)
     until(lambda: level(cluster))
     away = others(cluster, cluster.wait_for_leader(T))[0]
     until(lambda: cluster.get_stale("key", T, node=away).staleness_s is not None)
     cluster.partition([away])
     cut_off_s = time.monotonic()
-    cluster.put("key", "new", T)
+    cluster.put("key", "new", timeout=T)
 
     until(lambda: cluster.get_stale("key", T, node=away).staleness_s > 0.2)
     assert cluster.get_stale("key", T, node=away).value == b"old"
@@ -64,12 +64,12 @@ def test_stale_read_reports_its_maximum_age(cluster):
 
 @pytest.mark.contract("L1")
 def test_no_read_is_lost_when_leaders_crash(cluster):
-    cluster.put("key", "0", T)
+    cluster.put("key", "0", timeout=T)
     seen = []
 
     def write():
         while not done:
-            cluster.put("key", str(len(written)), T)
+            cluster.put("key", str(len(written)), timeout=T)
             written.append(len(written))
 
     def read():
@@ -98,14 +98,14 @@ def test_no_read_is_lost_when_leaders_crash(cluster):
 
 def test_lease_read_needs_no_quorum_round_trip(cluster_with_leases):
     cluster = cluster_with_leases
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
     reads = cluster._nodes[leader].supervisor._actor._node.reads
 
     until(lambda: cluster.get("key", T, consistency="lease") == b"1" and reads.served_by_lease > 0)
     served = reads.served
     for number in range(20):
-        cluster.put("key", str(number), T)
+        cluster.put("key", str(number), timeout=T)
         assert cluster.get("key", T, consistency="lease") == b"%d" % number
 
     assert (reads.served_by_lease >= 21, reads.served) == (True, served)
@@ -118,13 +118,13 @@ def cluster_with_leases():
 
 
 def test_lease_read_falls_back_to_a_quorum_without_leases(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
 
     assert cluster.get("key", T, consistency="lease") == b"1"
 
 
 def test_stale_reads_are_recent_on_the_leader_and_connected_followers(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
     until(lambda: cluster.get_stale("key", T, node=leader).staleness_s is not None)  # its first heartbeats
 
@@ -217,7 +217,7 @@ def test_queued_reads_are_rejected_when_the_node_stops(cluster):
 
 
 def test_concurrent_reads_are_all_served(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     readers = [gevent.spawn(cluster.get, "key", T) for _ in range(200)]
 
     gevent.joinall(readers, timeout=T, raise_error=True)

@@ -78,7 +78,7 @@ def test_restore_applies_the_revision_gap_to_a_store_without_revisions(tmp_path,
     def count(cluster):
         return cluster.txn().put("b", "1").commit(T).revision
 
-    file, _, revision = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", T), count)
+    file, _, revision = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", timeout=T), count)
     restore(file, tmp_path / "new", ONE, gap=3 * SKIPPED)
 
     with LocalCluster(directory=tmp_path / "new") as cluster:
@@ -118,7 +118,7 @@ def test_tokens_and_lease_ids_increase_after_restoring_any_backup(how, tmp_path)
 
 @pytest.mark.contract("M14")
 def test_restored_members_get_identical_snapshots_while_the_clock_advances(tmp_path):
-    file, _, _ = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", T))
+    file, _, _ = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", timeout=T))
     restore(file, tmp_path / "new", {"n1": "", "n2": "", "n3": ""})
 
     snapshots = [path.read_bytes() for path in (tmp_path / "new").rglob("*.snap")]
@@ -250,7 +250,7 @@ def test_restore_leaves_the_state_of_an_ordinary_custom_machine_unchanged(words,
 
 
 def test_restore_with_the_wrong_machine_fails_and_creates_no_files(tmp_path):
-    file, _, _ = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", T))
+    file, _, _ = backed_up(tmp_path, lambda cluster: cluster.put("a", "1", timeout=T))
     with pytest.raises(MachineFailed, match="specify the state machine that the cluster runs"):
         restore(file, tmp_path / "new", ONE, machine=Tickets)
     assert list(tmp_path.iterdir()) == [file]
@@ -259,7 +259,7 @@ def test_restore_with_the_wrong_machine_fails_and_creates_no_files(tmp_path):
 @pytest.mark.contract("M9")
 def test_recover_rejects_a_running_member(tmp_path):
     with LocalCluster(1, directory=tmp_path / "old") as cluster:
-        cluster.put("a", "1", T)
+        cluster.put("a", "1", timeout=T)
         with pytest.raises(DirectoryInUse, match="stop that node first"):
             recover(tmp_path / "old" / "n1", tmp_path / "new", ONE)
     assert not (tmp_path / "new").exists()
@@ -277,22 +277,22 @@ def cluster():
 @pytest.mark.contract("M14")
 def test_watch_from_a_future_revision_fails_immediately(cluster):
     """The lost cluster had gone further than the gap."""
-    cluster.put("a", "1", T)
+    cluster.put("a", "1", timeout=T)
     with cluster.watch("a", from_revision=5 * SKIPPED, timeout=T) as watch:
         with pytest.raises(Compacted, match="has not reached revision 500000000, it continues at 3") as caught:
             watch.next(T)
         assert caught.value.first == 3
     with cluster.watch("a", from_revision=caught.value.first + 1, timeout=T) as soon:  # a little ahead
         assert soon.next(0) is None
-        cluster.put("a", "2", T)
-        cluster.put("a", "3", T)
+        cluster.put("a", "2", timeout=T)
+        cluster.put("a", "3", timeout=T)
         assert soon.next(T).value == b"3"
 
 
 @pytest.mark.contract("M14")
 def test_idle_watch_that_spans_a_restore_is_notified(cluster, monkeypatch):
     monkeypatch.setattr(watches, "LOOK_S", 0.05)
-    cluster.put("a", "1", T)
+    cluster.put("a", "1", timeout=T)
 
     def watching(revision, newest):
         reach = RestoreDetector(revision, newest, cluster._async._revision)
@@ -303,7 +303,7 @@ def test_idle_watch_that_spans_a_restore_is_notified(cluster, monkeypatch):
         assert honest.next(0.3) is None  # it was looked several times
         with watching(begin + 1, begin) as other, pytest.raises(Compacted, match="restored from a backup"):
             other.next(T)
-        cluster.put("a", "2", T)
+        cluster.put("a", "2", timeout=T)
         assert honest.next(T).value == b"2"
 
 
@@ -315,5 +315,5 @@ def test_watch_continues_if_the_current_revision_is_unavailable(cluster, monkeyp
         cluster.kill("n1")
         assert watch.next(0.2) is None
         cluster.restart("n1")
-        cluster.put("a", "1", T)
+        cluster.put("a", "1", timeout=T)
         assert watch.next(T).value == b"1"

@@ -16,14 +16,14 @@ def test_rolling_restart_causes_no_election_timeout(nodes, witnesses):
     written = []
     handed_over = 0
     with LocalCluster(nodes, witnesses=witnesses, watch=events.append) as cluster:
-        cluster.put("key", "0", T)
+        cluster.put("key", "0", timeout=T)
         until(lambda: level(cluster))
         first_term = leader_status(cluster).term
         events.clear()
 
         def write():
             while not done:
-                cluster.put("key", str(len(written)), T)
+                cluster.put("key", str(len(written)), timeout=T)
                 assert cluster.get("key", T) == b"%d" % len(written)
                 written.append(len(written))
 

@@ -66,7 +66,7 @@ def take(mirror, count):
 def test_scan_reads_all_pages_of_a_prefix_or_range(cluster):
     write(cluster, a="1", b="2", c="3")
     for key in (b"p", b"p0", b"\xff\xff"):
-        cluster.put(key, "", T)
+        cluster.put(key, "", timeout=T)
 
     def keys(*prefix, **bounds):
         return [item.key for item in cluster.scan(*prefix, **bounds, page_size=2, timeout=T)]
@@ -111,7 +111,7 @@ def test_invalid_arguments_are_rejected(cluster):
 
 
 def test_mirror_yields_existing_keys_oldest_first_and_then_changes(cluster):
-    cluster.put("p/b", "1", T)
+    cluster.put("p/b", "1", timeout=T)
     listed = write(cluster, a="2")
     with cluster.mirror("p/", timeout=T) as mirror:
         data = mirror.data
@@ -143,7 +143,7 @@ def test_events_carry_the_previous_value_and_mark_the_end_of_a_listing(cluster):
 def test_mirror_of_an_empty_store_is_synced_at_once(cluster):
     with cluster.mirror("p/", timeout=T) as mirror:
         assert (mirror.synced, mirror.data) == (True, {})
-        cluster.put("p/a", "1", T)
+        cluster.put("p/a", "1", timeout=T)
         assert take(mirror, 1) == [(b"p/a", b"1")]
 
 

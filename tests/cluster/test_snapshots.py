@@ -35,7 +35,7 @@ def stored(cluster, node):
 
 def fill(cluster, count):
     for number in range(count):
-        cluster.put(f"key {number:03}", f"value {number}", T)
+        cluster.put(f"key {number:03}", f"value {number}", timeout=T)
 
 
 def filled(count):
@@ -44,7 +44,7 @@ def filled(count):
 
 def test_lagging_member_catches_up_by_snapshot_and_logs_stay_short(cluster):
     away = others(cluster, cluster.wait_for_leader(T))[0]
-    cluster.put("key 000", "before", T)
+    cluster.put("key 000", "before", timeout=T)
     until(lambda: level(cluster))
     cluster.kill(away)
     fill(cluster, 500)
@@ -56,7 +56,7 @@ def test_lagging_member_catches_up_by_snapshot_and_logs_stay_short(cluster):
     assert stored(cluster, away).base[0] > 400
     assert raft_status(cluster, away).first_index == stored(cluster, away).base[0] + 1
     assert contents(cluster) == [filled(500)] * 3
-    cluster.put("key 000", "value 0", T)  # any write tells the storage where its log begins now
+    cluster.put("key 000", "value 0", timeout=T)  # any write tells the storage where its log begins now
     until(lambda: all(len(stored(cluster, node).entries) <= 60 for node in cluster.members))
 
 
@@ -73,7 +73,7 @@ def test_cluster_wide_power_loss_loses_no_data(cluster):
     assert cluster.get("key 229", T) == b"value 229"
     until(lambda: level(cluster))
     assert contents(cluster) == [filled(230)] * 3
-    cluster.put("key 230", "value 230", T)
+    cluster.put("key 230", "value 230", timeout=T)
     until(lambda: level(cluster))
     assert contents(cluster) == [filled(231)] * 3
 
@@ -121,7 +121,7 @@ def test_snapshot_download_resumes_after_the_member_is_killed(on_disk, tmp_path)
         away = others(cluster, leader)[0]
         cluster.kill(away)
         for number in range(61):
-            cluster.put(f"key {number}", random.Random(number).randbytes(100_000), T)
+            cluster.put(f"key {number}", random.Random(number).randbytes(100_000), timeout=T)
         until(lambda: snapshots(cluster, leader).newest is not None)
 
         cluster.restart(away)

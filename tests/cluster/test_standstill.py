@@ -21,48 +21,48 @@ def leads(cluster):
 
 
 def test_leader_survives_a_process_pause_and_accepts_the_next_write(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     led = leads(cluster)
 
     time.sleep(LONG_S)
 
-    cluster.put("key", "2", T)
+    cluster.put("key", "2", timeout=T)
     assert cluster.get("key", T) == b"2"
     cluster.sleep(LONG_S)  # a follower that timed out would campaign by now
     assert leads(cluster) == led
 
 
 def test_repeated_pauses_keep_the_same_leader(cluster):
-    cluster.put("key", "0", T)
+    cluster.put("key", "0", timeout=T)
     led = leads(cluster)
 
     for number in range(5):
         time.sleep(LONG_S / 2)
-        cluster.put("key", str(number), T)
+        cluster.put("key", str(number), timeout=T)
         assert cluster.get("key", T) == str(number).encode()
 
     assert leads(cluster) == led
 
 
 def test_back_to_back_pauses_keep_the_same_leader(cluster):
-    cluster.put("key", "0", T)
+    cluster.put("key", "0", timeout=T)
     led = leads(cluster)
 
     for _ in range(20):
         time.sleep(0.1)
         cluster.sleep(0)
 
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     assert leads(cluster) == led
 
 
 def test_blocking_greenlet_does_not_disturb_the_cluster(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     led = leads(cluster)
 
     gevent.spawn(time.sleep, LONG_S).join()
 
-    cluster.put("key", "2", T)
+    cluster.put("key", "2", timeout=T)
     cluster.sleep(LONG_S)
     assert leads(cluster) == led
 

@@ -75,23 +75,23 @@ def put_many(cluster, keys, **settings):
 
 @pytest.mark.contract("C7")
 def test_new_cluster_counts_revisions_from_the_first_write(any_level):
-    any_level.put("a", "old", T)
-    any_level.put("a", "new", T)
+    any_level.put("a", "old", timeout=T)
+    any_level.put("a", "new", timeout=T)
 
     with any_level.watch("a", from_revision=1, timeout=T) as watch:
         events = [watch.next(T), watch.next(T)]
 
     assert [(event.revision, event.value) for event in events] == [(2, b"old"), (3, b"new")]
-    assert any_level.put_item("b", "1", T) == Item(b"b", b"1", 4, 0)
+    assert any_level.put_item("b", "1", timeout=T) == Item(b"b", b"1", 4, 0)
 
 
 @pytest.mark.contract("C7")
 def test_new_cluster_with_a_late_member_counts_revisions_and_gets_the_default_quota():
     with LocalCluster(3) as cluster:
         cluster.kill("n3")
-        cluster.put("a", "old", T)
+        cluster.put("a", "old", timeout=T)
         page = cluster.prefix("a", timeout=T)
-        cluster.put("a", "new", T)
+        cluster.put("a", "new", timeout=T)
 
         cluster.restart("n3")
         wait_for_default_quota(cluster)
@@ -104,11 +104,11 @@ def test_new_cluster_with_a_late_member_counts_revisions_and_gets_the_default_qu
 @pytest.mark.contract("C7")
 def test_read_of_an_uncounted_store_starts_the_count():
     with at_level(4, machine=Recording) as cluster:
-        cluster.put("a", "old", T)
+        cluster.put("a", "old", timeout=T)
         assert cluster.machine("n1").commands == [kv_commands.put(b"a", b"old")]
 
         page = cluster.prefix("a", timeout=T)
-        cluster.put("a", "new", T)
+        cluster.put("a", "new", timeout=T)
 
         assert page.items == [Item(b"a", b"old", 1, 0)]
         with cluster.watch("a", from_revision=page.revision + 1, timeout=T) as watch:
@@ -230,13 +230,13 @@ def test_leases_and_their_keys_are_listed_across_pages(cluster, monkeypatch):
 @pytest.mark.contract("C6")
 def test_full_store_refuses_growth_and_serves_everything_else(cluster):
     lease = cluster.grant(3600, T)
-    cluster.put("a", "12345", T)
+    cluster.put("a", "12345", timeout=T)
     cluster.put("ttl", "1", T, ttl=3600)
     cluster.cluster.set_quota(1, T)
     full = StoreUsage(bytes=2 * 160 + 2 * 512 + 10, keys=2, leases=2, quota=1)
 
     for write in (
-        lambda: cluster.put("b", "", T),
+        lambda: cluster.put("b", "", timeout=T),
         lambda: cluster.put("a", "12345", T, ttl=3600),
         lambda: cluster.cas("a", "12345", "123456", T),
         lambda: cluster.txn().delete("a").put("b", "123456").commit(T),
@@ -252,7 +252,7 @@ def test_full_store_refuses_growth_and_serves_everything_else(cluster):
     assert cluster.delete("ttl", T) and lease.revoke(T)
 
     cluster.cluster.set_quota(None, T)
-    cluster.put("c", "", T)
+    cluster.put("c", "", timeout=T)
     assert cluster.usage(T) == StoreUsage(bytes=2 * 160 + 6, keys=2, leases=0, quota=None)
 
 
@@ -272,7 +272,7 @@ def test_invalid_quota_is_rejected(cluster, quota):
 
 def test_quota_below_level_5_names_the_remedy():
     with at_level(4) as cluster:
-        cluster.put("a", "1", T)
+        cluster.put("a", "1", timeout=T)
         with pytest.raises(CommandRefused, match=r"needs feature level 5; run version 0\.2"):
             cluster.cluster.set_quota(1000, 5)
 

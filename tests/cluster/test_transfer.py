@@ -25,13 +25,13 @@ pytestmark = pytest.mark.contract("L3")
 
 
 def test_leadership_moves_to_the_target_while_a_client_writes(cluster):
-    cluster.put("key", "0", T)
+    cluster.put("key", "0", timeout=T)
     first_term = leader_status(cluster).term
     written = []
 
     def write():
         while len(moved) < 6:
-            cluster.put("key", str(len(written)), T)
+            cluster.put("key", str(len(written)), timeout=T)
             written.append(len(written))
 
     moved = []
@@ -49,7 +49,7 @@ def test_leadership_moves_to_the_target_while_a_client_writes(cluster):
 
 def test_leader_picks_a_target_if_none_is_given(cluster):
     leader = cluster.wait_for_leader(T)
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     until(lambda: level(cluster))
 
     assert cluster.transfer(timeout=T) in others(cluster, leader)
@@ -66,20 +66,20 @@ def test_transfer_to_the_leader_or_an_ineligible_member_is_rejected(cluster):
 
 def test_single_node_has_no_transfer_target():
     with LocalCluster(1) as cluster:
-        cluster.put("key", "1", T)
+        cluster.put("key", "1", timeout=T)
         with pytest.raises(TransferRefused, match="no other full voter is reachable"):
             cluster.transfer(timeout=T)
-        cluster.put("key", "2", T)
+        cluster.put("key", "2", timeout=T)
 
 
 def test_leader_stays_if_the_target_does_not_take_over(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
     target = others(cluster, leader)[0]
     cluster.kill(target)
     moving = gevent.spawn(cluster.transfer, target, T)
     until(lambda: raft_status(cluster, leader).transfer == target)
-    waiting = gevent.spawn(cluster.put, "key", "2", T)  # refused meanwhile, and tried again
+    waiting = gevent.spawn(cluster.put, "key", "2", timeout=T)  # refused meanwhile, and tried again
 
     with pytest.raises(TransferFailed, match=f"leadership was not transferred to {target}"):
         moving.get(timeout=T)
@@ -91,7 +91,7 @@ def test_leader_stays_if_the_target_does_not_take_over(cluster):
 
 @pytest.mark.contract("C2")
 def test_leader_crash_during_a_transfer_gives_outcome_unknown(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
     target = others(cluster, leader)[0]
     cluster.kill(target)
@@ -124,7 +124,7 @@ def test_queued_transfer_is_rejected_when_the_node_stops(cluster):
 
 @pytest.mark.contract("C2")
 def test_follower_reports_the_leader_and_its_address(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
     follower = others(cluster, leader)[0]
 
@@ -146,7 +146,7 @@ def test_follower_reports_the_leader_and_its_address(cluster):
 
 
 def test_stopping_leader_transfers_leadership_first(cluster):
-    cluster.put("key", "1", T)
+    cluster.put("key", "1", timeout=T)
     until(lambda: level(cluster))
     leader = cluster.wait_for_leader(T)
     term = leader_status(cluster).term
@@ -166,7 +166,7 @@ def test_leader_without_a_successor_still_stops(cluster):
     assert not any(member.running for member in cluster.status())
 
     with LocalCluster(1) as alone:
-        alone.put("key", "1", T)
+        alone.put("key", "1", timeout=T)
         alone.stop("n1", T)
         with pytest.raises(NotRunning):
             alone.stop("n1", T)

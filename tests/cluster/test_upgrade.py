@@ -34,12 +34,12 @@ def levels(cluster):
 def test_feature_level_rises_after_the_last_member_is_upgraded(witnesses):
     events = []
     with LocalCluster(3, witnesses=witnesses, config=program(1), watch=events.append) as cluster:
-        cluster.put("key", "before", T)
+        cluster.put("key", "before", timeout=T)
         for done, node in enumerate(cluster.members):
             assert levels(cluster) == [1, 1, 1]
             cluster.stop(node, T)
             cluster.restart(node, program(2))
-            cluster.put("key", node, T)
+            cluster.put("key", node, timeout=T)
             until(lambda: level(cluster))
             if done < 2:
                 until(lambda done=done: len(leader_status(cluster).upgrade_waits_for) in (0, 2 - done))
@@ -55,14 +55,14 @@ def test_feature_level_rises_after_the_last_member_is_upgraded(witnesses):
 
 def test_downgrade_is_refused_and_the_member_can_rejoin():
     with LocalCluster(3, config=program(2)) as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
         until(lambda: levels(cluster) == [2, 2, 2])
         cluster.stop("n2", T)
 
         with pytest.raises(ProgramTooOld, match="level 2, but this node supports levels up to 1; upgrade"):
             cluster.restart("n2", program(1))
         assert cluster.status()[1].state == "down"
-        cluster.put("key", "without it", T)
+        cluster.put("key", "without it", timeout=T)
         cluster.restart("n2", program(2))
 
         until(lambda: level(cluster))
@@ -74,7 +74,7 @@ def test_members_can_be_downgraded_until_the_level_rises():
         for node, supported in [("n1", 2), ("n2", 2), ("n2", 1), ("n1", 1)]:
             cluster.stop(node, T)
             cluster.restart(node, program(supported))
-            cluster.put("key", node, T)
+            cluster.put("key", node, timeout=T)
             until(lambda: level(cluster))
 
         assert levels(cluster) == [1, 1, 1]
@@ -83,7 +83,7 @@ def test_members_can_be_downgraded_until_the_level_rises():
 
 def test_data_directory_downgrade_is_refused_and_leaves_the_log_unchanged(tmp_path):
     with LocalCluster(3, directory=tmp_path, config=program(2)) as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
         until(lambda: levels(cluster) == [2, 2, 2])
 
     for _ in range(2):

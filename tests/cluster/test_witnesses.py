@@ -12,7 +12,7 @@ pytestmark = pytest.mark.contract("M8")
 @pytest.fixture
 def cluster():
     with LocalCluster(3, witnesses=1) as cluster:
-        cluster.put("key", "1", T)
+        cluster.put("key", "1", timeout=T)
         yield cluster
 
 
@@ -23,7 +23,7 @@ def test_witness_votes_but_stores_no_data(cluster):
     assert [raft_status(cluster, node).witness for node in cluster.members] == [False, False, True]
 
     cluster.kill(leader)
-    cluster.put("key", "2", T)
+    cluster.put("key", "2", timeout=T)
 
     assert cluster.wait_for_leader(T) not in (leader, "n3")
     assert cluster.get("key", T) == b"2"
@@ -37,7 +37,7 @@ def test_leader_reports_whether_commits_depend_on_the_witness(cluster):
     cluster.kill(other)
     until(lambda: leader_status(cluster).witness_mode == "degraded")
     assert raft_status(cluster, "n3").witness_mode is None
-    cluster.put("key", "2", T)
+    cluster.put("key", "2", timeout=T)
     cluster.restart(other)
 
     until(lambda: leader_status(cluster).witness_mode == "normal")
@@ -55,7 +55,7 @@ def test_a_witness_serves_no_reads_and_never_leads(cluster):
 
 def test_added_witness_remains_a_witness():
     with LocalCluster(2) as cluster:
-        cluster.put("key", "1", T)
+        cluster.put("key", "1", timeout=T)
         witness = cluster.add(witness=True, timeout=T)
         until(lambda: voters(cluster) == ("n1", "n2", witness))
         assert leader_status(cluster).configuration.witnesses == (witness,)

@@ -47,7 +47,7 @@ class RecordedClient:
         self._client = client
 
     def put(self, key, value, timeout=T):
-        self._noted((PUT, key, value), lambda: self._client.put(key, value, timeout))
+        self._noted((PUT, key, value), lambda: self._client.put(key, value, timeout=timeout))
 
     def cas(self, key, expected, value, timeout=T):
         return self._noted((CAS, key, value, expected), lambda: self._client.cas(key, expected, value, timeout))

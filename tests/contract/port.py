@@ -113,7 +113,7 @@ class Cluster(ABC):
             if condition():
                 return True
             for _ in range(SNAPSHOT_ENTRIES // 4):
-                client.put("filler", "", T)
+                client.put("filler", "", timeout=T)
             return False
 
         self.wait_until(holds, what)

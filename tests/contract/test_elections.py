@@ -70,7 +70,7 @@ def test_leader_keeps_leadership_when_one_member_is_cut_off(cluster, key, both_w
     assert cluster.leader() == before.id
     assert {one.term for one in cluster.look().values()} == {before.term}, "nobody has raised the term, even its own"
     cluster.heal()
-    cluster.client().put(key, "goes on", T)
+    cluster.client().put(key, "goes on", timeout=T)
     cluster.wait_until_level()
     assert cluster.leading().term == before.term
 
@@ -80,7 +80,7 @@ def test_member_missing_committed_entries_is_not_elected(cluster, key):
     first = cluster.wait_for_leader()
     behind, other = cluster.followers()
     cluster.kill(behind)
-    cluster.client().put(key, "committed", T)
+    cluster.client().put(key, "committed", timeout=T)
     cluster.kill(first, other)
 
     cluster.restart(behind)  # it begins to campaign before there is anybody to vote

@@ -11,7 +11,7 @@ from tests.contract.port import T
 @pytest.mark.contract("L3")
 def test_leadership_moves_to_the_transfer_target(cluster, key):
     client = cluster.client()
-    client.put(key, "before", T)
+    client.put(key, "before", timeout=T)
 
     for _ in range(2):
         cluster.wait_until_level()
@@ -36,7 +36,7 @@ def test_writes_continue_during_leadership_transfers(cluster, key):
     def write(number, client):
         while len(handed) < 3:
             name = f"{key} {number} {len(acknowledged)}"
-            client.put(name, name, T)
+            client.put(name, name, timeout=T)
             acknowledged.append(name)
 
     def hand_round():
@@ -65,7 +65,7 @@ def test_transfer_to_a_stopped_member_does_not_lose_leadership(cluster, key):
     with pytest.raises((TransferFailed, TransferRefused)):
         cluster.transfer(down)
 
-    client.put(key, "goes on", T)
+    client.put(key, "goes on", timeout=T)
     assert cluster.wait_for_leader() != down
     assert client.get(key, T) == b"goes on"
 

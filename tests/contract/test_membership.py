@@ -10,7 +10,7 @@ from tests.contract.port import LEADER, Capability, T
 @pytest.mark.contract("M1", "M4")
 def test_learner_is_promoted_and_replaces_a_voter(cluster, key):
     client = cluster.client()
-    client.put(key, "before", T)
+    client.put(key, "before", timeout=T)
     old = cluster.followers()[0]
 
     new = cluster.add(learner=True)
@@ -31,13 +31,13 @@ def test_learner_is_promoted_and_replaces_a_voter(cluster, key):
     assert cluster.client().get_stale(key, T, node=new).value == b"before"
     # It counts: with one of the two others down there is a majority only with it.
     cluster.kill(next(id for id in cluster.followers() if id != new))
-    cluster.client().put(key, "after", T)
+    cluster.client().put(key, "after", timeout=T)
 
 
 @pytest.mark.contract("M5")
 def test_removed_leader_is_succeeded_by_a_remaining_member(cluster, key):
     client = cluster.client()
-    client.put(key, "before", T)
+    client.put(key, "before", timeout=T)
     first = cluster.wait_for_leader()
 
     cluster.remove(first)
@@ -48,7 +48,7 @@ def test_removed_leader_is_succeeded_by_a_remaining_member(cluster, key):
     assert len(seen.voters) == 2
     assert second in seen.voters
     client = cluster.client()
-    client.put(key, "after", T)
+    client.put(key, "after", timeout=T)
     assert client.get(key, T) == b"after"
 
 
@@ -64,7 +64,7 @@ def test_member_unaware_of_its_removal_does_not_depose_the_leader(cluster, key):
     until_s = cluster.now_s() + 5 * cluster.election_timeout_s
     writes = 0
     while cluster.now_s() < until_s:
-        client.put(key, str(writes), T)
+        client.put(key, str(writes), timeout=T)
         writes += 1
         seen = cluster.look()
         highest = max(one.term for one in seen.values() if one.id != removed)
@@ -84,13 +84,13 @@ def test_removing_the_last_voter_is_rejected(cluster, key):
         cluster.change(*[Change(id, REMOVED) for id in before])
 
     assert cluster.leading().voters == before
-    cluster.client().put(key, "goes on", T)
+    cluster.client().put(key, "goes on", timeout=T)
 
 
 @pytest.mark.contract("M6", "M12")
 def test_member_that_lost_its_disk_does_not_count_for_quorum(cluster, key):
     client = cluster.client()
-    client.put(key, "before", T)
+    client.put(key, "before", timeout=T)
     cluster.wait_until_level()
     forgot = cluster.followers()[0]
     other = cluster.followers()[1]

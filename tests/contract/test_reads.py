@@ -15,21 +15,21 @@ def test_read_on_any_member_sees_the_last_acknowledged_write(cluster, key):
     for number in range(5):
         for node in voters:
             value = f"{number} {node}".encode()
-            writer.put(key, value, T)
+            writer.put(key, value, timeout=T)
             assert reader.read(get(key.encode()), T, node=node).value == value
 
 
 @pytest.mark.contract("L1")
 def test_leader_unaware_of_being_deposed_serves_no_stale_read(cluster, key):
     reader, writer = cluster.client(), cluster.client()
-    writer.put(key, "old", T)
+    writer.put(key, "old", timeout=T)
     first = cluster.wait_for_leader()
     assert reader.read(get(key.encode()), T, node=first).value == b"old"
     answers = []
 
     cluster.silence(first)
     cluster.wait_for_leader(other_than=first)
-    writer.put(key, "new", T)
+    writer.put(key, "new", timeout=T)
 
     def read():
         answers.append(reader.read(get(key.encode()), T, node=first).value)
@@ -46,7 +46,7 @@ def test_leader_unaware_of_being_deposed_serves_no_stale_read(cluster, key):
 @pytest.mark.needs(Capability.ASKS_SILENCED)
 def test_replaced_leader_that_cannot_send_serves_no_reads(cluster, key):
     client = cluster.client()
-    client.put(key, "old", T)
+    client.put(key, "old", timeout=T)
     first = cluster.wait_for_leader()
 
     cluster.silence(first)
@@ -64,7 +64,7 @@ def test_replaced_leader_that_cannot_send_serves_no_reads(cluster, key):
 def test_only_stale_reads_succeed_without_a_quorum(cluster, key):
     leader = cluster.wait_for_leader()
     client = cluster.client()
-    client.put(key, "value", T)
+    client.put(key, "value", timeout=T)
     cluster.silence(*cluster.followers())
     silent_s = cluster.now_s()
 
@@ -83,7 +83,7 @@ def test_only_stale_reads_succeed_without_a_quorum(cluster, key):
 @pytest.mark.contract("L1")
 def test_stale_read_on_caught_up_member_reports_a_low_age(cluster, key):
     client = cluster.client()
-    client.put(key, "value", T)
+    client.put(key, "value", timeout=T)
     cluster.wait_until_level()
 
     for node in cluster.leading().voters:

@@ -17,7 +17,7 @@ def write_many(cluster, key, count=MANY, writers=6):
 
     def write(client, share):
         for name in share:
-            client.put(name, f"value of {name}", T)
+            client.put(name, f"value of {name}", timeout=T)
 
     cluster.together(*[partial(write, cluster.client(), names[start::writers]) for start in range(writers)])
     return {name: f"value of {name}".encode() for name in names}
@@ -51,7 +51,7 @@ def test_new_leader_has_all_writes_acknowledged_by_the_killed_leader(cluster, ke
         count = after = 0
         while after < 5:
             name = f"{key} {number} {count}"
-            client.put(name, name, T)
+            client.put(name, name, timeout=T)
             acknowledged.append(name)
             count += 1
             after += bool(killed)
@@ -75,23 +75,23 @@ def test_minority_acknowledges_no_write_and_rejected_writes_never_apply(cluster,
     client = cluster.client()
     clients = {f"{key} {number}": cluster.client() for number in range(4)}
     for name, one in clients.items():
-        one.put(name, "before", T)  # each has a session from now on
+        one.put(name, "before", timeout=T)  # each has a session from now on
     followers = cluster.followers()
     cluster.kill(*followers)
     told = {}
 
     def put_in_the_minority(name, one):
         with pytest.raises((Unavailable, OutcomeUnknown)) as failure:
-            one.put(name, "in the minority", 4 * cluster.election_timeout_s)
+            one.put(name, "in the minority", timeout=4 * cluster.election_timeout_s)
         told[name] = failure.value
 
     cluster.together(*[partial(put_in_the_minority, name, one) for name, one in clients.items()])
     with pytest.raises((Unavailable, OutcomeUnknown)):  # the leader has noticed by now
-        client.put(f"{key} late", "in the minority", cluster.election_timeout_s)
+        client.put(f"{key} late", "in the minority", timeout=cluster.election_timeout_s)
 
     # Of two who are up, the one that holds more leads: what entered a log in the minority is committed after all.
     cluster.restart(followers[1])
-    client.put(f"{key} after", "healed", T)
+    client.put(f"{key} after", "healed", timeout=T)
     for name in clients:
         expected = {b"before"} if isinstance(told[name], Unavailable) else {b"before", b"in the minority"}
         assert client.get(name, T) in expected, told[name]
@@ -150,7 +150,7 @@ def test_nothing_is_lost_when_all_members_are_killed_at_once(cluster, key):
 
     client = cluster.client()
     assert {name: client.get(name, T) for name in written} == written
-    client.put(key, "goes on", T)
+    client.put(key, "goes on", timeout=T)
     cluster.wait_until_level()
 
 
@@ -159,7 +159,7 @@ def test_graceful_leader_shutdown_transfers_leadership_without_loss(cluster, key
     first = cluster.wait_for_leader()
     term = cluster.look()[first].term
     client = cluster.client()
-    client.put(key, "before", T)
+    client.put(key, "before", timeout=T)
 
     cluster.stop(first)
     second = cluster.wait_for_leader(other_than=first)

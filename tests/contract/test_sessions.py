@@ -45,7 +45,7 @@ def test_retry_after_snapshots_and_full_restart_returns_the_original_result(clus
     asked_at = cluster.leading().last_index
     client = cluster.client()
     for number in range(2 * (SNAPSHOT_ENTRIES + TAIL_ENTRIES)):
-        client.put(f"{key} {number}", "fills the log", T)
+        client.put(f"{key} {number}", "fills the log", timeout=T)
     cluster.wait_until_level()
     cluster.write_until(
         lambda: all(one.first_index > asked_at for one in cluster.look().values()), "the command was cut off everywhere"
@@ -105,7 +105,7 @@ def test_command_of_expired_session_is_rejected(forgetful_cluster, key):
     assert cluster.apply_in_session(session, 1, count(key)).value == b"1"
 
     cluster.sleep(4 * FORGETFUL_S)
-    cluster.client().put(f"{key} meanwhile", "log time goes on with the log", T)
+    cluster.client().put(f"{key} meanwhile", "log time goes on with the log", timeout=T)
 
     with pytest.raises(SessionExpired):
         cluster.apply_in_session(session, 1, count(key))

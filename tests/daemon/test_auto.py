@@ -65,7 +65,7 @@ def test_daemons_wait_for_all_peers_and_one_that_loses_its_disk_replaces_itself(
     daemons.start("n3")
     daemons.ready()
     with Client(third.client_address) as client:
-        client.put("k", "v", T)
+        client.put("k", "v", timeout=T)
 
     daemons.lose_disk("n3")
     daemons.start("n3")
@@ -84,7 +84,7 @@ def test_clients_of_a_daemon_that_yields_get_the_remedy_and_it_works(tmp_path, c
     first.start(options=("--peers", f"n1={first.address}"))
     daemons.ready("n1")
     with Client(first.client_address) as client:
-        client.put("k", "real", T)
+        client.put("k", "real", timeout=T)
     origin_has("cluster", first.data)
     daemons.stop("n1")
     daemons.start("n2", "n3")
@@ -95,7 +95,7 @@ def test_clients_of_a_daemon_that_yields_get_the_remedy_and_it_works(tmp_path, c
     for daemon in (second, third):
         until(lambda daemon=daemon: "by accident" in daemon.ask("/readyz")[1], lambda daemon=daemon: daemon.logged)
     with Client(second.client_address) as client:
-        for call in (lambda: client.put("k", "refused", T), lambda: client.get("k", T)):
+        for call in (lambda: client.put("k", "refused", timeout=T), lambda: client.get("k", T)):
             with pytest.raises(QuorateError, match="start them with QUORATE_JOIN=auto") as caught:
                 call()
             assert not isinstance(caught.value, Unavailable), "it waited for its timeout"

@@ -15,13 +15,13 @@ VALUE = b"x" * 1000
 
 def fill(client):
     for number in range(QUOTA // len(VALUE) + 1):
-        client.put(f"data/{number}", VALUE, T)
+        client.put(f"data/{number}", VALUE, timeout=T)
 
 
 def assert_full(client, usage):
     assert client.usage(T) == usage
     with pytest.raises(StoreFull):
-        client.put("more", 2 * VALUE, T)
+        client.put("more", 2 * VALUE, timeout=T)
     assert client.get("data/0", T) == VALUE
 
 
@@ -48,7 +48,7 @@ def test_full_store_stays_up_and_keeps_its_quota_across_restart_and_restore(tmp_
     served(daemons)
     assert_full(client, usage)
     assert client.delete_prefix("data/", T) == usage.keys
-    client.put("more", 2 * VALUE, T)
+    client.put("more", 2 * VALUE, timeout=T)
 
     restored = closing(Daemon("r1", tmp_path, free_ports(3)))
     run("restore", tmp_path / "full.backup", tmp_path / "new", "--members", f"r1={restored.address}")

@@ -75,7 +75,7 @@ def cluster(keys, tmp_path, closing):
     cluster.start()
     cluster.ready()
     with connect(cluster, keys) as client:
-        client.put("kept", "1", T)
+        client.put("kept", "1", timeout=T)
     return cluster
 
 
@@ -173,7 +173,7 @@ def test_restored_cluster_uses_the_addresses_in_peers(tmp_path, closing, given):
     daemon = closing(Daemon("n1", tmp_path, ports := free_ports(3), f"n1=127.0.0.1:{ports[0]}", QUICK).start())
     ready(daemon)
     with Client(daemon.client_address) as client:
-        client.put("kept", "1", T)
+        client.put("kept", "1", timeout=T)
     assert daemon.stop() == 0
     for words in (
         ("backup", daemon.data, tmp_path / "backup", "--machine", "actors:KeyValue"),

@@ -55,7 +55,7 @@ def test_lock_holders_and_watchers_survive_a_restore(tmp_path, closing):
     served(daemons)
     client = closing(Client(endpoints))
     watch = client.watch(prefix="job/", timeout=T)
-    client.put("job/0", "kept", T)
+    client.put("job/0", "kept", timeout=T)
     assert watch.next(T).value == b"kept"
     with written_to(endpoints) as count:
         until(lambda: count[0] >= 10)
@@ -64,7 +64,7 @@ def test_lock_holders_and_watchers_survive_a_restore(tmp_path, closing):
         until(lambda: count[0] > before + 1)
     lock = Lock(client, "lock", ttl=T)
     assert lock.acquire(T)
-    client.put("job/1", "lost", T)
+    client.put("job/1", "lost", timeout=T)
     seen = watch.next(T).revision
     assert seen > lock.token
 
@@ -78,7 +78,7 @@ def test_lock_holders_and_watchers_survive_a_restore(tmp_path, closing):
     served(daemons)
 
     assert isinstance(next_error(watch), AnotherCluster), "its client has spoken to the lost cluster"
-    for call in (client.get, lambda key: client.put(key, "1", T), lambda key: Lock(client, key).acquire()):
+    for call in (client.get, lambda key: client.put(key, "1", timeout=T), lambda key: Lock(client, key).acquire()):
         with pytest.raises(AnotherCluster):
             call("job/0")
     fresh = closing(Client(endpoints))
@@ -95,7 +95,7 @@ def test_lock_holders_and_watchers_survive_a_restore(tmp_path, closing):
     page = fresh.prefix("job/", timeout=T)
     assert [item.value for item in page.items] == [b"kept"]
     with fresh.watch(prefix="job/", from_revision=page.revision + 1, timeout=T) as onwards:
-        fresh.put("job/1", "new", T)
+        fresh.put("job/1", "new", timeout=T)
         assert onwards.next(T).value == b"new"
     again.release(T)
 
@@ -107,7 +107,7 @@ def test_suggested_commands_recover_from_a_lost_majority(tmp_path, closing, move
     survivor, *lost = daemons
     served(daemons)
     client = closing(Client(",".join(daemon.client_address for daemon in daemons)))
-    client.put("key", "value", T)
+    client.put("key", "value", timeout=T)
     until(lambda: survivor.status["applied_index"] == leader_of(daemons).status["applied_index"])
     for daemon in daemons:
         daemon.kill()
@@ -139,7 +139,7 @@ def test_member_with_a_pre_restore_disk_reports_cause_and_remedy(tmp_path, closi
     *restored, forgotten = daemons
     served(daemons)
     with Client(",".join(daemon.client_address for daemon in daemons)) as client:
-        client.put("key", "value", T)
+        client.put("key", "value", timeout=T)
     for daemon in daemons:
         daemon.kill()
     run("backup", daemons[0].data, tmp_path / "backup", "--machine", "actors:KeyValue")

@@ -29,7 +29,7 @@ def serving(tmp_path, closing):
         until(lambda daemon=daemon: daemon.is_ready, daemon.logged)
     until(lambda: all(daemon.status["feature_level"] >= 2 for daemon in daemons))
     with Client(",".join(daemon.client_address for daemon in daemons)) as client:
-        client.put("key", "value", T)
+        client.put("key", "value", timeout=T)
     return daemons
 
 
@@ -45,7 +45,7 @@ def test_member_removed_while_down_reports_its_removal_and_can_be_re_added(servi
     until(lambda: "ready: it was removed from the cluster" in away.logged, "systemd must not start it again and again")
     client = Client(away.client_address, discover=False)
     with client, pytest.raises(Unavailable, match="this member was removed"):
-        client.put("key", "other", 1)
+        client.put("key", "other", timeout=1)
 
     quorate("member", "add", away.id, "--client-endpoint", away.client_address, *asked)
     until(lambda: away.is_ready, away.logged)

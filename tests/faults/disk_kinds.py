@@ -130,6 +130,6 @@ def _fill(cluster, member):
         if deadline.expired or floods == FLOODS:
             raise NotDone(f"it was not full after {floods} MiB")
         with suppress(RaftError):
-            cluster.client.put("flood", os.urandom(FLOOD_BYTES), 5)
+            cluster.client.put("flood", os.urandom(FLOOD_BYTES), timeout=5)
             floods += 1
     return floods

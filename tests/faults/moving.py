@@ -71,7 +71,7 @@ class Moving:
         """Seconds until a write was acknowledged."""
         began_s = time.monotonic()
         self._writes += 1
-        self.client.put(f"key {self._writes}", str(self._writes), TIMEOUT_S)
+        self.client.put(f"key {self._writes}", str(self._writes), timeout=TIMEOUT_S)
         return round(time.monotonic() - began_s, 2)
 
     def restart_at(self, id, address, silently):

@@ -31,6 +31,6 @@ class Pulse:
     def _run(self):
         while True:
             with suppress(Unavailable, OutcomeUnknown):
-                self._client.put("pulse", str(len(self.written_s)), TIMEOUT_S)
+                self._client.put("pulse", str(len(self.written_s)), timeout=TIMEOUT_S)
                 self.written_s.append(self._conditions.now_s)
             gevent.sleep(PAUSE_S)

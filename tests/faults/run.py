@@ -122,7 +122,7 @@ class Run:
         """All faults have ended; whoever is left out is added, and a write is acknowledged soon."""
         self._tell("all is mended")
         stopwatch = Stopwatch()
-        self._cluster.client.put("mended", "yes", LEVEL_S)
+        self._cluster.client.put("mended", "yes", timeout=LEVEL_S)
         self.found["recovery_s"] = round(stopwatch.seconds, 3)
         assert stopwatch.seconds < RECOVERY_S, f"the first write took {stopwatch.seconds:.1f} s when all was mended"
         for member in self._cluster.missing():

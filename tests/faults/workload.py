@@ -126,7 +126,10 @@ class Worker:
 
     def _put(self, key):
         value = self._value
-        self._do(self._kv.begin(self._number, PUT, key, value), lambda: self._client.put(key, value, self._patience_s))
+        self._do(
+            self._kv.begin(self._number, PUT, key, value),
+            lambda: self._client.put(key, value, timeout=self._patience_s),
+        )
 
     def _get(self, key):
         consistency = self._chance.choice((LINEARIZABLE, LEASE))

@@ -40,7 +40,7 @@ def test_any_bytes_can_be_a_key(http, client, name, suffix):
 
 
 def test_missing_key_is_not_confused_with_a_longer_one(http, client, name):
-    client.put(name + "\0", "other", T)
+    client.put(name + "\0", "other", timeout=T)
 
     assert problem(http.get(f"/v1/kv/{name}")) == NOT_FOUND
 
@@ -126,8 +126,8 @@ def test_invalid_query_stores_nothing(http, name, query):
 
 
 def test_listing_in_pages(http, client, name):
-    items = [client.put_item(name.encode() + suffix, suffix, T) for suffix in (b"/a", b"/b", b"/\xff")]
-    client.put(name + "0", "just after the prefix", T)
+    items = [client.put_item(name.encode() + suffix, suffix, timeout=T) for suffix in (b"/a", b"/b", b"/\xff")]
+    client.put(name + "0", "just after the prefix", timeout=T)
 
     first = http.get("/v1/kv", params={"prefix": f"{name}/", "limit": 2, "keys_only": True}).json()
     second = http.get("/v1/kv", params={"prefix": f"{name}/", "cursor": first["next_cursor"]}).json()
@@ -142,7 +142,7 @@ def test_listing_in_pages(http, client, name):
 
 def test_cursor_cannot_leave_the_prefix(http, client, name):
     for suffix in "abc":
-        client.put(name + suffix, "v", T)
+        client.put(name + suffix, "v", timeout=T)
 
     def keys(cursor):
         page = http.get("/v1/kv", params={"prefix": f"{name}b", "cursor": cursor}).json()
@@ -156,7 +156,7 @@ def test_prefix_is_deleted_in_atomic_batches(http, client, name):
         with client.batch(T) as batch:
             for number in range(start, start + 91):
                 batch.put(f"{name}/{number}", "v")
-    client.put(name, "kept", T)
+    client.put(name, "kept", timeout=T)
 
     assert http.delete(f"/v1/kv?prefix={name}/").json() == {"deleted": 1000, "more": True}
     assert http.delete(f"/v1/kv?prefix={name}/").json() == {"deleted": 1, "more": False}
@@ -165,7 +165,7 @@ def test_prefix_is_deleted_in_atomic_batches(http, client, name):
 
 
 def test_transaction_runs_one_branch(http, client, name):
-    old = client.put_item(f"{name}/a", b"\xff", T)
+    old = client.put_item(f"{name}/a", b"\xff", timeout=T)
     transaction = {
         "conditions": [
             {"check": "value", "key": f"{name}/a", "base64": "/w=="},

@@ -271,7 +271,7 @@ def test_release_with_an_old_token_keeps_the_lock(http, name):
 
 def test_other_keys_under_the_name_are_not_holders(http, client, name):
     lease, blocked = grant(http), grant(http)
-    client.put(f"{name}/{blocked:016x}", "a user's key", T)
+    client.put(f"{name}/{blocked:016x}", "a user's key", timeout=T)
     acquire(http, f"{name}/inner", grant(http))
 
     assert problem(acquire(http, name, blocked)) == (409, "refused", "none")

@@ -300,7 +300,7 @@ def test_backlog_takes_only_spare_descriptors(files, queued):
 
 
 def test_slow_and_idle_connections_are_closed(tmp_path, endpoints, client, name):
-    client.put(name, bytes(MIB), T)
+    client.put(name, bytes(MIB), timeout=T)
     limits = {"head_s": 2, "body_s": 2, "idle_s": 2}
     with Gateway(tmp_path, endpoints, limits=limits) as gateway, ExitStack() as stack:
         gateway.process.send_signal(signal.SIGSTOP)  # or a stall of this test could make any connection a silent one

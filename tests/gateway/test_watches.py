@@ -45,15 +45,15 @@ def changes(events, count):
 
 def overflow_history(client, key):
     for _ in range(6):
-        client.put(key, bytes(MIB), T)
+        client.put(key, bytes(MIB), timeout=T)
 
 
 def test_changes_of_one_key(http, client, name):
     text = "a\n\nevent: forged\u2028data: 1\r\n"
     with stream(http, f"/v1/watch/{name}?previous=true") as events:
-        client.put(name + "x", "another key", T)
-        revision = client.put_item(name, text, T).revision
-        client.put(name, b"\xff", T)
+        client.put(name + "x", "another key", timeout=T)
+        revision = client.put_item(name, text, timeout=T).revision
+        client.put(name, b"\xff", timeout=T)
         client.delete(name, T)
 
         found = changes(events, 3)
@@ -72,9 +72,9 @@ def test_stream_resumes_after_any_event_also_within_a_transaction(http, client, 
     url = f"/v1/watch?prefix={name}/"
     with stream(http, url) as events:
         _, last_id, _ = next(events)  # the connection is lost before the first change
-    start = client.put_item(f"{name}/a", "v", T).revision
+    start = client.put_item(f"{name}/a", "v", timeout=T).revision
     client.txn().put(f"{name}/b", "v").put(name, "unwatched").delete(f"{name}/a").put(f"{name}/c", "v").commit(T)
-    client.put(f"{name}/d", "v", T)
+    client.put(f"{name}/d", "v", timeout=T)
 
     seen = []
     for _ in range(5):
@@ -103,7 +103,7 @@ def test_stream_ends_after_its_duration(http, name):
 @pytest.mark.contract("G4")
 def test_resuming_from_a_lost_revision_is_reported(http, client, name, monkeypatch):
     monkeypatch.setattr(watches, "FIRST_ANSWER_S", T)
-    revision = client.put_item(name, "v", T).revision
+    revision = client.put_item(name, "v", timeout=T).revision
     overflow_history(client, name)
 
     for last_id in (revision, 2**62):  # compacted, and from another cluster
@@ -136,7 +136,7 @@ def test_stalled_reader_delays_nobody_and_is_not_buffered_for(gateway, http, cli
     with connect(gateway, transport=small_buffer) as slow, stream(slow, url) as stalled, stream(http, url) as events:
         ids = []
         for _ in range(count):
-            client.put(name, b"v" * MIB, T)
+            client.put(name, b"v" * MIB, timeout=T)
             ids += [id for _, id, _ in changes(events, 1)]
 
         received = []
@@ -155,7 +155,7 @@ def test_streams_that_share_a_query_keep_their_own_start_and_outlive_the_first(h
         with stream(http, url) as first:
             later = int(next(first)[1]) + 50
             early, late = (stack.enter_context(stream(http, url, after)) for after in (None, str(later)))
-            revisions = [client.put_item(name, "v", T).revision]
+            revisions = [client.put_item(name, "v", timeout=T).revision]
         writes = client.txn()
         for _ in range(100):
             writes.put(name, "v")

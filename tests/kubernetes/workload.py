@@ -40,7 +40,7 @@ class Workload:
     def put(self, process, name, value):
         key = f"{self._prefix}/{name}"
         pending = self.recorder.begin(process, PUT, key, value)
-        self._client.put(key, value, TIMEOUT_S)
+        self._client.put(key, value, timeout=TIMEOUT_S)
         pending.end()
 
     def get(self, process, name):

@@ -97,7 +97,7 @@ def test_revocations_survive_a_restart_and_a_restore(tmp_path, machine):
 def test_revoking_below_level_5_or_with_an_invalid_name_says_what_to_do(monkeypatch):
     monkeypatch.setattr(operations, "LEVEL_PAUSE_S", T)  # give up after one attempt
     with LocalCluster(1, config=Config(election_timeout_ms=100, heartbeat_interval_ms=20, feature_level=4)) as cluster:
-        cluster.put("k", "v", T)
+        cluster.put("k", "v", timeout=T)
         with pytest.raises(ProposalRefused, match="needs feature level 5"):
             cluster.cluster.revoke_token("web", T)
         with pytest.raises(InvalidConfig, match=r"name is '\*\*\*'"):

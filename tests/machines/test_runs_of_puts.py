@@ -87,7 +87,7 @@ def test_run_of_puts_evicts_from_the_entry_that_raises_the_level():
     entries = [Entry(index, 1, COMMAND, command) for index, command in enumerate(commands, 1)]
     store = KeyValue()
     machine = SnapshotSessionMachine(store, SessionLimits())
-    machine._level_at = lambda index: 6 if index <= 2 else 7
+    machine.follow_levels(lambda index: 6 if index <= 2 else 7)
     one_by_one(machine, entries[:2])
 
     assert len(machine.apply_puts(entries[2:])) == 7

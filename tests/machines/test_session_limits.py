@@ -288,7 +288,7 @@ def test_limits_round_trip(limits):
 def test_status_reports_the_session_count():
     with LocalCluster(2, witnesses=1) as cluster:
         assert [member.sessions for member in cluster.status()] == [0, None]
-        cluster.put("k", "v", 30)
+        cluster.put("k", "v", timeout=30)
 
         assert [member.sessions for member in cluster.status()] == [1, None]
 
@@ -300,8 +300,10 @@ def with_a_log_of_level_1(directory, count, **limits):
     """Leave a cluster whose log has many commands at once from before level 2; return who tells which had no effect."""
     config = LOCAL_CONFIG.replaced(feature_level=1)
     with LocalCluster(2, directory=directory, config=config, limits=SessionLimits(**limits)) as cluster:
-        cluster.put("first", "", T)
-        gevent.joinall([gevent.spawn(cluster.put, str(number), "v", T) for number in range(count)], raise_error=True)
+        cluster.put("first", "", timeout=T)
+        gevent.joinall(
+            [gevent.spawn(cluster.put, str(number), "v", timeout=T) for number in range(count)], raise_error=True
+        )
 
     def missing(cluster, node):
         return [number for number in range(count) if cluster.get_stale(str(number), T, node=node).value is None]
@@ -314,7 +316,7 @@ def test_new_limits_do_not_affect_commands_applied_earlier(tmp_path):
     with LocalCluster(directory=tmp_path, limits=SessionLimits(window=1, sessions=1, idle_ms=0)) as cluster:
         joined = cluster.add(timeout=T)
         until(lambda: cluster.status()[0].raft.feature_level >= 2)
-        cluster.put("last", "", T)
+        cluster.put("last", "", timeout=T)
         until(lambda: level(cluster))
 
         assert [missing(cluster, node) for node in ("n1", "n2", joined)] == [[], [], []]
@@ -328,7 +330,7 @@ def test_backup_replays_the_log_with_the_initial_session_limits(tmp_path):
     restore(tmp_path / "backup", tmp_path / "new", {"n1": ""})
 
     with LocalCluster(directory=tmp_path / "new", limits=SessionLimits(sessions=7)) as cluster:
-        cluster.put("last", "", T)
+        cluster.put("last", "", timeout=T)
         assert missing(cluster, "n1") == []
         actor = cluster._nodes["n1"].supervisor._actor
         until(lambda: actor.session_limits.sessions == 7)  # as the leader of today says, whatever the backup has

@@ -298,7 +298,7 @@ def test_store_and_recipes_work_beside_a_typed_machine(tmp_path):
         cluster.stop("n3", T)
         for number in range(20):
             Flags.on(cluster).set(str(number), True, timeout=T)
-            cluster.put(str(number), "on", T)
+            cluster.put(str(number), "on", timeout=T)
         cluster.restart("n3")
         until(lambda: level(cluster))
         assert cluster.get_stale("19", T, node="n3").value == b"on"
@@ -311,12 +311,12 @@ def test_store_and_recipes_work_beside_a_typed_machine(tmp_path):
     with LocalCluster(3, machine=Flags, config=config, directory=tmp_path) as cluster:
         assert len(Flags.on(cluster).all(timeout=T)) == len(cluster.prefix("", timeout=T).items) == 20
         with pytest.raises(StoreFull):
-            cluster.put("more", "1", T)
+            cluster.put("more", "1", timeout=T)
 
 
 def test_a_machine_without_snapshots_or_queries_has_a_store_too(tmp_path):
     with LocalCluster(1, machine=Counter, directory=tmp_path) as cluster:
-        cluster.put("k", "v", T)
+        cluster.put("k", "v", timeout=T)
     with LocalCluster(1, machine=Counter, directory=tmp_path) as cluster:
         assert (cluster.get("k", T), cluster.propose(b"2", T)) == (b"v", 2)
         with pytest.raises(NotReadable):
@@ -327,7 +327,7 @@ def test_a_machine_without_snapshots_or_queries_has_a_store_too(tmp_path):
 def test_store_calls_wait_for_the_feature_level():
     with LocalCluster(1, machine=Flags, config=Config(**FAST, feature_level=4)) as cluster:
         Flags.on(cluster).set("dark", True, timeout=T)
-        for call in (lambda: cluster.put("k", "v", 0.3), lambda: cluster.get("k", 0.3)):
+        for call in (lambda: cluster.put("k", "v", timeout=0.3), lambda: cluster.get("k", 0.3)):
             with pytest.raises(Unavailable, match=r"needs feature level 5.*at level 4.*without --feature-level"):
                 call()
 
@@ -356,7 +356,7 @@ def test_fencing_tokens_grow_across_restores(machine, is_used, tmp_path):
     with LocalCluster(1, machine=machine) as cluster:
         cluster.get("k", T)
         if is_used:
-            cluster.put("k", "v", T)
+            cluster.put("k", "v", timeout=T)
         cluster.cluster.backup(tmp_path / "backup", T)
         tokens = [token_from(cluster)]
 
@@ -376,7 +376,7 @@ def test_fencing_tokens_grow_across_restores(machine, is_used, tmp_path):
 def test_recovery_keeps_both_the_machine_and_the_store(tmp_path):
     with LocalCluster(1, machine=Flags, directory=tmp_path / "old") as cluster:
         Flags.on(cluster).set("dark", True, timeout=T)
-        revision = cluster.put_item("k", "v", T).revision
+        revision = cluster.put_item("k", "v", timeout=T).revision
         cluster.kill("n1")  # a clean stop takes a snapshot, after which nothing needs the machine
 
     with pytest.raises(MachineFailed):
@@ -387,7 +387,7 @@ def test_recovery_keeps_both_the_machine_and_the_store(tmp_path):
 
     with LocalCluster(1, machine=Flags, directory=tmp_path / "new") as cluster:
         assert (Flags.on(cluster).all(timeout=T), cluster.get("k", T)) == ({"dark": True}, b"v")
-        assert cluster.put_item("k", "w", T).revision > revision + 100_000_000
+        assert cluster.put_item("k", "w", timeout=T).revision > revision + 100_000_000
 
 
 def test_a_renamed_store_can_be_restored_without_its_class(tmp_path):
@@ -396,7 +396,7 @@ def test_a_renamed_store_can_be_restored_without_its_class(tmp_path):
 
     with LocalCluster(1, machine=Renamed) as cluster:
         cluster.cluster.set_quota(None, T)  # waits for feature level 5
-        cluster.put("k", "v", T)
+        cluster.put("k", "v", timeout=T)
         cluster.cluster.backup(tmp_path / "backup", T)
     restore(tmp_path / "backup", tmp_path / "new", {"n1": ""})
 

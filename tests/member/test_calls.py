@@ -268,6 +268,25 @@ def test_addition_is_one_log_entry_however_many_threads_compete(start):
     assert [result.get() for result in results] == [641, True]
 
 
+def test_positional_timeout_of_a_put_works_and_warns_at_the_caller(start, tmp_path):
+    (member,) = start(1)
+
+    async def put():
+        async with AsyncMember(dev=True, data_dir=tmp_path / "async") as other:
+            await other.put("d", "v", 60)
+
+    with pytest.warns(UserWarning, match="never expires; pass ttl=") as caught:
+        member.put("a", "v", 60)
+        member.put_item("b", "v", 60)
+        member.pipeline().put("c", "v", 60).get()
+        asyncio.run(put())
+        member.put("d", "v", timeout=60)
+        member.put("e", "v", 60, ttl=600)
+
+    assert [each.filename for each in caught if each.category is UserWarning] == [__file__] * 4
+    assert [item.key for item in member.scan() if not item.lease] == [b"a", b"b", b"c", b"d"]
+
+
 def test_threads_greenlets_and_a_pipeline_share_a_member(start):
     _, follower, _ = roles(start(3))
 
@@ -278,7 +297,9 @@ def test_threads_greenlets_and_a_pipeline_share_a_member(start):
         list(pool.map(put, range(100)))
     gevent.joinall([gevent.spawn(put, number) for number in range(100, 200)], raise_error=True)
     with follower.pipeline() as pipeline:
-        writes = [pipeline.put(f"{number}", "v", T) for number in range(200, 2500)]  # more than the session's window
+        writes = [
+            pipeline.put(f"{number}", "v", timeout=T) for number in range(200, 2500)
+        ]  # more than the session's window
         refused = pipeline.cas("0", "other", "w", T)
 
     assert [write.get(timeout=0) for write in writes] == [None] * 2300
@@ -323,7 +344,7 @@ def test_cancelled_wait_for_a_change_leaves_the_watch_usable(tmp_path):
                 waiting = asyncio.create_task(watch.next())
                 await async_until(lambda: port.watches, "is the watch pending")
                 waiting.cancel()
-                await member.put("k", "v", T)
+                await member.put("k", "v", timeout=T)
                 assert (await watch.next(T)).value == b"v"
 
                 waiting = asyncio.create_task(watch.next())
@@ -366,8 +387,12 @@ def test_callers_time_out_while_the_background_thread_is_blocked(tmp_path):
     async def main(blocking):
         async with async_running(create(tmp_path / "async", 1, None, AsyncMember)) as (member,):
             with blocked_background():
-                pipelined = blocking.pipeline().put("k", "v", 0)
-                calls = member.put("k", "v", 0), member.get_stale("k", 0), asyncio.to_thread(blocking.put, "k", "v", 0)
+                pipelined = blocking.pipeline().put("k", "v", timeout=0)
+                calls = (
+                    member.put("k", "v", timeout=0),
+                    member.get_stale("k", 0),
+                    asyncio.to_thread(blocking.put, "k", "v", timeout=0),
+                )
                 errors = await asyncio.gather(*calls, asyncio.to_thread(pipelined.get), return_exceptions=True)
             assert [(type(error), "is blocked" in str(error)) for error in errors] == [(Unavailable, True)] * 4
             assert (await member.get("k", T), blocking.get("k", T)) == (None, None)
@@ -432,7 +457,7 @@ def test_closing_fails_a_pending_write(start, monkeypatch):
 
 def test_member_still_answers_itself_after_its_read_has_timed_out(start, monkeypatch):
     _, follower, _ = fixed_roles(start(3))
-    follower.put("k", "v", T)
+    follower.put("k", "v", timeout=T)
     monkeypatch.setattr(node_connection, "AVOID_S", FOREVER_MS / 1000)
     monkeypatch.setattr(transport_of(follower), "send", lambda messages: None)  # it never learns a read index
     with monkeypatch.context() as patch:
@@ -481,13 +506,13 @@ def test_close_during_the_start_closes_the_core(tmp_path, monkeypatch):
     monkeypatch.setattr(member._jobs, "start", member.close)
 
     with member, pytest.raises(MemberClosed):
-        member.put("k", "v", T)
+        member.put("k", "v", timeout=T)
 
 
 def test_forked_child_does_not_report_the_outcome_of_a_queued_write(start):
     (member,) = start(1)
     with blocked_background():
-        stored = member.pipeline().put("k", "v", T)
+        stored = member.pipeline().put("k", "v", timeout=T)
         if not (child := os.fork()):
             try:
                 stored.get()
@@ -507,6 +532,6 @@ def test_write_without_a_majority_names_the_members_that_are_down(start):
     until(lambda: runtime_of(survivor).actor.leader is None and not any(transport_of(survivor).connected.values()))
 
     with pytest.raises(Unavailable, match="is a majority of the members up") as caught:
-        survivor.put("k", "v", 1)
+        survivor.put("k", "v", timeout=1)
 
     assert [name for name, answer in caught.value.attempts.items() if "not reached" in answer] == ["n2", "n3"]

@@ -155,7 +155,7 @@ def test_callback_may_follow_the_store_and_close_the_member(start):
             closed.set()
 
     with suppress(QuorateError):  # the member may close before it answers
-        member.put("stop", "now", T)
+        member.put("stop", "now", timeout=T)
     assert closed.wait(T)
 
 

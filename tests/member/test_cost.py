@@ -77,9 +77,9 @@ def measure(folder):
         vars(member._lifecycle.settings.config)["commit_delay_ms"] = 1000
     with running(members):
         leader = leader_of(members)
-        write = cost_of(lambda: leader.put("key", "value", T), applied=3)
+        write = cost_of(lambda: leader.put("key", "value", timeout=T), applied=3)
         read = cost_of(lambda: leader.get("key", T), applied=0)
-        files = files_before_the_node(lambda: leader.put("key", "value", T))
+        files = files_before_the_node(lambda: leader.put("key", "value", timeout=T))
     return write, read, files
 
 

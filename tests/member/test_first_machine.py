@@ -48,14 +48,14 @@ def test_rolling_deploy_keeps_the_store_and_its_clients(tmp_path):
         for name in addresses:
             members[name].close()
             member = start(name, Flags)
-            member.put(name, "before it is ready", T)
+            member.put(name, "before it is ready", timeout=T)
             ready(member)
             assert member.local_store.get("session") == b"ann"
             if name != "n3":
                 assert not takes_call()
         until(takes_call)
 
-        client.put("last", "value", T)
+        client.put("last", "value", timeout=T)
         assert next(watch).value == b"value"
         client.keep_alive(lease, T)
         with Client(endpoint, machine=KeyValue) as later, Flags.client(endpoint) as flags:
@@ -80,7 +80,7 @@ def test_json_call_before_the_machine_is_added_is_refused(tmp_path):
     with member("n2", None) as other:
         with member("n1", None) as first:
             ready(first, other)
-            first.put("key", "value", T)
+            first.put("key", "value", timeout=T)
         with member("n1", Flags, client_listen=endpoint) as first:
             ready(first)
             ended = CliRunner().invoke(

@@ -51,7 +51,7 @@ def test_client_writes_through_a_follower_and_dials_no_other_member(members, con
         client.put("k", "v", timeout=T)
         assert client.propose(kv_commands.delete(b"k"), T, session=False).value == b"v"
         with client.pipeline() as pipeline:
-            writes = [pipeline.put(f"k{number}", "v", T) for number in range(300)]
+            writes = [pipeline.put(f"k{number}", "v", timeout=T) for number in range(300)]
         assert [write.get() for write in writes] == [None] * 300
 
         for leader in ("n3", "n1", "n2"):

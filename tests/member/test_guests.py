@@ -46,7 +46,7 @@ def test_guest_with_a_replicas_settings_has_the_whole_api_and_leaves_only_its_wr
         guest.calls.set("dark", True)
         assert guest.local.get("dark") is True
         with Lock(guest, "migration", ttl=10):
-            guest.put("large", large, T)
+            guest.put("large", large, timeout=T)
         assert guest.get("large", T) == guest.local_store.get("large") == large
         Queue(guest, "mail").put("hello")
         assert len(guest.status(cluster=True)) == 3
@@ -91,7 +91,7 @@ def test_guest_moves_on_when_its_member_leaves_even_if_it_lists_no_other(start):
         assert answers.get(timeout=T) is None
         with Lock(guest, "migration", ttl=T) as held:
             first.leave(T)
-            guest.put("after", "1", T)
+            guest.put("after", "1", timeout=T)
             second.calls.set("dark", True)
 
             assert answers.get(timeout=T) is True
@@ -107,7 +107,7 @@ def test_guest_needs_only_the_name_to_discover_and_the_secret(start, monkeypatch
         monkeypatch.setenv(f"QUORATE_{name}", value)
 
     with Member() as guest:
-        guest.put("key", "value", T)
+        guest.put("key", "value", timeout=T)
 
     assert [each.name for each in tmp_path.iterdir()] == ["n1"]
 
@@ -115,7 +115,9 @@ def test_guest_needs_only_the_name_to_discover_and_the_secret(start, monkeypatch
 def test_guest_that_exits_closes_its_session(start, tmp_path):
     (member,) = start(1)
 
-    run_program(tmp_path, f"import quorate; quorate.Member(guest=True, peers={peers_of(member)}).put('a', 'b', 30)")
+    run_program(
+        tmp_path, f"import quorate; quorate.Member(guest=True, peers={peers_of(member)}).put('a', 'b', timeout=30)"
+    )
 
     assert member.get("a") == b"b"
     until(lambda: not runtime_of(member).node.session_machine._table)
@@ -209,7 +211,7 @@ def test_guest_follows_a_rotation_of_the_secret(start, tmp_path):
     (member,) = start(1, secret_file=file)
 
     with Member(guest=True, peers=peers_of(member), secret_file=file) as guest:
-        guest.put("key", "value", T)
+        guest.put("key", "value", timeout=T)
         attachment = guest._lifecycle.process.attachment
         old_pipe = attachment.pipe
         file.write_text(new)
@@ -226,7 +228,7 @@ def test_guest_may_use_a_members_key_file(start, tmp_path, logged):
     (member,) = start(1, **files)
 
     with Member(guest=True, peers=peers_of(member), **files) as guest:
-        guest.put("key", "value", T)
+        guest.put("key", "value", timeout=T)
 
     assert not [line for line in logged if "does not allow" in line]
 

@@ -57,7 +57,7 @@ def kept():
 
 earlier = {name.rpartition("/")[2] for name in files()}
 with Member(**SETTINGS), Client(ENDPOINT, discover=False) as client:
-    client.put("key", "value", 30)
+    client.put("key", "value", timeout=30)
     boards = background.call(lambda: DatagramPort(Address("127.0.0.1", 0), resolve, print))
     own = socket.create_connection(("127.0.0.1", PORTS[1]))
     socket.setdefaulttimeout(30)
@@ -113,7 +113,7 @@ def child():
 together, hooks, hub = threading.Barrier(4), [], gevent.get_hub()
 forks.on_fork(lambda: hooks.append("ran"))
 with Member(**SETTINGS), Client(ENDPOINT) as client:
-    client.put("key", "value", 30)
+    client.put("key", "value", timeout=30)
     in_child(child)
     in_child(lambda: client.get("key", 30))
 """
@@ -127,7 +127,7 @@ from pathlib import Path
 from actors.storage.real_disk import DirectoryInUse, RealDisk
 
 with Member(**SETTINGS) as member, Client(ENDPOINT) as client:
-    client.put("key", "value", 30)
+    client.put("key", "value", timeout=30)
     if not os.fork():
         gc.collect()
         sys.exit()

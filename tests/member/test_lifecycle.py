@@ -182,7 +182,7 @@ def test_node_that_fails_while_the_start_logs_is_reported_and_released(tmp_path,
 def test_forked_child_uses_the_parents_member_but_cannot_close_it(start):
     (member,) = start(1)
 
-    assert in_a_fork(lambda: (member.put("k", "child", T), member.local.get("k"))[1]) == "b'child'"
+    assert in_a_fork(lambda: (member.put("k", "child", timeout=T), member.local.get("k"))[1]) == "b'child'"
     assert in_a_fork(lambda: (member.close(), member.ready)) == "(None, False)"
     assert in_a_fork(lambda: (member.start(), member.close())) == "(None, None)"
     assert in_a_fork(lambda: (member.failure, member.start(), member.ready)) == "(None, None, True)"

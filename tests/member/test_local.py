@@ -75,7 +75,7 @@ def test_follower_reads_its_own_writes_and_keeps_reading_without_a_majority(star
     for count in range(1, 31):
         follower.calls.move(1, timeout=T)
         assert follower.local.moved() == count
-        follower.put("count", str(count), T)
+        follower.put("count", str(count), timeout=T)
         assert follower.local_store.get("count") == str(count).encode()
     until(lambda: follower.staleness_s < 0.5)
 
@@ -162,14 +162,14 @@ def test_results_are_copies_and_mistakes_are_explained(start):
 def test_machine_queries_take_precedence_over_the_store(start):
     (member,) = start(1, Flags)
     member.calls.set("dark", True, timeout=T)
-    member.put("dark", "stored", T)
+    member.put("dark", "stored", timeout=T)
 
     assert (member.local.get("dark"), member.local_store.get("dark")) == (True, b"stored")
 
 
 def test_store_alone_has_get_under_both_names(start):
     (member,) = start(1)
-    member.put("key", "value", T)
+    member.put("key", "value", timeout=T)
 
     assert member.local.get("key") == member.local_store.get(b"key") == b"value"
     assert member.local.get("other") is None

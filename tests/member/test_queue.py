@@ -100,7 +100,7 @@ def test_job_whose_lease_was_revoked_unnoticed_is_not_marked_done(tmp_path):
 
 def test_foreign_key_is_named(tmp_path):
     with Member(dev=True, data_dir=tmp_path) as member:
-        member.put("quorate/queues/q/jobs/ready/0", "x", T)
+        member.put("quorate/queues/q/jobs/ready/0", "x", timeout=T)
 
         with pytest.raises(UsageError, match=r"ready/0.*delete it"):
             take(Queue(member, "q"), T)

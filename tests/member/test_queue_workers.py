@@ -41,7 +41,7 @@ def test_workers_start_with_each_start_and_finish_their_jobs_at_close(tmp_path):
     def work(job):
         together.wait(T)
         until(lambda: member._dispatcher.workforce._shift().has_stop_begun)
-        member.put("key", "a job can still make calls", T)
+        member.put("key", "a job can still make calls", timeout=T)
         done.append((job.value, job.lost))
 
     assert not worker_threads()

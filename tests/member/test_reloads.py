@@ -63,7 +63,7 @@ def test_other_code_attaches_and_takes_over_when_the_old_is_gone(worker, tmp_pat
     shell.freeze()
     old.close()
     new.until("not member.ready")
-    assert names(new("member.put('k', 'v', 1.5)"), shell.process.pid)
+    assert names(new("member.put('k', 'v', timeout=1.5)"), shell.process.pid)
     shell.thaw()
     assert new(ADD) == 2
 
@@ -99,14 +99,18 @@ def test_call_waits_for_its_version_and_then_the_older_checkout_changes_nothing(
 def test_first_machine_waits_for_the_processes_without_one(worker):
     old = worker("Tally = None", **QUICK)
     new = worker(**QUICK)
-    assert new("member.put('k', 'v', 60), member.local_store.get('k')") == (None, b"v")
+    assert new("member.put('k', 'v', timeout=60), member.local_store.get('k')") == (None, b"v")
     assert names(new("member.calls.add(timeout=0.5)"), old.process.pid)
 
     in_thread(new, ADD)
     old.exit()
 
     new.until("changes == [1]")
-    assert new("member.put('l', 'w', 60), member.get('k', 60), member.local_store.get('l')") == (None, b"v", b"w")
+    assert new("member.put('l', 'w', timeout=60), member.get('k', 60), member.local_store.get('l')") == (
+        None,
+        b"v",
+        b"w",
+    )
 
 
 def test_paused_owner_is_named(worker):
@@ -116,7 +120,7 @@ def test_paused_owner_is_named(worker):
 
     owner.freeze()
 
-    for call in ("member.calls.add(timeout=1)", "member.put('k', 'v', 3.5)", "member.get('k', 0.3)"):
+    for call in ("member.calls.add(timeout=1)", "member.put('k', 'v', timeout=3.5)", "member.get('k', 0.3)"):
         assert names(attached(call), owner.process.pid)
     assert names(late("member.start()"), owner.process.pid)
     until(lambda: names(attached.log.read_text(), owner.process.pid))

@@ -119,7 +119,7 @@ def test_cancelled_tick_runs_again(tmp_path):
 )
 def test_schedule_begins_again_from_now(start, stored):
     (member,), ran = start(1), threading.Event()
-    member.put(KEY, stored, T)
+    member.put(KEY, stored, timeout=T)
     assert member.status(T)[0].problem is None
 
     member.every(0.1, name="job")(lambda tick: ran.set())
@@ -129,7 +129,7 @@ def test_schedule_begins_again_from_now(start, stored):
 
 def test_new_timetable_owes_only_the_tick_that_was_due(start):
     (member,), ticks, began = start(1), [], datetime.now(UTC)
-    member.put(KEY, Progress("every 3600 s", HOUR_MS).encode(), T)
+    member.put(KEY, Progress("every 3600 s", HOUR_MS).encode(), timeout=T)
 
     member.every(0.1, name="job", missed="all")(lambda tick: ticks.append(tick.at))
 
@@ -154,7 +154,7 @@ def test_golden_progress_resumes_with_its_unfinished_tick(start):
     (member,), ticks = start(1), []
     golden = (CHECKOUT / "tests/golden/schedule_1.json").read_bytes().strip()
     assert Progress.decode(golden).encode() == golden
-    member.put(KEY, golden, T)
+    member.put(KEY, golden, timeout=T)
 
     member.cron("0 9 * * 1-5", "Europe/Berlin", name="job")(ticks.append)
 

@@ -61,7 +61,7 @@ def roll(replicas, clients, settings_of):
     for name in NAMES:
         replicas.start(name, **settings_of(name)).wait_until_ready(T)
         for client in clients:
-            client.put("k", name, T)
+            client.put("k", name, timeout=T)
 
 
 @pytest.mark.contract("A7")
@@ -80,7 +80,7 @@ def test_member_with_another_secret_cannot_join_and_no_secret_is_shown(replicas,
     n1, n2, n3 = replicas.start("n1"), replicas.start("n2", secret=OLD), replicas.start("n3", secret=NEW)
 
     n1.wait_until_ready(T)
-    n2.put("k", "v", T)
+    n2.put("k", "v", timeout=T)
 
     def why_not_ready():
         with pytest.raises(MemberNotReady) as caught:
@@ -98,7 +98,7 @@ def test_secret_is_rotated_by_rolling_restarts(replicas, stack):
     for name in NAMES:
         replicas.start(name, secret=OLD)
     running = stack.enter_context(Client(list(replicas.endpoints.values()), token=token()))
-    running.put("k", "v", T)
+    running.put("k", "v", timeout=T)
 
     roll(replicas, [running], lambda name: {"secret": [OLD, NEW]})
     renewed = stack.enter_context(Client(list(replicas.endpoints.values()), token=token(secrets=[OLD, NEW])))
@@ -115,7 +115,7 @@ def test_secret_file_is_reloaded_without_a_signal(replicas, tmp_path, monkeypatc
     file.touch(0o600)
     file.write_text(OLD, encoding="utf-8")
     members = [replicas.start(name, secret_file=file) for name in NAMES]
-    members[0].put("k", "v", T)
+    members[0].put("k", "v", timeout=T)
 
     file.write_text(f"{OLD}\n{NEW[:40]}", encoding="utf-8")
     until(lambda: any("truncated or mistyped" in line and "keeping the previous secrets" in line for line in logged))
@@ -125,7 +125,7 @@ def test_secret_file_is_reloaded_without_a_signal(replicas, tmp_path, monkeypatc
         for member in members:
             until(lambda: runtime_of(member).state.security.secrets.fingerprints == expected)  # noqa: B023
         for member in members:
-            member.put("k", member.name, T)
+            member.put("k", member.name, timeout=T)
 
     with Client(list(replicas.endpoints.values()), token=token(secrets=NEW)) as client:
         until(lambda: [each.node and each.node["secrets"] for each in client.status(T)] == [expected] * 3)
@@ -143,7 +143,7 @@ def test_cluster_moves_from_an_allow_list_to_a_secret_member_by_member(replicas,
         replicas.start(name, **files[name])
     endpoints, server_keys = list(replicas.endpoints.values()), [ring.keys[name].public for name in NAMES]
     with_keys = stack.enter_context(Client(endpoints, keys=ann, server_keys=server_keys))
-    with_keys.put("k", "v", T)
+    with_keys.put("k", "v", timeout=T)
 
     roll(replicas, [with_keys], lambda name: {"secret": OLD, **files[name]})
     roll(replicas, [with_keys], lambda name: {"secret": OLD, "allow_list": ring.path})
@@ -158,7 +158,7 @@ def test_witness_shows_a_token_only_its_status(replicas, stack):
     for name in NAMES:
         replicas.start(name, secret=OLD, witnesses="n3")
     admin = stack.enter_context(Client(list(replicas.endpoints.values()), token=token("ann", "admin")))
-    admin.put("k", "v", T)
+    admin.put("k", "v", timeout=T)
     until(lambda: all(status.node for status in admin.status(T)))
 
     problems = [answer.problem for answer in admin.cluster.log_level(timeout=T)]
@@ -220,8 +220,8 @@ def test_reader_cannot_write_through_a_member_that_forwards(replicas, stack):
     replicas.start("n3", secret=OLD).wait_until_ready(T)
     writer = stack.enter_context(Client(replicas.endpoints["n3"], token=token()))
     reader = stack.enter_context(Client(replicas.endpoints["n3"], token=token("board", "reader")))
-    writer.put("k", "v", T)
+    writer.put("k", "v", timeout=T)
 
     with pytest.raises(Unauthorized, match="board has the reader role"):
-        reader.put("k", "other", T)
+        reader.put("k", "other", timeout=T)
     assert reader.get("k", T) == b"v"

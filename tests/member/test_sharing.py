@@ -28,7 +28,7 @@ def test_attached_process_has_the_whole_api_and_a_copy_only_once_it_reads(worker
     assert (attached.is_owner, attached.has_copy) == (False, False)
     assert attached(f"all({ADD} == member.local.total() for _ in range(20))") is True
     until(lambda: attached.has_copy)
-    assert attached("member.put('k', 'v', 60), member.local_store.get('k')")[1] == b"v"
+    assert attached("member.put('k', 'v', timeout=60), member.local_store.get('k')")[1] == b"v"
     assert attached("member.status(60)[0].node['role']") == "leader"
     assert attached(f"member.cluster.backup({str(tmp_path / 'backup')!r}, timeout=60) and None") is None
     attached("member.on_change(Tally.total)(changes.append) and None")
@@ -99,7 +99,7 @@ def test_frozen_process_holds_nothing_up_and_then_catches_up(worker):
     attached.until("member.local.total() == 0")
 
     attached.freeze()
-    assert owner(f"[(member.put(str(key), bytes(50_000), 60), {ADD}) for key in range(60)][-1][1]") == 60
+    assert owner(f"[(member.put(str(key), bytes(50_000), timeout=60), {ADD}) for key in range(60)][-1][1]") == 60
     assert owner("member._lifecycle.process.owner.attached[0]._pipe.backlog_bytes") < 500_000
     attached.thaw()
 

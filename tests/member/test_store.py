@@ -18,13 +18,13 @@ def test_store_works_with_a_majority_of_a_new_cluster_and_then_at_every_member(t
     with running(members[:2]):
         members[0].calls.set("dark", True, timeout=T)
         with Lock(members[1], "report", ttl=T):
-            members[0].put("early", "1", T)
+            members[0].put("early", "1", timeout=T)
 
         with running(members[2:]):
             watch = members[0].watch(prefix="from/", timeout=T)
             for number, member in enumerate(members):
                 with Lock(member, "report", ttl=T):
-                    member.put(f"from/{number}", "1", T)
+                    member.put(f"from/{number}", "1", timeout=T)
                     assert member.local_store.get(f"from/{number}") == b"1"
 
             assert [watch.next(T).key for _ in members] == [b"from/0", b"from/1", b"from/2"]
@@ -36,7 +36,7 @@ def test_unrelated_machine_that_is_called_key_value_never_gets_the_commands_of_t
     commands = []
     (member,) = start(1, type("KeyValue", (), {"apply": lambda self, command: commands.append(command)}))
 
-    member.put("a", "1", T)
+    member.put("a", "1", timeout=T)
     member.propose(b"own", T)
 
     assert (member.get("a", T), commands) == (b"1", [b"own"])
@@ -51,7 +51,7 @@ def test_wrapped_store_has_local_reads(start):
             return getattr(self._store, name)
 
     (member,) = start(1, Wrapper)
-    member.put("a", "1", T)
+    member.put("a", "1", timeout=T)
 
     assert member.local_store.get("a") == b"1"
 

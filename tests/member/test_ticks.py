@@ -222,8 +222,8 @@ def test_tick_on_a_follower_shares_the_token_of_the_leaders_job(start):
 def test_due_schedule_that_nobody_declares_is_warned_of(start, logged, monkeypatch):
     monkeypatch.setattr(steward, "SURVEY_S", 0)
     (member,) = start(1)
-    member.put(PREFIX + b"future", Progress("every 1 s", 10**13).encode(), T)
-    member.put(KEY, Progress("every 1 s", 1000).encode(), T)
+    member.put(PREFIX + b"future", Progress("every 1 s", 10**13).encode(), timeout=T)
+    member.put(KEY, Progress("every 1 s", 1000).encode(), timeout=T)
 
     assert "no process that declares it" in line_with(logged, "the schedule 'job' was due")
     assert "'future'" not in "".join(logged)
@@ -232,7 +232,7 @@ def test_due_schedule_that_nobody_declares_is_warned_of(start, logged, monkeypat
 def test_tick_without_attempts_is_given_up_loudly(start, logged):
     (member,) = start(1)
     ticks = []
-    member.put(KEY, Progress("every 1 s", 1000, 1, True, True, holder="dead/1", attempts=3).encode(), T)
+    member.put(KEY, Progress("every 1 s", 1000, 1, True, True, holder="dead/1", attempts=3).encode(), timeout=T)
 
     member.every(1, name="job")(ticks.append)
 

@@ -80,7 +80,7 @@ class Writer:
             self._count += 1
             key = f"k{self._count}"
             try:
-                self._client.put(key, key, 30)
+                self._client.put(key, key, timeout=30)
             except RaftError:
                 continue  # the leader is gone, and nobody knows
             self.acknowledged.append(key)

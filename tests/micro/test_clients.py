@@ -161,7 +161,7 @@ def test_put_takes_effect_at_most_once_under_loss_duplication_and_restarts(world
         client = world.client()
         client.network.on_wait = restart_sometimes
         try:
-            client.put(b"k", b"%d" % number, TIMEOUT_S)
+            client.put(b"k", b"%d" % number, timeout=TIMEOUT_S)
             outcomes[number] = {1}
         except Unavailable:
             outcomes[number] = {0}
@@ -191,19 +191,19 @@ def test_put_is_unknown_and_not_repeated_if_its_board_restarts_before_answering(
     client.network.arrive = lambda *sent: put("k", "v") in applied.values() or client.network.arrived.append(sent)
 
     with pytest.raises(OutcomeUnknown, match="no confirmation within 5 s"):
-        client.put(b"k", b"v", TIMEOUT_S)
+        client.put(b"k", b"v", timeout=TIMEOUT_S)
     assert list(applied.values()).count(put("k", "v")) == 1
 
 
 @pytest.mark.contract("B9")
 def test_get_never_returns_the_old_value_of_a_board_that_is_cut_off(world):
     old = world.mesh.leader().node.id
-    world.client().put(b"k", b"old", TIMEOUT_S)
+    world.client().put(b"k", b"old", timeout=TIMEOUT_S)
     send = world.air.send
     world.air.send = lambda one, other, data: (
         (old in (one, other) and {one, other} <= set("abc")) or send(one, other, data)
     )
-    world.client("abc".replace(old, "")).put(b"k", b"new", 20)
+    world.client("abc".replace(old, "")).put(b"k", b"new", timeout=20)
 
     assert world.client(old).get_stale(b"k", TIMEOUT_S).value == b"old"
     with pytest.raises(Unavailable, match="a majority of the boards"):
@@ -224,7 +224,7 @@ def test_get_never_returns_the_old_value_of_a_board_that_is_cut_off(world):
 )
 def test_values_keep_their_type(world, given, stored):
     client = world.client()
-    client.put(b"k", given, TIMEOUT_S)
+    client.put(b"k", given, timeout=TIMEOUT_S)
     found = client.get(b"k", TIMEOUT_S)
 
     assert (found, type(found)) == (given, type(given))
@@ -247,17 +247,17 @@ def test_values_keep_their_type(world, given, stored):
 )
 def test_invalid_put_is_refused_with_its_cause(world, name, value, error, message):
     with pytest.raises(error, match=message):
-        world.client().put(name, value, TIMEOUT_S)
+        world.client().put(name, value, timeout=TIMEOUT_S)
 
 
 def test_scan_reads_a_full_map_in_pages(world):
     client = world.client()
     with pytest.raises(ProposalRefused, match="the map is full"):
         for number in range(20):
-            client.put(b"k%02d" % number, b"v" * 400, TIMEOUT_S)
+            client.put(b"k%02d" % number, b"v" * 400, timeout=TIMEOUT_S)
     assert client.delete(b"k03", TIMEOUT_S)
     assert not client.delete(b"k03", TIMEOUT_S)
-    client.put(b"other", b"v", TIMEOUT_S)
+    client.put(b"other", b"v", timeout=TIMEOUT_S)
 
     assert [item.key for item in client.scan(b"k", TIMEOUT_S)] == [b"k%02d" % each for each in range(10) if each != 3]
 
@@ -327,13 +327,13 @@ def test_watches_leave_sessions_for_other_commands(world):
 
     with pytest.raises(Unavailable, match="may be watches"):
         world.client("a").watch(b"k", timeout=0.2)
-    world.client("a").put(b"k", b"v", 0.5)
+    world.client("a").put(b"k", b"v", timeout=0.5)
 
 
 @pytest.mark.contract("B10")
 def test_replayed_command_has_no_effect_and_takes_no_session(world, applied):
     recorded = world.client("a")
-    recorded.put(b"k", b"v", TIMEOUT_S)
+    recorded.put(b"k", b"v", timeout=TIMEOUT_S)
     recorded.close()
     holder = world.client("a")
     holder.get(b"k", TIMEOUT_S)
@@ -404,7 +404,7 @@ def test_failure_names_its_likely_cause_within_the_timeout(world, fault, cause):
     started_s = world.clock.now_s
 
     with pytest.raises(Unavailable, match=cause):
-        client.put(b"k", b"v", TIMEOUT_S)
+        client.put(b"k", b"v", timeout=TIMEOUT_S)
     assert world.clock.now_s - started_s < TIMEOUT_S + 0.1
     assert all(each.problem for each in client.status(TIMEOUT_S))
 
@@ -435,7 +435,7 @@ def test_mesh_with_a_machine_of_its_own_refuses_keys_at_once(world):
     started_s = world.clock.now_s
 
     with pytest.raises(ProposalRefused, match="only status works") as raised:
-        world.client().put(b"k", b"v", 60)
+        world.client().put(b"k", b"v", timeout=60)
     assert not isinstance(raised.value, Unavailable)
     assert world.clock.now_s - started_s < 1
 
@@ -446,5 +446,5 @@ def test_put_does_not_wait_out_its_timeout_for_a_session_that_has_ended(world):
     started_s = world.clock.now_s
 
     with pytest.raises(OutcomeUnknown, match="a: no answer"):
-        client.put(b"k", b"lost", 600)
+        client.put(b"k", b"lost", timeout=600)
     assert world.clock.now_s - started_s < 15

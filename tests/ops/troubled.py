@@ -89,7 +89,7 @@ class TroubledCluster:
     @contextmanager
     def full_store(self):
         """Lower the quota to the size of the store."""
-        self._client.put("key", "value", T)
+        self._client.put("key", "value", timeout=T)
         usage = self._client.usage(T)
         self._client.cluster.set_quota(usage.bytes, T)
         try:

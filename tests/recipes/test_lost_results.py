@@ -67,7 +67,7 @@ def test_lock_without_a_timeout_keeps_waiting(cluster, lag, step):
 
 @pytest.mark.contract("H3")
 def test_store_calls_of_several_steps_do_not_claim_to_be_complete(cluster, lag):
-    cluster.put("k", "1", T)
+    cluster.put("k", "1", timeout=T)
     for call in (lambda: cluster.cas("k", "1", "2", T, keep_lease=True), lambda: cluster.delete_prefix("k", timeout=T)):
         lag()
         with pytest.raises(OutcomeUnknown):

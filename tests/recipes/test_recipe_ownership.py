@@ -41,7 +41,7 @@ def acquired(kind, cluster, ttl=LONG):
 
 @pytest.fixture(autouse=True)
 def ready(cluster):
-    cluster.put("first", "1", T)
+    cluster.put("first", "1", timeout=T)
 
 
 @pytest.fixture
@@ -134,7 +134,7 @@ def test_holder_notices_a_deleted_key_without_a_renewal(cluster, kind):
 def test_holder_notices_an_overwritten_key(cluster, watched):
     with pytest.raises(PlaceLost, match="deleted or overwritten"), Lock(cluster, "x", ttl=LONG) as lock:
         until(lambda: watched)
-        cluster.put(keys(cluster, "x")[0], "no lease", T)
+        cluster.put(keys(cluster, "x")[0], "no lease", timeout=T)
         assert lock.wait_lost(T)
 
 

@@ -36,7 +36,7 @@ TTL = 0.6
 
 @pytest.fixture(autouse=True)
 def ready(cluster):
-    cluster.put("first", "1", T)
+    cluster.put("first", "1", timeout=T)
 
 
 @pytest.fixture
@@ -195,7 +195,7 @@ def test_partitioned_holder_is_warned_in_time_of_possible_lock_loss(cluster):
     assert lock.lost
     for node in down:
         cluster.restart(node)
-    cluster.put("k", "1", T)
+    cluster.put("k", "1", timeout=T)
     with pytest.raises(PlaceLost):
         lock.check()
     lock.release()
@@ -226,7 +226,7 @@ def test_mutual_exclusion_holds_while_leaders_are_killed(cluster):
                 tokens.append(lock.token)
                 found = int(cluster.get("sum", T) or 0)
                 gevent.sleep(0.005)
-                cluster.put("sum", str(found + 1), T)
+                cluster.put("sum", str(found + 1), timeout=T)
 
     working = [gevent.spawn(work) for _ in range(4)]
     for _ in range(2):

@@ -43,7 +43,7 @@ def test_command_gets_exact_keys_and_values_and_may_fail(shell, client, name):
     ]
     first = client.put_item(*changes[0], T).revision
     for key, value in changes[1:]:
-        client.delete(key, T) if value is None else client.put(key, value, T)
+        client.delete(key, T) if value is None else client.put(key, value, timeout=T)
     script = "n=$QUORATE_WATCH_REVISION; cat > $n.stdin; cat /proc/$$/environ > $n.env; exit 3"
     stale = {"QUORATE_WATCH_KEY": "stale", "QUORATE_WATCH_VALUE": "stale"}
 
@@ -62,19 +62,19 @@ def test_command_gets_exact_keys_and_values_and_may_fail(shell, client, name):
 
 
 def test_command_gets_json_and_a_closed_pipe_ends_the_watch(shell, client, name):
-    client.put(name, "1", T)
+    client.put(name, "1", timeout=T)
     process = shell.start(*EXISTING, "--json", name, "--", "cat", stdout=subprocess.PIPE)
 
     with process.stdout:
         assert json.loads(process.stdout.readline())["value"] == "1"
-    client.put(name, "2", T)
+    client.put(name, "2", timeout=T)
 
     assert exit_code(process) == 141
 
 
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, 130), (signal.SIGKILL, -signal.SIGKILL)])
 def test_signal_ends_the_watch_and_a_command_that_ignores_its_input(shell, client, name, number, code):
-    client.put(name, bytes(1024 * 1024), T)
+    client.put(name, bytes(1024 * 1024), timeout=T)
     process = shell.start(*EXISTING, name, "--", "sh", "-c", "sleep 600 & echo $$ $! > pids; wait")
     pids = shell.numbers("pids")
 
@@ -90,12 +90,12 @@ def test_signal_ends_the_watch_and_a_command_that_ignores_its_input(shell, clien
 def test_changes_during_a_command_are_queued_or_skipped(shell, client, name, flags, expected):
     script = 'echo "$QUORATE_WATCH_VALUE" >> seen; until test -e go; do sleep 0.05; done'
     (shell.folder / "seen").touch()
-    client.put(name, "1", T)
+    client.put(name, "1", timeout=T)
     shell.start(*WATCH, *flags, name, "--", "sh", "-c", script)
     until(lambda: shell.read("seen"), "did the command run at the start", T)
 
-    client.put(name, "2", T)
-    client.put(name, "3", T)
+    client.put(name, "2", timeout=T)
+    client.put(name, "3", timeout=T)
     (shell.folder / "go").touch()
 
     until(lambda: "3" in shell.read("seen"), "did the command get the last value", T)

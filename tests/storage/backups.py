@@ -27,7 +27,7 @@ def make_stopped(folder, write_more=lambda cluster: None):
     """Makes the directories of a cluster with a witness that was stopped, and a backup of it."""
     with LocalCluster(3, witnesses=1, directory=folder / "data", config=OFTEN) as cluster:
         for number in range(50):
-            cluster.put(str(number), "value", T)
+            cluster.put(str(number), "value", timeout=T)
         write_more(cluster)
         until(lambda: level(cluster))
         cluster.backup(folder / "cluster.backup", T)

@@ -117,7 +117,7 @@ def counted_on(process, known, more):
 
 def test_backup_fails_if_the_state_machine_is_needed_and_unavailable(tmp_path):
     with LocalCluster(1, directory=tmp_path / "data") as cluster:
-        cluster.put("key", "value", T)
+        cluster.put("key", "value", timeout=T)
     file = tmp_path / "backup"
     member = tmp_path / "data" / "n1"
 

@@ -40,7 +40,7 @@ def made(tmp_path_factory):
     """A folder with a backup, the stopped member `data/n1`, and `seeded`, a member that has only a snapshot."""
     folder = tmp_path_factory.mktemp("made")
     with LocalCluster(1, directory=folder / "data") as cluster, gzip.open(folder / "backup.gz", "wb") as stream:
-        cluster.put("key", VALUE, T)
+        cluster.put("key", VALUE, timeout=T)
         cluster.cluster.backup(stream, T)
     content = gzip.decompress((folder / "backup.gz").read_bytes())
     (folder / "backup").write_bytes(content)

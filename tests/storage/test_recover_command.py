@@ -67,7 +67,7 @@ def test_recover_creates_a_cluster_and_leaves_the_survivor_unchanged(made, tmp_p
         assert cluster.txn().put("counted", "on").commit(T).revision > 2 + SKIPPED
         assert cluster.status()[0].raft.term > SKIPPED
         cluster.add(timeout=T)
-        cluster.put("and", "on", T)
+        cluster.put("and", "on", timeout=T)
 
 
 @pytest.mark.contract("A4")
@@ -78,7 +78,7 @@ def test_recover_preserves_an_unprintable_member_id(made, tmp_path, monkeypatch)
         restore(made / "cluster.backup", tmp_path / "old", {"n1": "", EVIL: "", "n3": ""})
     with LocalCluster(directory=tmp_path / "old") as cluster:
         assert EVIL in cluster.members
-        cluster.put("and", "on", T)
+        cluster.put("and", "on", timeout=T)
         cluster.remove("n3", T)
         cluster.stop(EVIL)
 

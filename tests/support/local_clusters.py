@@ -35,7 +35,7 @@ def contents(cluster):
 
 def outcome(cluster, key, value):
     try:
-        cluster.put(key, value, T)
+        cluster.put(key, value, timeout=T)
     except OutcomeUnknown as error:
         return str(error)
     return "acknowledged"

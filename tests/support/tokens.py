@@ -17,7 +17,7 @@ def token(name="web", role="client", secrets=OLD):
 def assert_is_locked_out(client, problem="its token was revoked, or comes from a retired secret"):
     def is_refused():
         try:
-            client.put("locked out", "no", T)
+            client.put("locked out", "no", timeout=T)
         except OutcomeUnknown:
             return False  # sent before the client noticed that its connection was closed
         except NotAdmitted as error:

@@ -12,6 +12,6 @@ def store_troubled_jobs(client, name):
     since_ms = int(1000 * (time.time() - 3600))
     for slot, state in enumerate(("jobs/ready", "dead")):
         id = f"{slot:028x}"
-        client.put(f"quorate/queues/{name}/{state}/{id}", json.dumps([id, slot, since_ms, 0, "", ""]), T)
+        client.put(f"quorate/queues/{name}/{state}/{id}", json.dumps([id, slot, since_ms, 0, "", ""]), timeout=T)
     progress = Progress("every 60 s", since_ms, last_ms=since_ms - 60_000, has_failed=True)
-    client.put(f"quorate/schedules/{name}", progress.encode(), T)
+    client.put(f"quorate/schedules/{name}", progress.encode(), timeout=T)

@@ -255,7 +255,7 @@ class Counter(Machine):
 def test_default(quorate_cluster):
     assert quorate_cluster.members == ("n1", "n2", "n3")
     with Client(quorate_cluster.endpoints) as client:
-        client.put("key", "value", 60)
+        client.put("key", "value", timeout=60)
 
 
 @pytest.mark.quorate_cluster(nodes=1, machine=Counter)

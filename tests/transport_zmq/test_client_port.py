@@ -86,7 +86,7 @@ class Load:
     def _run(self):
         while True:
             stopwatch = Stopwatch()
-            self._client.put("count", str(self.count + 1), 20)
+            self._client.put("count", str(self.count + 1), timeout=20)
             self.count += 1
             self.longest_s = max(self.longest_s, stopwatch.seconds)
 
@@ -216,7 +216,11 @@ def test_only_an_admin_sets_the_quota_and_a_pipeline_reports_a_full_store(curve_
 
     command = kv_quota.set_quota(None)
     with alice.pipeline() as pipeline:
-        full = [pipeline.put("k", "1", 30), pipeline.cas("k", None, "1", 30), pipeline.put("k", "1", 30, ttl=60)]
+        full = [
+            pipeline.put("k", "1", timeout=30),
+            pipeline.cas("k", None, "1", 30),
+            pipeline.put("k", "1", 30, ttl=60),
+        ]
     with alice.pipeline() as pipeline:
         batched = [pipeline.propose(command, 30) for _ in range(2)]
     for attempt in (
@@ -252,7 +256,7 @@ def test_client_without_a_valid_key_is_rejected(curve_nodes, ring, closing):
     load.goes_on()
 
     with pytest.raises(Unauthorized):
-        closing(client_of(curve_nodes, ring, "stranger")).put("stolen", "1", 0.5)
+        closing(client_of(curve_nodes, ring, "stranger")).put("stolen", "1", timeout=0.5)
     assert closing(client_of(curve_nodes, ring, "alice")).get("stolen") is None
     assert all(node.statistics.messages_received > received[node.id] for node in curve_nodes)
     assert load.longest_s < 5
@@ -542,7 +546,7 @@ def test_one_maximum_size_entry_is_accepted_regardless_of_request_limits(tmp_pat
     client = closing(client_of([node]))
 
     with client.pipeline() as pipeline:
-        stored = [pipeline.put(f"k{number}", bytes(5000), 20) for number in range(5)]
+        stored = [pipeline.put(f"k{number}", bytes(5000), timeout=20) for number in range(5)]
 
     assert [future.get() for future in stored] == [None] * 5, "those that are refused are sent again"
 

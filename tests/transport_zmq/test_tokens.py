@@ -81,7 +81,7 @@ def test_token_is_all_that_a_client_needs_to_discover_the_cluster(trio, closing)
     follower = next(node for node in trio if node is not leading(trio))
     client = closing(Client(follower.port.address, token=token()))
 
-    client.put("k", "v", T)
+    client.put("k", "v", timeout=T)
 
     assert closing(pickle.loads(pickle.dumps(client))).get("k", T) == b"v"
     until(lambda: all(client.status_of(node.port.address, T).node for node in trio))
@@ -95,7 +95,7 @@ def test_asyncio_client_and_its_background_client_use_the_token(node, tmp_path):
 
     async def main():
         async with AsyncClient(node.port.address, token=file) as client:
-            await client.put("k", "v", T)
+            await client.put("k", "v", timeout=T)
             status = await client.status_of(node.port.address, T)
             return status.node["id"], await asyncio.to_thread(
                 background.call, lambda: client.in_background()().get("k", T)
@@ -161,12 +161,12 @@ def test_connection_without_a_credential_is_closed_if_it_sends_too_much(tmp_path
 
     refused(node, UNKNOWN_KEY)
     client = closing(Client(node.port.address, token=token()))
-    client.put("k", bytes(4 * FIRST_MESSAGE_BYTES), T)  # the limit ends with the credential
+    client.put("k", bytes(4 * FIRST_MESSAGE_BYTES), timeout=T)  # the limit ends with the credential
 
 
 def test_admin_token_cannot_connect_to_the_peer_port(node, closing):
     admin = token("n1", "admin")
-    closing(Client(node.port.address, token=admin)).put("k", "v", T)  # its key is now verified
+    closing(Client(node.port.address, token=admin)).put("k", "v", timeout=T)  # its key is now verified
 
     closing(UnknownPeer(node.transport.address, Token.parse(admin).keys[MEMBER_KEY], MEMBER_KEY))
 
@@ -179,7 +179,7 @@ def test_allow_list_works_beside_the_secret(tmp_path, closing):
     ring.write()
     node = cluster(closing, tmp_path, ids=("n1",), ring=SecretFiles(tmp_path, ring.path))[0]
 
-    closing(Client(node.port.address, keys=ann, server_keys=MEMBER_KEY)).put("k", "v", T)
+    closing(Client(node.port.address, keys=ann, server_keys=MEMBER_KEY)).put("k", "v", timeout=T)
 
     assert closing(Client(node.port.address, token=token())).get("k", T) == b"v"
     assert_is_locked_out(closing(Client(node.port.address, keys=nobody, server_keys=MEMBER_KEY)), "its allow-list")
@@ -220,13 +220,13 @@ def test_bench_passes_a_token_to_its_clients_but_not_in_their_arguments(node, cl
 @pytest.mark.contract("A8")
 def test_rotation_keeps_the_cluster_and_running_clients_working(trio, closing):
     running = closing(Client(endpoints_of(trio), token=token(), discover=False))
-    running.put("k", "v", T)
+    running.put("k", "v", timeout=T)
 
     def step(*secrets, clients):
         for node in trio:
             set_secrets(node, *secrets)
             for client in clients:
-                client.put("k", "v", T)
+                client.put("k", "v", timeout=T)
 
     step(OLD, NEW, clients=[running])
     reissued = token(secrets=[OLD, NEW])
@@ -249,11 +249,11 @@ def test_token_from_one_rotation_works_until_the_next_one_retires_its_secret(nod
     set_secrets(node, OLD, NEW)
     set_secrets(node, NEW, newest)
     client = closing(Client(node.port.address, token=token(secrets=[OLD, NEW])))
-    client.put("k", "v", T)
+    client.put("k", "v", timeout=T)
 
     set_secrets(node, newest, NEW)
 
-    client.put("k", "w", T)
+    client.put("k", "w", timeout=T)
     set_secrets(node, newest)
     assert_is_locked_out(client)
 
@@ -271,11 +271,11 @@ def test_watches_and_locks_last_until_the_secret_is_retired(node, closing):
                 seen.append(event.value)
 
     watcher = gevent.spawn(watch)
-    until(lambda: client.put("k", "before", T) or seen)
+    until(lambda: client.put("k", "before", timeout=T) or seen)
 
     set_secrets(node, NEW, OLD)
 
-    client.put("k", "after", T)
+    client.put("k", "after", timeout=T)
     until(lambda: b"after" in seen)
     assert not lock.lost
     assert not Lock(client, "report").acquire(timeout=0)
@@ -288,12 +288,12 @@ def test_watches_and_locks_last_until_the_secret_is_retired(node, closing):
 def test_client_that_slept_through_a_change_of_key_is_not_refused(node):
     set_secrets(node, OLD, NEW)
     with PlainClient(node.port.address, token=token()) as client:  # its loop runs only during calls
-        in_thread(lambda: client.put("k", "v", T))
+        in_thread(lambda: client.put("k", "v", timeout=T))
 
         set_secrets(node, NEW, OLD)
         refused(node, HANDSHAKE, 2 * MAX_ABORTED_HANDSHAKES)
 
-        in_thread(lambda: client.put("k", "w", T))
+        in_thread(lambda: client.put("k", "w", timeout=T))
 
 
 @pytest.mark.contract("A8")
@@ -327,7 +327,7 @@ def test_only_an_admin_revokes_a_token_and_open_connections_are_closed(trio, clo
     assert ann.cluster.revoked_tokens(T) == ["web"]
     ann.cluster.reinstate_token("web", T)
     until(lambda: not any("web" in node.actor.revocations for node in trio))
-    closing(Client(endpoints_of(trio), token=token())).put("k", "v", T)
+    closing(Client(endpoints_of(trio), token=token())).put("k", "v", timeout=T)
 
 
 @pytest.mark.contract("A9")
@@ -352,11 +352,11 @@ def test_restarted_leader_takes_no_write_from_a_token_before_it_has_replayed_the
 @pytest.mark.contract("A9")
 def test_member_that_is_behind_serves_a_token_only_reads(node, closing, monkeypatch):
     web = closing(Client(node.port.address, token=token()))
-    web.put("k", "v", T)
+    web.put("k", "v", timeout=T)
     monkeypatch.setattr(type(node.actor), "is_current", False)
 
     with pytest.raises((Unavailable, OutcomeUnknown)):  # the last attempt may be cut short
-        web.put("k", "w", 0.3)
+        web.put("k", "w", timeout=0.3)
 
     assert web.get("k", T) == b"v"
-    closing(Client(node.port.address, token=Token.of_secret_holder(Secrets(OLD)))).put("k", "w", T)
+    closing(Client(node.port.address, token=Token.of_secret_holder(Secrets(OLD)))).put("k", "w", timeout=T)

@@ -76,17 +76,17 @@ def test_batched_requests_cost_the_same_io_as_a_single_request(closing, tmp_path
     nodes = cluster(closing, tmp_path, config=QUIET, may_wait=True)
     leader = leading(nodes)
     client = closing(Client(endpoints_of(nodes)))
-    client.put("key", "value", T)
+    client.put("key", "value", timeout=T)
     members = [leader, *(node for node in nodes if node is not leader)]
     counted = [Counted(node, monkeypatch) for node in members]
 
     def put_many():
         with client.pipeline() as pipeline:
             for _ in range(64):
-                pipeline.put("key", "value", T)
+                pipeline.put("key", "value", timeout=T)
 
     for name, operate, also in (
-        ("a write", lambda: client.put("key", "value", T), SYNCED),
+        ("a write", lambda: client.put("key", "value", timeout=T), SYNCED),
         ("64 writes", put_many, SYNCED),
         ("a read", lambda: client.get("key", T), {}),
     ):

@@ -41,7 +41,7 @@ def work(number, client, recorder):
                 found = client.get(key, TIMEOUT_S)
                 result = seen[key] = None if found is None else found.decode()
             elif op == PUT:
-                result = client.put(key, value, TIMEOUT_S)
+                result = client.put(key, value, timeout=TIMEOUT_S)
             else:
                 result = client.cas(key, expected, value, TIMEOUT_S)
         except OutcomeUnknown:

@@ -8,7 +8,7 @@ from transport_zmq import Client
 if __name__ == "__main__":
     with Client(sys.argv[1]) as client:
         for write in (
-            lambda: client.put("a", "1", 30),
+            lambda: client.put("a", "1", timeout=30),
             lambda: client.cas("a", None, "1", 30),
             lambda: client.txn().put("a", "1").commit(30),
             lambda: client.grant(60, 30),

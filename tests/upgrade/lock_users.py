@@ -22,7 +22,7 @@ def work(client):
         with Lock(client, "shared", ttl=60):
             found = int(client.get("sum", T) or 0)
             gevent.sleep(0.002)
-            client.put("sum", str(found + 1), T)
+            client.put("sum", str(found + 1), timeout=T)
         with Semaphore(client, "permits", PERMITS, ttl=60):
             assert inside.add(1, T) <= PERMITS
             gevent.sleep(0.002)

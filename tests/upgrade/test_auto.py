@@ -18,7 +18,7 @@ def old(tmp_path, closing):
     daemons.start()
     daemons.ready()
     with Client(daemons.endpoints) as client:
-        client.put("k", "v", T)
+        client.put("k", "v", timeout=T)
     return daemons
 
 

@@ -20,7 +20,7 @@ def test_mixed_version_cluster_bootstraps_once_despite_wiped_members(released, t
     for daemon in daemons:
         until(lambda daemon=daemon: daemon.is_ready, daemon.logged)
     with Client(",".join(daemon.client_address for daemon in daemons)) as client:
-        client.put("key", "value", T)
+        client.put("key", "value", timeout=T)
     survivor, *lost = daemons
     until(lambda: all(daemon.status["applied_index"] == survivor.status["applied_index"] for daemon in lost))
 

@@ -13,7 +13,7 @@ def test_client_survives_its_only_endpoint_in_a_cluster_of_the_previous_release(
     members = [closing(member).start(**previous.launch) for member in trio(tmp_path)]
     leader = until(lambda: leader_of(members))
     client = closing(Client(leader.client_address))
-    client.put("key", "1", T)
+    client.put("key", "1", timeout=T)
     until(lambda: sum(bool(contact.address) for contact in client._core.links.discovery.members.contacts.values()) == 3)
 
     leader.kill()

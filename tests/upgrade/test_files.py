@@ -62,7 +62,7 @@ def test_current_version_runs_on_directory_and_keys_of_previous_release(stored, 
     assert contents(client) == (told["revision"], told["items"])
     assert client.revoke(told["lease"], WAIT_S), "it is still there"
     assert client.get("leased", WAIT_S) is None
-    client.put("old/000", "of today", WAIT_S)
+    client.put("old/000", "of today", timeout=WAIT_S)
     assert client.get("old/000", WAIT_S) == b"of today"
 
 

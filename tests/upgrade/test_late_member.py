@@ -25,7 +25,7 @@ def levels(cluster, *ids):
 
 def put(cluster, key):
     with Client(cluster.endpoints) as client:
-        client.put(key, "1", T)
+        client.put(key, "1", timeout=T)
 
 
 def start_n3_with_the_release_and_upgrade_it(cluster, release, keys):
@@ -47,7 +47,7 @@ def start_n3_with_the_release_and_upgrade_it(cluster, release, keys):
 
     cluster.stop("n1")  # n3 must vote now
     with Client(cluster.endpoints) as client:
-        client.put("last", "1", T)
+        client.put("last", "1", timeout=T)
         assert {item.key for item in client.scan(timeout=T)} == {*keys, b"meanwhile", b"last"}
 
 

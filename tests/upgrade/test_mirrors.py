@@ -14,7 +14,7 @@ def test_mirror_of_an_old_member_without_revisions(previous, tmp_path, closing):
     until(lambda: member.is_ready, "the member is ready")
     client = closing(Client(member.client_address))
     for key in ("p/a", "p/b"):
-        client.put(key, "1", WAIT_S)
+        client.put(key, "1", timeout=WAIT_S)
     assert client.read(kv_ranges.between(b"", None, 1), WAIT_S).value[0] == 0
 
     with client.mirror("p/", page_size=1, timeout=WAIT_S) as mirror:

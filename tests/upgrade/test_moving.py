@@ -56,7 +56,7 @@ def test_members_move_in_a_cluster_with_the_previous_release(previous, upgraded,
     cluster.start()
     cluster.ready()
     with Client(cluster.endpoints) as client:
-        client.put("kept", "1", 30)
+        client.put("kept", "1", timeout=30)
 
     def move(*ids):
         cluster.kill(*ids)

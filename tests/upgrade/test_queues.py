@@ -230,7 +230,7 @@ def test_directory_with_jobs_in_every_state_opens(has_snapshot, release, tmp_pat
         snapshots = set(member.data.rglob("*.snap"))
 
         def has_two_more_snapshots():  # the first may have begun before the last job
-            client.put("filler", "x" * 10_000, T)
+            client.put("filler", "x" * 10_000, timeout=T)
             newer.update(set(member.data.rglob("*.snap")) - snapshots)
             return len(newer) >= 2
 

@@ -31,13 +31,13 @@ def test_upgraded_member_gains_the_store(release, snapshot_entries, request, tmp
         for _ in range(30):
             client.propose(b"old", T)
         with pytest.raises(Unavailable, match=r"runs version 0\.1.*version 0\.2"):
-            client.put("early", "1", 3)
+            client.put("early", "1", timeout=3)
 
         for count in (31, 32):
             assert member.stop() == 0
             start(TODAYS)
             with Lock(client, "lock", ttl=T):
-                client.put(str(count), "1", T)
+                client.put(str(count), "1", timeout=T)
             assert client.propose(b"new", T) == count
 
         assert [item.key for item in client.scan(timeout=T)] == [b"31", b"32"]

@@ -51,7 +51,7 @@ def test_store_without_revisions_switches_over_at_level_5(release, member, tmp_p
     program, level = release
     with serve(member, options=options, **program.launch) as client:
         for number in range(30):
-            client.put("a", str(number), WAIT_S)
+            client.put("a", str(number), timeout=WAIT_S)
         refusals = [client.propose(command, WAIT_S) for command in LEVEL_5_COMMANDS]
         assert {result.outcome for result in refusals} == {INVALID}
         until(lambda: any(tmp_path.rglob("*.snap*")) == bool(options), "only the second case has a snapshot")
@@ -59,7 +59,7 @@ def test_store_without_revisions_switches_over_at_level_5(release, member, tmp_p
     with serve(member, options=[*options, "--feature-level", level]) as client:
         assert [client.propose(command, WAIT_S) for command in LEVEL_5_COMMANDS] == refusals
         assert client.read(kv_ranges.between(b"", None, 1), WAIT_S).value[0] == 0  # what an old client reads
-        client.put("a", "unseen", WAIT_S)
+        client.put("a", "unseen", timeout=WAIT_S)
 
     with serve(member, options=options) as client:
         until(lambda: member.status["feature_level"] == FEATURE_LEVEL, "the feature level rises")
@@ -76,7 +76,7 @@ def test_store_without_revisions_switches_over_at_level_5(release, member, tmp_p
 @pytest.mark.contract("C6", "C7")
 def test_new_calls_fall_back_or_name_the_remedy_on_an_old_member(release, member):
     with serve(member, **release[0].launch) as client:
-        client.put("p/a", "old", WAIT_S)
+        client.put("p/a", "old", timeout=WAIT_S)
         page = client.prefix("p/", timeout=WAIT_S)
         item = client.put_item("p/a", "new", WAIT_S, ttl=3600)
         assert client.cas("p/a", "new", "newer", WAIT_S, keep_lease=True)

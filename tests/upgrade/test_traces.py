@@ -31,7 +31,7 @@ def test_previous_release_rejects_no_message_from_tracing_members(released, tmp_
 
     def put(leader):
         hand_over(client, daemons, leader)  # each time, since a stall can move the leadership
-        client.put("greeting", "hello", T)
+        client.put("greeting", "hello", timeout=T)
         return {(span.member, span.name) for span in collector.spans}
 
     for leader in (*new, old):

@@ -13,7 +13,7 @@ import sys
 from quorate import Client
 
 with Client(sys.argv[1]) as client, client.watch("k", timeout=30) as watch:
-    client.put("k", "1", 30)
+    client.put("k", "1", timeout=30)
     print(watch.next(30).value)
 """
 
@@ -31,7 +31,7 @@ def test_watch_on_an_old_member_has_no_details(previous, tmp_path, closing):
 
     for value in (b"1", b"2"):
         assert plain.next(0.05) is None
-        client.put("k", value, WAIT_S)
+        client.put("k", value, timeout=WAIT_S)
         event = plain.next(WAIT_S)
         assert (event.value, event.previous, event.last) == (value, None, None)
     with pytest.raises(CommandRefused, match="upgrade every member"):

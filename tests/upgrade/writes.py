@@ -15,9 +15,9 @@ WAIT_S = 30.0
 def main(endpoint, key_file, server_key):
     with Client(endpoint, keys=KeyPair.load(Path(key_file)), server_keys=server_key) as client:
         for number in range(120):
-            client.put(f"old/{number:03}", f"value {number}", WAIT_S)
+            client.put(f"old/{number:03}", f"value {number}", timeout=WAIT_S)
         client.delete("old/007", WAIT_S)
-        client.put("ä", bytes(range(256)), WAIT_S)
+        client.put("ä", bytes(range(256)), timeout=WAIT_S)
         assert client.cas("old/001", "value 1", "changed", WAIT_S)
         with client.batch() as batch:
             batch.put("old/002", "of a batch")

@@ -268,4 +268,4 @@ class Leases(Workload):
     async def _put_at_end(self, worker, key):
         while not self.service.is_ending:
             await worker.loop.sleep(0.2)
-        await worker.calls.put(key, b"", PATIENT_S)
+        await worker.calls.put(key, b"", timeout=PATIENT_S)

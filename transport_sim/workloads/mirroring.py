@@ -59,7 +59,7 @@ class MirrorClient(RealClient):
         value = rng.pick((b"", b"%d" % self._writes))  # values repeat, so some changes show only in the revision
         with suppress(StoreFull, *_TRANSIENT):
             if self._writes <= PLAIN_WRITES:
-                await self.calls.put(rng.pick(KEYS), value, timeout)
+                await self.calls.put(rng.pick(KEYS), value, timeout=timeout)
                 return
             transaction = self.calls.txn()
             for key in rng.shuffle(KEYS)[: rng.pick((1, 2, 6))]:

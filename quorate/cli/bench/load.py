@@ -72,7 +72,9 @@ class _Load:
     def fill(self) -> None:
         """Write the keys that the read benchmark uses."""
         with self._pipeline:
-            stored = [self._pipeline.put(self._key(number), self._value, TIMEOUT_S) for number in range(self._keys)]
+            stored = [
+                self._pipeline.put(self._key(number), self._value, timeout=TIMEOUT_S) for number in range(self._keys)
+            ]
         for future in stored:
             future.get()
         self._pipeline.get(self._key(0), TIMEOUT_S).get()
@@ -97,7 +99,7 @@ class _Load:
         if self._settings.reads:
             future: GeventFuture[Any] = self._pipeline.get(key, TIMEOUT_S)
         else:
-            future = self._pipeline.put(key, self._value, TIMEOUT_S)
+            future = self._pipeline.put(key, self._value, timeout=TIMEOUT_S)
         future.when_done(partial(self._done, begun_s))
 
     def _done(self, begun_s: float, error: BaseException | None) -> None:
@@ -120,7 +122,7 @@ def run(settings: Settings) -> dict[str, Any]:
         if settings.reads:
             load.fill()
         else:
-            client.put(b"warm", b"", TIMEOUT_S)
+            client.put(b"warm", b"", timeout=TIMEOUT_S)
         print(json.dumps({"ready": True}), flush=True)
         sys.stdin.readline()
         load.start()

@@ -69,7 +69,7 @@ def cluster(folder: Path | None) -> Iterator[str]:
         for daemon in daemons:
             daemon.start()
         with Client(endpoints) as client:
-            client.put(b"begin", b"", START_S)
+            client.put(b"begin", b"", timeout=START_S)
         yield endpoints
     except RaftError as error:
         raise BenchmarkFailed(f"the cluster is not responding: {error}") from None

@@ -150,7 +150,7 @@ class _Demo:
 
     def _put(self, key: str) -> None:
         value = f"value of {key}"
-        self._cluster.put(key, value, TIMEOUT_S)
+        self._cluster.put(key, value, timeout=TIMEOUT_S)
         self._acknowledged[key] = value
 
     def _put_aside(self, key: str) -> None:

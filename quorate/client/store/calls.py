@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from quorate.actors.arguments import as_bytes
+from quorate.actors.arguments import as_bytes, warns_of_positional_timeout
 from quorate.actors.client.blocking_query import Waiter
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.client.stale_read import StaleRead
@@ -53,6 +53,7 @@ class KeyValueCalls:
 
     # Single keys
 
+    @warns_of_positional_timeout
     def put(
         self,
         key: bytes | str,
@@ -83,6 +84,7 @@ class KeyValueCalls:
         """
         run(self._async.put(key, value, timeout, lease=lease, ttl=ttl))
 
+    @warns_of_positional_timeout
     def put_item(
         self,
         key: bytes | str,
@@ -492,6 +494,7 @@ class AsyncKeyValueCalls:
 
     # Single keys
 
+    @warns_of_positional_timeout
     async def put(
         self,
         key: bytes | str,
@@ -508,6 +511,7 @@ class AsyncKeyValueCalls:
         else:
             await self.put_item(key, value, timeout, lease=lease, ttl=ttl)
 
+    @warns_of_positional_timeout
     async def put_item(
         self,
         key: bytes | str,
