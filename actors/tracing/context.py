@@ -10,6 +10,7 @@ import struct
 from contextvars import ContextVar
 from typing import NamedTuple
 
+API = "opentelemetry.trace"  # the module that a program has imported if it traces
 SAMPLED = 1
 
 _FORM = struct.Struct(">QQQB")
@@ -43,5 +44,17 @@ class TraceContext(NamedTuple):
         return cls(trace_id, span_id, flags) if trace_id and span_id and flags & SAMPLED else None
 
 
-CURRENT: ContextVar[TraceContext | None] = ContextVar("quorate_trace", default=None)
-"""The span of the client call running in this greenlet or task; None if the call is not traced."""
+class TracedCall:
+    """Holds a call's span until the call returns. Tasks that inherit `CURRENT` meanwhile then lose the span too."""
+
+    def __init__(self, context: TraceContext | None) -> None:
+        self.context = context
+
+
+CURRENT: ContextVar[TracedCall | None] = ContextVar("quorate_trace", default=None)
+
+
+def current() -> TraceContext | None:
+    """Return the span of the call that is running in this greenlet or task; None if the call is not traced."""
+    call = CURRENT.get()
+    return None if call is None else call.context

@@ -33,34 +33,19 @@ from quorate.raft.events.observer import (
     RoleChanged,
     SnapshotInstalled,
 )
-from quorate.raft.machines import kv_commands as store
 from quorate.raft.machines import session_commands as sessions
 from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.messages import Append, Message
 
 from .context import TraceContext
+from .names import COMMAND, UNKNOWN, store_operation
 from .spans import CONSUMER, SERVER, Attributes, Span, Spans
 
 MAX_OPEN = 1024  # traced entries in flight; beyond this, a follower drops the oldest and a leader starts no more
 MAX_LINKS = 16  # per span
-COMMAND = "quorate.command"
 
 MAX_NAME_LENGTH = 100
-UNKNOWN = "unknown"
 
-_OF_STORE = {
-    store.PUT: "put",
-    store.GET: "get",
-    store.DELETE: "delete",
-    store.CAS: "cas",
-    store.TRANSACTION: "transaction",
-    store.GRANT: "grant lease",
-    store.KEEP_ALIVE: "renew lease",
-    store.REVOKE: "revoke lease",
-    store.RANGE: "range",
-    store.DELETE_RANGE: "delete range",
-    store.SET_QUOTA: "set quota",
-}
 _OF_CLUSTER = {
     sessions.REGISTER: "open session",
     sessions.OPEN: "open session",
@@ -301,6 +286,6 @@ def command_name(machine: object, data: bytes) -> str:
                 return UNKNOWN
         elif data[:1] not in sessions.STORE_KINDS:
             return UNKNOWN
-        return _OF_STORE[command.payload[0]]
+        return store_operation(command.payload)
     except Exception:  # a user's method may raise anything, and its message may quote the command
         return UNKNOWN

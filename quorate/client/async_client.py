@@ -54,8 +54,9 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         loop = AsyncioLoop()
         settings = self._settings = settings_from(endpoints, machine, keys, server_keys, tracing, token)
         discovery = Discovery.of(discover)
-        self._core = Core(ClusterConnections(settings, loop, look_up, discovery), settings.tracing)
+        self._core = Core(ClusterConnections(settings, loop, look_up, discovery))
         super().__init__(Dispatcher(self._core, loop, loop.check_runs_here), loop)
+        self._dispatcher.tracing = settings.tracing
         self._admin = AsyncClusterAdmin(self._dispatcher)
         self._connect_blocking = partial(
             Client,

@@ -55,7 +55,7 @@ class Client(KeyValueCalls, DeprecatedAdmin):
             shared secret. A pickled client contains its token.
         keys: the client's key pair or the path of its key file, for a cluster with an allow-list.
         server_keys: the members' public keys: one for each endpoint, in order, or one for all.
-        tracing: traces commands with OpenTelemetry.
+        tracing: an OpenTelemetry tracer other than the global one, and a sampling rate.
         discover: keep track of the members, and connect to them when the endpoints cannot serve a call. If False, the
             client connects only to its endpoints, so writes fail unless one of them is the leader.
 
@@ -158,9 +158,10 @@ class Client(KeyValueCalls, DeprecatedAdmin):
 
     def _new_core(self) -> NewCore:
         settings, discovery = self._settings, self._discovery  # a reference to the client would keep it alive
-        return lambda loop, resolve: Core(ClusterConnections(settings, loop, resolve, discovery), settings.tracing)
+        return lambda loop, resolve: Core(ClusterConnections(settings, loop, resolve, discovery))
 
     def _attach(self, dispatcher: Dispatcher[ClusterConnections]) -> None:
+        dispatcher.tracing = self._settings.tracing
         self._dispatcher = dispatcher
         KeyValueCalls.__init__(self, dispatcher)
         self._admin = ClusterAdmin(dispatcher)

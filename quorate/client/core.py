@@ -6,10 +6,10 @@ the cluster's state machine or runs beside it.
 
 from __future__ import annotations
 
-from collections.abc import Coroutine, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from quorate.actors.arguments import checked_timeout
 from quorate.actors.client.blocking_query import Waiter
@@ -29,9 +29,6 @@ from quorate.transport_zmq.errors import ClientClosed, doubt_when_closed, in_dou
 
 from .links import ANSWER_S, Links, Recipient
 from .read_attempts import Overdue, ReadAttempts
-
-if TYPE_CHECKING:
-    from quorate.actors.tracing.client import ClientTracing
 
 L = TypeVar("L", bound=Links, covariant=True)
 
@@ -58,14 +55,13 @@ class Core(Generic[L]):
         session: None until the first command needs it.
     """
 
-    def __init__(self, links: L, tracing: ClientTracing | None = None) -> None:
+    def __init__(self, links: L) -> None:
         self.links = links
         self.check_open = links.check_open
         self.loop = links.leadership.loop
         self.now_s = self.loop.now_s
         self.requester = Requester(links.members, links.submit, links.leadership)
         self.session: SessionClient | None = None
-        self._tracing = tracing
         self._machine: Recipient | None = None
         self._store: Recipient | None = None
 
@@ -90,10 +86,23 @@ class Core(Generic[L]):
 
     # Data
 
-    def propose(self, command: bytes, deadline: Deadline, session: bool = True) -> Coroutine[Any, Any, Any]:
+    async def propose(self, command: bytes, deadline: Deadline, session: bool = True) -> Any:
         """Commit a command, wait until the caller's own replica has applied it, if any, and return its result."""
-        call = self._propose(command, deadline, session)
-        return call if self._tracing is None else self._tracing.follow(call)
+        try:
+            if session:
+                command, recipient = self._routed(command) or await self.route(command, deadline)
+                client = self.session or await self._open_session(deadline)
+                result = recipient.decode_result(await client.ask_encoded(command, deadline))
+            else:
+                result = await self._propose_without_session(command, deadline)
+        except ClientClosed:
+            raise doubt_when_closed() from None
+        except TookEffect:
+            await self._catch_up(deadline)
+            raise
+        if self.links.is_behind():
+            await self._catch_up(deadline)
+        return result
 
     async def read(
         self,
@@ -220,23 +229,6 @@ class Core(Generic[L]):
         store = self._store
         return None if store is None else (bytes(request) if store.is_machine else request, store)
 
-    async def _propose(self, command: bytes, deadline: Deadline, session: bool) -> Any:
-        try:
-            if session:
-                command, recipient = self._routed(command) or await self.route(command, deadline)
-                client = self.session or await self._open_session(deadline)
-                result = recipient.decode_result(await client.ask_encoded(command, deadline))
-            else:
-                result = await self._propose_without_session(command, deadline)
-        except ClientClosed:
-            raise doubt_when_closed() from None
-        except TookEffect:
-            await self._catch_up(deadline)
-            raise
-        if self.links.is_behind():
-            await self._catch_up(deadline)
-        return result
-
     async def _propose_without_session(self, command: bytes, deadline: Deadline) -> Any:
         recipient = await self.links.find_machine(deadline)
         reply: Reply = await self.requester.ask(partial(Propose, plain(command)), deadline)
@@ -330,7 +322,7 @@ class Call:
             if self.is_read:
                 result = await self.core.read(self.request, self.deadline, LINEARIZABLE, None, self._attempts)
             else:
-                result = await self.core._propose(self.request, self.deadline, True)
+                result = await self.core.propose(self.request, self.deadline)
         except ClientClosed:
             self.finish(self.core.links.why_closed(), None)
         except Exception as error:

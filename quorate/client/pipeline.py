@@ -17,6 +17,7 @@ from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.gevent_actor import GeventFuture
 from quorate.actors.runtime.guarded_loop import may_switch
+from quorate.actors.tracing.client import leave_trace, spans_for
 from quorate.raft.errors import InvalidCommand, QuorateError, RaftError
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import DONE, Result
@@ -69,6 +70,9 @@ class Pipeline:
         self._shared: _InFlight = {}
         self._pool = Pool(MAX_IN_FLIGHT)
         self._shared_pool: Pool | None = None  # lives in the background thread
+        # One span for all requests, since a span costs more than a pipelined request does.
+        spans = spans_for(dispatcher.tracing)
+        self._span = spans.begin("pipeline", {}) if spans is not None and spans.is_wanted() else None
 
     def __enter__(self) -> Self:
         return self
@@ -83,7 +87,7 @@ class Pipeline:
             future = pipeline.call(client.range, "a", "b")
         """
         if not self._is_direct():
-            function = background.Function(partial(method, *arguments, **settings))
+            function = background.Function(partial(_untraced, partial(method, *arguments, **settings)))
             background.call(partial(self._spawn_for_others, function.perform))
             return function
         future: GeventFuture[Any] = GeventFuture()
@@ -184,6 +188,8 @@ class Pipeline:
             _wait_for(self._shared)
         if self._shared_pool is not None:
             background.call(self._shared_pool.join)
+        if self._span is not None and self._span.is_recording():
+            self._span.end()
 
     # Internals
 
@@ -288,6 +294,11 @@ def _wait_for(in_flight: _InFlight, count: int | None = None, timeout: float | N
     for call in list(in_flight)[:count]:  # a copy, since other threads may change it
         if call.is_done or call.wait(timeout):
             in_flight.pop(call, None)
+
+
+def _untraced(call: Callable[[], Any]) -> Any:
+    leave_trace()
+    return call()
 
 
 def _failed(error: Exception) -> GeventFuture[Any]:

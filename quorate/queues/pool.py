@@ -16,6 +16,7 @@ from quorate.actors.runtime import background
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import Loop, run
 from quorate.actors.runtime.tasks import CoroutineTasks
+from quorate.actors.tracing.client import leave_trace
 from quorate.raft.errors import QuorateError
 from quorate.recipes.callers import this_task, this_thread
 from quorate.typed.kinds import Kind
@@ -25,6 +26,7 @@ from .claims import Policy
 from .consumer import Consumer
 from .errors import JobLost
 from .relay import Relay
+from .tracing import QueueTracing
 from .worker import Job, Worker, is_stop_request
 
 
@@ -44,13 +46,20 @@ class Pool:
     """A function, and how many jobs it may run at once. Each job gets its own copy of the context variables."""
 
     def __init__(
-        self, function: Callable[[Job[Any]], Any], concurrency: int, policy: Policy, kind: Kind, loop: Loop
+        self,
+        function: Callable[[Job[Any]], Any],
+        concurrency: int,
+        policy: Policy,
+        kind: Kind,
+        loop: Loop,
+        tracing: QueueTracing,
     ) -> None:
         self.policy = policy
         self._function = function
         self._concurrency = concurrency
         self._kind = kind
         self._loop = loop
+        self._tracing = tracing
         self._is_asyncio = is_asyncio(loop)
 
     def start(self, consumer: Consumer) -> None:
@@ -65,6 +74,7 @@ class Pool:
                 self._loop.from_threads()(partial(self._loop.spawn, work))
 
     async def _work(self, consumer: Consumer, relay: Relay | None) -> None:
+        leave_trace()  # a request may have started the member
         worker = Worker(consumer, self._kind, holders_on(self._loop), relay)
         while not consumer.home.is_inherited:
             try:
@@ -115,15 +125,16 @@ class Pool:
 
     async def _attempt(self, job: Job[Any]) -> BaseException | None:
         try:
-            try:
-                await hooks.before(job, is_async=self._is_asyncio)
-                result = self._function(job)
-                if self._loop is not GEVENT:
-                    await result
-                else:
-                    check_has_run(result, "AsyncQueue")
-            finally:
-                await hooks.after(job, is_async=self._is_asyncio)
+            with self._tracing.attempt(job):
+                try:
+                    await hooks.before(job, is_async=self._is_asyncio)
+                    result = self._function(job)
+                    if self._loop is not GEVENT:
+                        await result
+                    else:
+                        check_has_run(result, "AsyncQueue")
+                finally:
+                    await hooks.after(job, is_async=self._is_asyncio)
         except BaseException as error:  # including SystemExit and gevent.Timeout
             if self._is_for_program(error):
                 raise

@@ -11,6 +11,7 @@ from functools import partial
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.runtime.loop import Stop
+from quorate.actors.tracing.context import CURRENT, TracedCall
 from quorate.client.dispatch.background import BLOCKED, LATE_S
 from quorate.raft.errors import OutcomeUnknown
 
@@ -31,6 +32,7 @@ class _Put:
     job: NewJob
     deadline: Deadline
     reply: Reply
+    call: TracedCall | None
     added: Added = None
 
 
@@ -47,7 +49,7 @@ class Producer:
 
     async def add(self, job: NewJob, deadline: Deadline) -> Added:
         """Do as `operations.add` does, for one job. Any thread may call this."""
-        put = _Put(job, deadline, self._home.new_reply())
+        put = _Put(job, deadline, self._home.new_reply(), CURRENT.get())
         self._waiting.append(put)  # atomic
         if len(self._waiting) >= self._expected:  # otherwise a timer is set
             self._home.call(self._flush_if_complete)
@@ -75,6 +77,8 @@ class Producer:
         self._expected = count
 
     async def _send(self, batch: list[_Put]) -> None:
+        # The leader's span can have only one parent, so it joins the first traced put.
+        CURRENT.set(next((put.call for put in batch if put.job.context), None))
         failure = None
         try:
             jobs = StoredJobs(self._home.connect(), self._name)

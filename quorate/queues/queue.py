@@ -33,6 +33,7 @@ from .consumer import Consumer
 from .pool import Pool, holders_on, is_asyncio
 from .producer import MAX_VALUE_BYTES, MIN_TIMEOUT_S
 from .stored import StoredJobs
+from .tracing import QueueTracing, context_to_store
 from .worker import Job, Worker, decode
 from .workforce import Workforce
 
@@ -172,11 +173,12 @@ class Queue(Generic[T]):
         worker = self._queue._new_worker()
         job = run(worker.take(timeout))
         try:
-            try:
-                run(hooks.before(job, is_async=False, is_borrowed=True))
-                yield job
-            finally:
-                run(hooks.after(job, is_async=False, is_borrowed=True))
+            with self._queue._tracing.attempt(job):
+                try:
+                    run(hooks.before(job, is_async=False, is_borrowed=True))
+                    yield job
+                finally:
+                    run(hooks.after(job, is_async=False, is_borrowed=True))
         except BaseException as error:
             run(worker.finish(job, error))
             raise
@@ -242,6 +244,7 @@ class AsyncQueue(Generic[T]):
         ttl = ttl_in_ms(ttl) / 1000
         self._take_policy = Policy(name, attempts or TAKE_ATTEMPTS, backoff, ttl, grace, warn_after, is_pool=False)
         self._pool_policy = self._take_policy._replace(attempts=attempts or WORKER_ATTEMPTS, is_pool=True)
+        self._tracing = QueueTracing(name, client._dispatcher.tracing)
         self._workforce = Workforce.of(client)
         self._consumer: Consumer | None = None  # kept alive, for what it has learned about the queue
 
@@ -263,9 +266,13 @@ class AsyncQueue(Generic[T]):
             raise WrongArgument("value has a string with surrogates, which UTF-8 cannot encode") from None
         job_key = b"" if key is None else _encoded("key", key)
         job = operations.NewJob(math.ceil(1000 * delay), job_key, data, priority)
+        return await self._tracing.put(self._put(job, timeout))
+
+    async def _put(self, job: operations.NewJob, timeout: float) -> str:
+        job = job._replace(context=context_to_store())
         deadline = Deadline(timeout)
         producer = None
-        if len(data) <= MAX_VALUE_BYTES and timeout >= MIN_TIMEOUT_S:
+        if len(job.value) <= MAX_VALUE_BYTES and timeout >= MIN_TIMEOUT_S:
             producer = self._workforce.producer(self._jobs.name, self._limit, timeout)
         return await operations.put(self._jobs, job, self._limit, deadline, producer.add if producer else None)
 
@@ -284,12 +291,13 @@ class AsyncQueue(Generic[T]):
         is_async = is_asyncio(self._client.loop)
         job = await worker.take(timeout)
         try:
-            try:
-                await hooks.before(job, is_async=is_async, is_borrowed=True)
-                yield job
-            finally:
-                if not isinstance(sys.exception(), GeneratorExit):  # a coroutine that is being closed cannot wait
-                    await hooks.after(job, is_async=is_async, is_borrowed=True)
+            with self._tracing.attempt(job):
+                try:
+                    await hooks.before(job, is_async=is_async, is_borrowed=True)
+                    yield job
+                finally:
+                    if not isinstance(sys.exception(), GeneratorExit):  # a coroutine that is being closed cannot wait
+                        await hooks.after(job, is_async=is_async, is_borrowed=True)
         except BaseException as error:
             await worker.finish(job, error)
             raise
@@ -332,7 +340,7 @@ class AsyncQueue(Generic[T]):
             if has_workers(self):
                 bound = f"the only one of the queue {self._jobs.name!r}; use a queue for each kind of job"
                 raise InvalidConfig("worker", function, bound)
-            self._workforce.add(Pool(function, concurrency, self._pool_policy, self._kind, loop))
+            self._workforce.add(Pool(function, concurrency, self._pool_policy, self._kind, loop, self._tracing))
             return function
 
         return declare

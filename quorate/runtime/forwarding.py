@@ -272,8 +272,8 @@ class MemberConnection(NodeConnection):
         self._route = 0
         self._parts = bytearray()
         self._parts_of = (0, 0, 0)  # the number, the size and the commit index of their frame
-        # Members share their limits, and all that accept calls can close sessions, so there is no need for a hello.
-        self._assumed = About(member, None, 0, 0, forwarding.frame_bytes, None, {}, {}, CLOSING_LEVEL)
+        # Members share their limits, and all that accept calls know `LEAVE` and `CONTEXT`, so they need no hello.
+        self._assumed = About(member, None, 0, 0, forwarding.frame_bytes, None, {}, {}, CLOSING_LEVEL, traces=True)
 
     @property
     def problem(self) -> str | None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, ParamSpec, Self, TypeVar
@@ -144,8 +144,19 @@ class _RealMethod(_Method):
             client = _AsyncStub(client)
         super().__init__(declared, client, options)
         self._now_s = VIRTUAL_CLOCK.get() or time.monotonic
+        dispatcher = getattr(client, "_dispatcher", None)
+        self._dispatcher = dispatcher if isinstance(dispatcher, Dispatcher) else None  # a stub has none
 
-    async def _send(self, send: Send, timeout: float | None, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+    def _send(
+        self, send: Send, timeout: float | None, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Coroutine[Any, Any, Any]:
+        call = self._exchange(send, timeout, args, kwargs)
+        if self._dispatcher is None:
+            return call
+        declared = self._declared
+        return self._dispatcher.traced(call, "command" if declared.mark.is_command else "query", method=declared.name)
+
+    async def _exchange(self, send: Send, timeout: float | None, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Send a call. If the members lack a part of it, send it in an older form, or once they have that part."""
         declared = self._declared
         while True:
@@ -166,8 +177,8 @@ class _RealMethod(_Method):
 
         Any other caller gets the refusal.
         """
-        dispatcher = getattr(self._client, "_dispatcher", None)
-        if not isinstance(dispatcher, Dispatcher):
+        dispatcher = self._dispatcher
+        if dispatcher is None:
             raise refusal
         delays = getattr(dispatcher.here().core.links, "delays", None)
         if delays is None or not delays.was_early(sent_s):

@@ -13,7 +13,7 @@ from quorate.actors.log import logger, loguru_logger, using_loguru
 from quorate.actors.runtime.loop import run
 from quorate.actors.tracing import member as limits
 from quorate.actors.tracing.client import ClientTracing
-from quorate.actors.tracing.context import CURRENT, TraceContext
+from quorate.actors.tracing.context import TraceContext, current
 from quorate.actors.tracing.member import MemberTracing, command_name
 from quorate.actors.tracing.ports import TracedMachine
 from quorate.actors.tracing.sender import Reporting, Sender
@@ -235,7 +235,7 @@ class Asked:
         async def call():
             if error is not None:
                 raise error
-            return CURRENT.get()
+            return current()
 
         return run(self.tracing.follow(call()))
 
@@ -247,7 +247,7 @@ def test_client_traces_calls_that_are_sampled_or_have_a_parent():
     context = asked.run()
     (command,) = asked.exporter.get_finished_spans()
     assert context == (command.context.trace_id, command.context.span_id, 1)
-    assert CURRENT.get() is None
+    assert current() is None
 
     asked = Asked(sampling=0)
     with asked.tracer.start_as_current_span("order") as order:

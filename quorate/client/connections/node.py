@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.loop import Stop
-from quorate.actors.tracing.context import CURRENT
+from quorate.actors.tracing.context import current
 from quorate.client.links import ANSWER_S
 from quorate.client.read_attempts import MAX_READ_S, report_overdue
 from quorate.raft.driver.blocking_queries import StopWaiting, WaitFor
@@ -381,7 +381,7 @@ class NodeConnection:
         wanted_s = MAX_READ_S if kind in _QUERIES else timeout_s
         rows = zip(repeat(kind), numbers, repeat(int(wanted_s * 1000)), arguments)
         pieces = list(map(self._packer.pack, rows))
-        if kind == PROPOSE and (context := CURRENT.get()) is not None and self.about is not None and self.about.traces:
+        if kind == PROPOSE and (context := current()) is not None and self.about is not None and self.about.traces:
             # Use a fresh request id: an older node rejects this request kind, and nothing waits for that response.
             pieces[0] = self._pack(CONTEXT, 0.001, context.encode()) + pieces[0]
         self._add(pieces)

@@ -9,16 +9,20 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Coroutine
 from contextlib import closing
-from typing import Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from quorate.actors.client.blocking_query import Waiter
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import Unavailable
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import Loop
+from quorate.actors.tracing.context import API
 from quorate.client.core import Core, L
 from quorate.client.links import DaemonRequest as DaemonRequest
 from quorate.client.links import Links
+
+if TYPE_CHECKING:
+    from quorate.actors.tracing.client import ClientTracing
 
 T = TypeVar("T")
 
@@ -47,10 +51,12 @@ class Dispatcher(Generic[L]):
     Attributes:
         is_thread_safe: whether any thread may make calls.
         workforce: set by the first queue.
+        tracing: set by a client that has its own tracer.
     """
 
     is_thread_safe = False
     workforce: Workforce | None = None
+    tracing: ClientTracing | None = None
     caller_loop: Loop = GEVENT
 
     def __init__(
@@ -80,13 +86,34 @@ class Dispatcher(Generic[L]):
 
     def propose(self, command: bytes, timeout: float, session: bool = True) -> Coroutine[Any, Any, Any]:
         """Call `Core.propose`."""
-        return self.call(lambda core, deadline: core.propose(command, deadline, session), timeout)
+        call = self.call(lambda core, deadline: core.propose(command, deadline, session), timeout)
+        return self.traced(call, "command", request=command, may_sample=True)
 
     def read(
         self, query: Any, timeout: float, consistency: str, node: str | int | None = None
     ) -> Coroutine[Any, Any, Any]:
         """Call `Core.read`."""
-        return self.call(lambda core, deadline: core.read(query, deadline, consistency, node), timeout, True)
+        call = self.call(lambda core, deadline: core.read(query, deadline, consistency, node), timeout, True)
+        return self.traced(call, "query", request=query)
+
+    def traced(
+        self,
+        call: Coroutine[Any, Any, T],
+        name: str,
+        *,
+        request: object = None,
+        method: str = "",
+        may_sample: bool = False,
+    ) -> Coroutine[Any, Any, T]:
+        """Give a call a span if the caller is in a trace. It names the store's operation, or the machine's method."""
+        if API not in sys.modules:
+            return call
+        from quorate.actors.tracing.client import spans_for
+
+        spans = spans_for(self.tracing)
+        if spans is None or not spans.is_wanted(may_sample=may_sample):
+            return call
+        return spans.follow_request(call, name, request, method)
 
     def run(
         self, coroutine: Coroutine[Any, Any, T], deadline: Deadline | None = None, is_read: bool = False
@@ -160,7 +187,8 @@ class DispatchedWaiter(Waiter):
                 self._waiter.close()
         deadline = None if timeout is None else Deadline(timeout)
         try:
-            return await here.run(self._waiter.answer(query, timeout), deadline, True)
+            call = here.run(self._waiter.answer(query, timeout), deadline, True)
+            return await self._dispatcher.traced(call, "wait")
         except Unavailable:  # the background thread is blocked
             return None
 

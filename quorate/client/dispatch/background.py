@@ -16,6 +16,7 @@ from quorate.actors.runtime import background
 from quorate.actors.runtime.background import Function, Work
 from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.loop import run
+from quorate.actors.tracing.context import API
 from quorate.client.core import Call, Core, L
 from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import OutcomeUnknown, RaftError
@@ -61,7 +62,8 @@ class BackgroundDispatcher(Dispatcher[L]):
         return self._process is this_process() and not sys.is_finalizing()
 
     def propose(self, command: bytes, timeout: float, session: bool = True) -> Coroutine[Any, Any, Any]:
-        if session and not background.is_here():
+        is_traced = API in sys.modules and _is_in_trace()  # a batch would not carry the span to the leader
+        if session and not is_traced and not background.is_here():
             return self._request(command, timeout, False)
         return super().propose(command, timeout, session)
 
@@ -70,7 +72,7 @@ class BackgroundDispatcher(Dispatcher[L]):
     ) -> Coroutine[Any, Any, Any]:
         is_encodable = type(query) in (bytes, StoreBytes)  # an invalid query would fail its whole batch
         if consistency == LINEARIZABLE and node is None and is_encodable and not background.is_here():
-            return self._request(query, timeout, True)
+            return self.traced(self._request(query, timeout, True), "query", request=query)
         return super().read(query, timeout, consistency, node)
 
     async def run(
@@ -111,6 +113,13 @@ class BackgroundDispatcher(Dispatcher[L]):
     async def _cross(self, work: Work, timeout: float | None) -> bool:
         """Do as `Work.run` does. Callers on asyncio must wait differently."""
         return work.run(timeout)
+
+
+def _is_in_trace() -> bool:
+    from quorate.actors.tracing.client import spans_for
+
+    spans = spans_for(None)
+    return spans is not None and spans.is_in_trace()
 
 
 def give_up(work: Work, timeout_s: float, is_read: bool) -> RaftError:

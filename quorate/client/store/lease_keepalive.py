@@ -16,6 +16,7 @@ from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.loop import VIRTUAL_CLOCK, Loop, Stop, run
 from quorate.actors.runtime.timers import MonotonicClock
+from quorate.actors.tracing.client import leave_trace
 from quorate.raft.errors import OutcomeUnknown, RaftError
 
 from .held_keys import HeldKeys, is_unchanged
@@ -176,6 +177,7 @@ class LeaseKeepalive:
 
     async def _keep(self, first_part: float, part: float, loop: Loop, connect: _Connect) -> None:
         """Renew the lease whenever less than the fraction `part` of its ttl remains (`first_part` the first time)."""
+        leave_trace()
         too_little_s = first_part * self.lease.ttl
         while not self.lost:
             asked_s = now_s()
@@ -202,6 +204,7 @@ class LeaseKeepalive:
 
     async def _watch(self, loop: Loop, connect: _Connect) -> None:
         assert self._required is not None, "call require_key first"
+        leave_trace()
         await loop.sleep(WATCH_DELAY_S)
         with suppress(RaftError):  # the client is closed, which the next renewal reports
             await HeldKeys.of(connect()).wait_for_change(*self._required)
