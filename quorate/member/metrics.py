@@ -57,6 +57,22 @@ def _readings(process: Process) -> Iterator[Reading]:
                 yield Reading(METRICS[name], process.settings.name, value, labels)
 
 
+def scrape(process: Process | None) -> str | None:
+    """Return all metrics of a process's member as text, or None if its owner does not answer. A guest has none."""
+    if process is None or process.settings.is_guest:
+        return ""
+
+    def read() -> str | None:
+        if process.owner is not None:
+            return process.owner.metrics()
+        return run(process.attachment.scrape(ASK_S))
+
+    try:
+        return background.call(read, COLLECT_S)
+    except background.Late:
+        return None
+
+
 # Only the background thread uses it. A forked child inherits it along with the registries.
 _collectors: dict[CollectorRegistry, _Collector] = {}
 

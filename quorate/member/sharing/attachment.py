@@ -101,6 +101,7 @@ class Attachment(MemberConnections, Receiver):
         self._on_change = on_change
         self._hello: Message = ()  # sent once the owner's welcome has shown that the two can talk
         self._leaving: list[PendingResult] = []  # the calls of `leave` that await an answer, oldest first
+        self._scrapes: list[PendingResult] = []  # the calls of `scrape` that do
 
         self._jobs = jobs
         self._is_guest = settings.is_guest
@@ -216,6 +217,23 @@ class Attachment(MemberConnections, Receiver):
         outcome = self._leaving.pop(0)
         failure = None if error is None else error_in(Answer(*error))
         outcome.answer(failure, None)
+
+    async def scrape(self, timeout_s: float) -> str | None:
+        """Return the owner's `metrics`, or None if it does not answer, as an earlier release never does."""
+        outcome = self._loop.future()
+        self._scrapes.append(outcome)
+        self.tell("scrape")
+        try:
+            return str(await self._loop.outcome(outcome, timeout_s))
+        except TimedOut:
+            return None
+        finally:
+            if outcome in self._scrapes:
+                self._scrapes.remove(outcome)
+
+    def on_metrics(self, text: str) -> None:
+        while self._scrapes:
+            self._scrapes.pop().answer(None, text)
 
     def _reported(self, member: str) -> Sequence[Any]:
         return self.node.routes.get(member, (0, False, ""))

@@ -172,6 +172,12 @@ class Owner:
         for process in self.attached:
             process.report()
 
+    def metrics(self) -> str:
+        """Return the member's metrics in Prometheus's format, or "" if it keeps none. Other tasks run meanwhile."""
+        from quorate.actors.metrics.prometheus import exposition  # imports prometheus_client
+
+        return "" if self.runtime.metrics is None else exposition(self.runtime.metrics.registry)
+
     def hand_over(self, successor: Edition) -> None:
         """A process has claimed the member. Report that first, so that the others leave the lock to it, then stop."""
         if self.successor is None or successor > self.successor:  # two deploys may claim it before it has stopped
@@ -404,6 +410,12 @@ class AttachedProcess(Receiver):
                 self._pipe.send(("left", of_error(0, error)))
 
         self._loop.spawn(leave)
+
+    def on_scrape(self) -> None:
+        async def scrape() -> None:
+            self._pipe.send(("metrics", self._owner.metrics()))
+
+        self._loop.spawn(scrape)
 
     def drained(self) -> None:
         self.flush()
