@@ -68,11 +68,14 @@ class BaseMember(Generic[M_co]):
         self._machine = machine
         self._waits_for_ready = wait_ready
         self._start_timeout = checked_timeout("start_timeout", start_timeout)
-        resolved = settings_from(machine, settings)
+        resolved = self._resolve_settings(settings)
         self._jobs = new_jobs(resolved)
         self._changes = changes
         self._lifecycle = Lifecycle(resolved, registry, self._jobs, changes, self._on_first_use)
         self._state = LocalState(self._lifecycle.running)
+
+    def _resolve_settings(self, keywords: dict[str, Any]) -> Settings:
+        return settings_from(self._machine, keywords)
 
     @property
     def name(self) -> str:

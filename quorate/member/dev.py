@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,10 +14,11 @@ from quorate.runtime.errors import InvalidSetting
 from quorate.runtime.settings import DEFAULT, NOWHERE, Given, Settings
 
 NAME = "quorate-dev"  # a directory records its member's name, so neither mode can open the other's
+FOLDER = ".quorate-dev"  # holds the default directories
 MAX_ENTRY_BYTES = 1088 * 1024  # fits the store's largest value; the log reserves eight times as much on disk
 SNAPSHOT_BYTES = 4 * 1024 * 1024
 
-_OF_REAL_CLUSTERS = (
+OF_REAL_CLUSTERS = (
     "discover",
     "replicas",
     "peers",
@@ -32,7 +34,7 @@ _OF_REAL_CLUSTERS = (
 def options(given: Mapping[str, Given], machine: object, selector: str) -> dict[str, Given]:
     """Return the options that dev mode sets. Refuse a real cluster's: ignoring them would split that cluster."""
     unset = {name for name, each in given.items() if each.source in (DEFAULT, NOWHERE)}
-    for name in _OF_REAL_CLUSTERS:
+    for name in OF_REAL_CLUSTERS:
         if name not in unset:
             bound = f"unset with {selector}, which runs a separate cluster of one and is not for production"
             raise InvalidSetting(name, given[name].text, bound, given[name].source)
@@ -54,6 +56,13 @@ def finish(settings: Settings) -> Settings:
         bound = f"unset, or another directory: this one belongs to the real member {owner.node}"
         raise InvalidSetting("data-dir", str(settings.data_dir), bound, "in dev mode")
     return replace(settings, is_dev=True, config=settings.config.replaced(max_entry_bytes=MAX_ENTRY_BYTES))
+
+
+def hide_from_git(directory: Path) -> None:
+    """Have dev mode's folder ignore itself, if this data directory is in it."""
+    if directory.parent.name == FOLDER:
+        with suppress(OSError), (directory.parent / ".gitignore").open("x", encoding="ascii") as file:
+            file.write("*\n")
 
 
 def _directory(machine: object) -> Path:
@@ -96,9 +105,9 @@ def _default_directory(machine: object) -> Path:
         file = getattr(module, "__file__", None)
     name = "store" if machine is None else getattr(machine, "__name__", "machine")
     if file is None:
-        return Path(f".{NAME}", name)
+        return Path(FOLDER, name)
     source = Path(file).resolve()
     is_installed = not {"site-packages", "dist-packages"}.isdisjoint(source.parts)
     if is_installed:
-        return Path(f".{NAME}", f"{machine.__module__}.{name}")
-    return source.parent / f".{NAME}" / f"{source.stem}.{name}"  # the module may also run as `__main__`
+        return Path(FOLDER, f"{machine.__module__}.{name}")
+    return source.parent / FOLDER / f"{source.stem}.{name}"  # the module may also run as `__main__`

@@ -32,7 +32,7 @@ from quorate.runtime.system import system_ports
 from quorate.transport_zmq.errors import CannotListen
 from quorate.transport_zmq.sockets.address import resolve
 
-from . import uwsgi
+from . import dev, uwsgi
 from .changes import Changes
 from .errors import MemberClosed, MemberNotReady, MemberNotStarted
 from .launcher import RealLauncher
@@ -65,6 +65,12 @@ class OwnRendezvous(Rendezvous, Protocol):
     def close(self) -> None: ...
 
 
+def _system_rendezvous(directory: Path) -> OwnRendezvous:
+    rendezvous = UnixRendezvous(directory)  # creates the directory
+    dev.hide_from_git(directory)
+    return rendezvous
+
+
 def _system_dialer(settings: Settings) -> Dialer:
     from .guests.sockets import SystemDialer  # a program without guests need not load that package
 
@@ -88,7 +94,7 @@ class ProcessPorts:
     dialer: Callable[[Settings], Dialer] | None = None
 
 
-THIS_PROCESS = ProcessPorts(system_ports, UnixRendezvous, background.at_exit, _system_dialer)
+THIS_PROCESS = ProcessPorts(system_ports, _system_rendezvous, background.at_exit, _system_dialer)
 
 
 class Lifecycle:
@@ -107,6 +113,7 @@ class Lifecycle:
         process: this process's part in the member since the last `start`; None before the first.
         core_by_pid: its core, which a call finds faster here than through `started`.
         is_deferred: whether `defer` has been called, and the member not been closed since.
+        before_first_use: called before a use starts the member. It may replace `settings`, or raise.
     """
 
     def __init__(
@@ -122,6 +129,7 @@ class Lifecycle:
         self.process: Process | None = None
         self.core_by_pid: dict[int, Any] = {}
         self.is_deferred = False
+        self.before_first_use: Callable[[], None] | None = None
         self._registry = registry
         self._jobs = jobs
         self._changes = changes
@@ -145,6 +153,8 @@ class Lifecycle:
     def started(self) -> Process:
         """Return `process`, or raise `MemberNotStarted`. This counts as a use."""
         if self._home is not this_process():
+            if self.before_first_use is not None:
+                self.before_first_use()
             self._check_may_start()
             # Not a return value: a timeout or a signal may interrupt the wait, and the jobs must start all the same.
             started_here: list[object] = []
@@ -167,7 +177,7 @@ class Lifecycle:
 
     def current(self) -> Process | None:
         """Like `started`, but return None instead of raising, or of connecting a guest."""
-        if self.settings.is_guest and not self.is_here:
+        if not self.is_here and (self.settings.is_guest or not self._is_open):
             return None
         try:
             return self.started()
@@ -265,6 +275,7 @@ class Lifecycle:
         """Open the member, and leave its start to its first use."""
         self.is_deferred = True
         if not self._is_open:
+            self._abandon_inherited()
             self.core_by_pid.clear()
             self.process = None
             self._home = None
@@ -274,9 +285,7 @@ class Lifecycle:
         """Run the member, or begin to attach to the process that does."""
         settings = self.settings
         parent = self.process if self._is_open else None  # only a forked child has one that is open
-        if self.process is not None and not self.is_here:
-            for part in (self, self._jobs, self._changes):
-                _abandoned.append(dict(vars(part)))  # a copy, since this start replaces the attributes
+        self._abandon_inherited()
 
         ports = self._ports.of_member(settings)
         launcher = RealLauncher(settings, ports, has_metrics=self._registry is not None)
@@ -385,6 +394,11 @@ class Lifecycle:
 
     def _stop(self, timeout_s: float | None = None) -> None:
         run(self.end(timeout_s))
+
+    def _abandon_inherited(self) -> None:
+        if self.process is not None and not self.is_here:
+            for part in (self, self._jobs, self._changes):
+                _abandoned.append(dict(vars(part)))  # a copy, since the next start replaces the attributes
 
     def _open_rendezvous(self, ports: Ports) -> tuple[type[Process], OwnRendezvous]:
         """Return where this process meets a member, and the kind of `Process` that goes with that."""

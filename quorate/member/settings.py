@@ -28,7 +28,7 @@ DEFAULTS = {
 }
 HEARTBEAT_INTERVAL_MS = "150"  # goes with that timeout; heartbeats are most of an idle member's CPU time
 _KEYWORD = "keyword"
-_KEYWORDS = sorted(
+KEYWORDS = sorted(
     {"config", "dev", "guest", SECRET, *(option.attribute for option in OPTIONS)} - {"machine", "log_format"}
 )
 _OWN_KEYWORDS = ("wait_ready", "start_timeout", "registry")  # of `Member` itself; listed only for suggestions
@@ -48,7 +48,7 @@ def settings_from(
         _check_is_known(keyword)
     if environment is None:
         environment = os.environ
-        for problem in misspelt([*map(variable, [*_KEYWORDS, *BY_NAME]), *VARIABLES]):
+        for problem in misspelt_variables():
             logger.warning("{}", problem)
     with in_python_terms():
         texts = _as_texts(keywords)
@@ -70,6 +70,11 @@ def settings_from(
         return replace(
             settings, machine_class=machine, is_embedded=True, is_guest=is_guest, **_absolute_paths(settings)
         )
+
+
+def misspelt_variables() -> list[str]:
+    """Return a warning for each variable of this process that looks like a misspelt setting."""
+    return list(misspelt([*map(variable, [*KEYWORDS, *BY_NAME]), *VARIABLES]))
 
 
 @contextmanager
@@ -123,15 +128,15 @@ def _guest_options(given: Mapping[str, Given]) -> dict[str, Given]:
 
 
 def _check_is_known(keyword: str) -> None:
-    if keyword in _KEYWORDS:
+    if keyword in KEYWORDS:
         return
-    near = difflib.get_close_matches(keyword, [*_KEYWORDS, *_OWN_KEYWORDS], n=1, cutoff=0.5)
+    near = difflib.get_close_matches(keyword, [*KEYWORDS, *_OWN_KEYWORDS], n=1, cutoff=0.5)
     if keyword == "log_format":
         hint = 'configure the logger "quorate" with the logging module'
     elif near:
         hint = f"did you mean {near[0]!r}?"
     else:
-        hint = f"the settings are {', '.join(_KEYWORDS)}"
+        hint = f"the settings are {', '.join(KEYWORDS)}"
     # The value is left out, since the misspelt keyword may be the secret's.
     raise InvalidConfig.received(
         f"there is no setting {keyword!r}; {hint}", {"field": keyword, "value": None, "bound": "omitted"}

@@ -296,7 +296,7 @@ def _start(member: MemberRuntime, site: _Site) -> None:
 def _warn_of_settings(settings: Settings, node: NodeActor) -> None:
     if SCHEMA in settings.accept_changes and len(node.configuration.members) != 1:
         logger.warning(settings.spelled("accept-changes is ignored for schema, which needs a cluster of one"))
-    if settings.is_dev:
+    if settings.is_dev and not settings.is_temporary:
         logger.warning("dev mode is not for production: the only copy of the data is {}", settings.data_dir)
     if quoted_part(settings.data_dir):
         logger.warning(
