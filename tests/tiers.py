@@ -81,6 +81,7 @@ PATHS = {
     "containers": SYSTEM,
     "contract/test_boards.py": SYSTEM,
     "daemon": SYSTEM,
+    "django_app": SYSTEM,
     "docs": SYSTEM,
     "docs/test_addresses.py": FAST,
     "faults": SYSTEM,

@@ -131,6 +131,14 @@ def quorate_member() -> Generator[Callable[[Any], Any], None, None]:
         yield refresh
 
 
+@pytest.fixture(autouse=True)
+def _quorate_django() -> Generator[None, None, None]:
+    """Give each test of a project that has loaded `quorate.django` an empty state."""
+    module = sys.modules.get("quorate.django.isolation")
+    with nullcontext() if module is None else module.isolation.test():
+        yield
+
+
 @pytest.fixture
 def simulation(request: pytest.FixtureRequest) -> Callable[..., list[Result]]:
     """Run a state machine and its clients under the seeds and faults that the marker `simulation` sets.

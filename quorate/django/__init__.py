@@ -1,17 +1,27 @@
-"""Quorate as a Django app: a cache, a task back end, and the member that they share. See docs/django.md."""
+"""Quorate as a Django app: a cache, a task back end, and the member that they share. See docs/django.md.
+
+Start reading at `process.py`. Every management command imports this package, so the rest of Quorate loads on demand.
+"""
 
 from __future__ import annotations
 
 from importlib import import_module
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
+
+from django.utils.functional import SimpleLazyObject
+
+from .process import get_member
+
+if TYPE_CHECKING:
+    from quorate.member.member import Member
 
 __all__ = ["Cache", "Tasks", "member"]  # noqa: F822
 
+member = cast("Member", SimpleLazyObject(get_member))
+"""This process's member. The app starts and closes it."""
+
 
 def __getattr__(name: str) -> Any:
-    # Django imports this package before any model, which the machine's module may import.
-    if name == "member":
-        return import_module(".process", __name__).get_member()
     if name in ("Cache", "Tasks"):
         return getattr(import_module(f".{name.lower()}", __name__), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

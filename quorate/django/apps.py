@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 from django.apps import AppConfig
+from django.core import checks
+
+from .checks import TAG, check_deployment, check_settings
+from .process import assume_role
 
 
 class QuorateConfig(AppConfig):
@@ -10,3 +14,8 @@ class QuorateConfig(AppConfig):
 
     name = "quorate.django"
     label = "quorate"
+
+    def ready(self) -> None:
+        checks.register(check_settings, TAG)
+        checks.register(check_deployment, TAG, deploy=True)
+        assume_role()  # last, since it may start the member

@@ -1,0 +1,70 @@
+"""The member of a Django project."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import cached_property
+from typing import Any
+
+from django.core.exceptions import ImproperlyConfigured
+
+from quorate.member.member import Member
+from quorate.member.settings import settings_from
+from quorate.runtime.settings import Settings
+
+from .conf import machine_class, member_settings
+from .isolation import isolation
+from .roles import Role, current
+
+START_TIMEOUT_S = 15.0  # for the host's name to resolve; gunicorn kills a worker that takes 30 s to boot
+
+
+class ProjectMember(Member[Any]):
+    """A member on which any module can declare schedules, queues and locks as it is imported.
+
+    So it imports the machine, which may import models, only at its first use. That is also when it raises for wrong
+    settings, which must not stop a command such as `collectstatic`.
+    """
+
+    def __init__(self) -> None:
+        self._problem: str | None = None
+        registry = None
+        if current() is Role.SERVER:
+            from prometheus_client import CollectorRegistry
+
+            registry = CollectorRegistry()  # a member without one keeps no metrics
+        # A server must answer its liveness check while its peers are down, so it does not wait for them.
+        super().__init__(wait_ready=False, start_timeout=START_TIMEOUT_S, registry=registry)
+        del self._machine  # uncovers the property
+        self._lifecycle.before_first_use = self._before_first_use
+
+    def start(self) -> None:
+        """Start a server's member. In other processes, this only checks the settings."""
+        self._prepare()
+        super().start()
+
+    @cached_property
+    def _machine(self) -> Callable[[], Any] | None:  # type: ignore[override]
+        return machine_class()
+
+    def _resolve_settings(self, keywords: dict[str, Any]) -> Settings:
+        role = current()
+        if role is not Role.TEST:
+            try:
+                return member_settings(is_guest=role is Role.GUEST)
+            except ImproperlyConfigured as error:
+                self._problem = str(error)
+        return settings_from(None, {"guest": True}, environment={})  # these lead to no cluster
+
+    def _before_first_use(self) -> None:
+        self._prepare()
+        if current() is Role.SERVER and self._lifecycle.process is None:
+            self._lifecycle.defer()  # a module makes a call as it is imported, before `start`
+
+    def _prepare(self) -> None:
+        if current() is Role.TEST:
+            isolation.adopt(self)
+        elif self._problem is not None:
+            raise ImproperlyConfigured(self._problem)
+        self._lifecycle.settings = replace(self._lifecycle.settings, machine_class=self._machine)

@@ -1,0 +1,98 @@
+"""Decides whether this process is a server, a guest or a test run (contract J1).
+
+What counts is who sets Django up, as the call stack shows. Imported modules and inherited variables prove nothing: a
+shell may import `wsgi.py`, and a server may start a command. In doubt, a process is a guest, which deploys no code.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import traceback
+from enum import Enum
+from functools import cache
+from pathlib import Path
+
+from django.conf import settings
+
+SERVERS = ("gunicorn", "uvicorn", "daphne", "granian")
+SERVER_COMMANDS = ("runserver", "runserver_plus")
+TEST_RUNNERS = ("_pytest", "unittest.main", "django.test", "daphne.testing")
+TEST_COMMANDS = ("test", "testserver")
+
+
+class Role(Enum):
+    """What a process does with the member."""
+
+    SERVER = "server"  # runs it, along with its schedules and workers
+    GUEST = "guest"  # connects at its first use
+    TEST = "test"  # has a temporary one of its own
+
+
+def current() -> Role:
+    """Return this process's role. Only a guest's can change, when a script goes on to run Django's test runner."""
+    role = _at_setup()
+    if role is Role.GUEST and _has_test_environment():
+        return Role.TEST
+    return role
+
+
+def chosen() -> Role | None:
+    """Return the role that the user has chosen, if any."""
+    configured = getattr(settings, "QUORATE", None)
+    if isinstance(configured, dict) and configured.get("GUEST") is True:
+        return Role.GUEST
+    text = os.environ.get("QUORATE_GUEST")
+    if not text:
+        return None
+    from quorate.runtime.options import Unreadable, flag
+
+    try:
+        return Role.GUEST if flag(text) else Role.SERVER
+    except Unreadable:
+        return None  # reported with the other settings
+
+
+def is_called_by(*packages: str) -> bool:
+    """Whether one of these packages or modules is on the call stack."""
+    prefixes = tuple(f"{package}." for package in packages)
+    frames = traceback.walk_stack(sys._getframe())
+    return any(f"{frame.f_globals.get('__name__')}.".startswith(prefixes) for frame, _ in frames)
+
+
+@cache
+def _at_setup() -> Role:
+    command = _management_command()
+    if command in TEST_COMMANDS or is_called_by(*TEST_RUNNERS):
+        return Role.TEST
+    if role := chosen():
+        return role
+    if command in SERVER_COMMANDS:
+        return Role.SERVER if _runserver_serves_here() else Role.GUEST
+    return Role.SERVER if is_called_by(*SERVERS) or _is_uwsgi() else Role.GUEST
+
+
+def _management_command() -> str | None:
+    if len(sys.argv) < 2:
+        return None
+    # Some projects' manage.py sets Django up by itself.
+    is_command = is_called_by("django.core.management") or Path(sys.argv[0]).name == "manage.py"
+    return sys.argv[1] if is_command else None
+
+
+def _runserver_serves_here() -> bool:
+    """Leave out the reloader's parent, which keeps the old code after an edit."""
+    from quorate.member.sharing.roster import is_child_of_reloader
+
+    return "--noreload" in sys.argv or is_child_of_reloader()
+
+
+def _is_uwsgi() -> bool:
+    """Look for the module that uWSGI provides: it calls the application from C, and so leaves no frame."""
+    return hasattr(sys.modules.get("uwsgi"), "masterpid")
+
+
+def _has_test_environment() -> bool:
+    """Whether `setup_test_environment` has been called, as every test runner for Django must."""
+    utils = sys.modules.get("django.test.utils")
+    return hasattr(getattr(utils, "_TestState", None), "saved_data")

@@ -1,0 +1,58 @@
+"""Views for liveness, readiness and metrics. They need no login, no session and no database."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from http import HTTPStatus
+
+from django.conf import settings
+from django.db import transaction
+from django.http import HttpRequest, HttpResponse
+from django.views.decorators.cache import never_cache
+from django.views.decorators.http import require_safe
+
+from .process import get_member
+
+View = Callable[[HttpRequest], HttpResponse]
+
+TEXT = "text/plain; charset=utf-8"
+PROMETHEUS_TEXT = "text/plain; version=0.0.4; charset=utf-8"
+
+
+def _probe(view: View) -> View:
+    view = never_cache(require_safe(view))
+    for alias in settings.DATABASES:
+        view = transaction.non_atomic_requests(alias)(view)  # or a database's outage would restart every replica
+    view.login_required = False  # type: ignore[attr-defined]  # for LoginRequiredMiddleware
+    return view
+
+
+@_probe
+def livez(request: HttpRequest) -> HttpResponse:
+    """Answer 200 unless the member has failed, and needs a restart."""
+    return _verdict(get_member().failure)
+
+
+@_probe
+def readyz(request: HttpRequest) -> HttpResponse:
+    """Answer 200 if the member knows a leader and has caught up; otherwise 503, with the reason."""
+    return _verdict(get_member().why_not_ready)
+
+
+@_probe
+def metrics(request: HttpRequest) -> HttpResponse:
+    """Answer with the member's metrics for Prometheus, whichever of the host's workers gets the request."""
+    from quorate.member.metrics import scrape
+
+    text = scrape(get_member()._lifecycle.current())
+    if text is None:
+        return _verdict("the process that runs the member did not answer")
+    return HttpResponse(text, content_type=PROMETHEUS_TEXT)
+
+
+def _verdict(problem: object) -> HttpResponse:
+    if problem is None:
+        return HttpResponse("ok\n", content_type=TEXT)
+    response = HttpResponse(f"{problem}\n", content_type=TEXT, status=HTTPStatus.SERVICE_UNAVAILABLE)
+    response._has_been_logged = True  # type: ignore[attr-defined]  # or Django mails the admins at every probe
+    return response
