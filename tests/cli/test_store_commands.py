@@ -1,4 +1,4 @@
-"""`quorate lease`, `quota`, `delete --prefix` and `cas --keep-lease`, against a real node."""
+"""`quorate lease`, `quota`, `incr`, `expire`, `delete --prefix` and `cas --keep-lease`, against a real node."""
 
 import re
 
@@ -135,8 +135,57 @@ def test_full_store_refuses_writes_and_names_the_remedy(shell):
         assert shell.json(*write, code=5)["error"] == "StoreFull"
 
     assert shell.json("quota", "set", "none") == {"ok": True, "quota": None}
-    assert shell.json("quota", "show") == {"ok": True, "bytes": 512, "keys": 1, "leases": 0, "quota": None}
+    evictable = {"evictable_bytes": 0, "eviction_budget": 64 << 20, "evictions": 0}
+    assert shell.json("quota", "show") == {"ok": True, "bytes": 512, "keys": 1, "leases": 0, "quota": None, **evictable}
     shell("put", "l", large)
+
+
+def test_eviction_budget_is_set_and_shown(shell):
+    assert shell("quota", "set-eviction-budget", "16KiB") == "the eviction budget is 16.0 KiB\n"
+    for page in range(5):
+        shell("put", f"quorate/evictable/pages/{page}", "x" * 3000)
+
+    assert shell("quota", "show").endswith("evictable: 14.4 KiB of 16.0 KiB\nevictions: 1\n")
+    assert "or use default" in shell("quota", "set-eviction-budget", "none", code=2)
+    shell("quota", "set-eviction-budget", "default")
+    assert shell.json("quota", "show")["eviction_budget"] == 64 << 20
+
+
+def ttls(shell):
+    return [lease["ttl_s"] for lease in shell.json("lease", "list")["leases"]]
+
+
+def test_incr_prints_the_sum(shell):
+    assert shell("incr", "k", "--ttl", "600") == "1\n"
+    assert shell("incr", "k", "-15", "--ttl", "900") == "-14\n"
+    assert shell.json("incr", "k", "14") == {"ok": True, "key": "k", "stored": True, "value": 0}
+    assert ttls(shell) == [600]
+
+
+def test_refused_incr_changes_nothing(shell):
+    shell("put", "number", "1")
+    shell("put", "word", "one")
+    before = shell.json("get", "--prefix", "")
+
+    assert shell("incr", "number", "-1", "--maximum", "-1", code=1) == "not stored: the sum would exceed -1\n"
+    assert shell.json("incr", "word", code=5)["error"] == "NotANumber"
+    assert "64-bit" in shell("incr", "number", str(2**63 - 1), code=5)
+    assert "amount" in shell("incr", "number", str(2**63), code=2)
+    assert "No such option" in shell("incr", "--tll", "5", code=2)
+    assert shell.json("get", "--prefix", "") == before
+
+
+def test_expire_sets_and_removes_the_ttl(shell):
+    assert shell.json("expire", "k", "600", code=1) == {"ok": True, "key": "k", "found": False}
+    shell("put", "k", "value")
+
+    assert shell("expire", "k", "600") == "ok\n"
+    for seconds in ("0", "nan", "10m"):
+        shell("expire", "k", seconds, code=2)
+    assert ttls(shell) == [600]
+
+    shell("expire", "k", "never")
+    assert (ttls(shell), shell("get", "k")) == ([], "value\n")
 
 
 def test_invalid_quota_is_a_usage_error():
