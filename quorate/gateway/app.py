@@ -6,7 +6,7 @@ from fastapi import FastAPI
 
 from quorate.client.async_client import AsyncClient
 
-from . import calls, health, keys, leases, locks, openapi, prefixes, problems, sessions, transactions, watches
+from . import calls, health, keys, leases, locks, openapi, prefixes, problems, sessions, transactions, updates, watches
 
 
 def create_app(client: AsyncClient | None, *, timeout: float = 5.0, requires_token: bool = False) -> FastAPI:
@@ -31,6 +31,6 @@ def create_app(client: AsyncClient | None, *, timeout: float = 5.0, requires_tok
     app.state.descriptions = calls.Descriptions()
     app.state.requires_token = requires_token
     # Routes are tried in this order, so the busiest come first.
-    for module in (keys, calls, prefixes, transactions, leases, locks, watches, sessions, health, openapi):
+    for module in (keys, calls, updates, prefixes, transactions, leases, locks, watches, sessions, health, openapi):
         app.include_router(module.router)
     return app

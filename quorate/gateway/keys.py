@@ -17,7 +17,7 @@ from quorate.raft.machines.kv_transactions import MAX_NUMBER
 from .callers import caller
 from .capacity import read_permit
 from .models import LeaseId, Ttl
-from .problems import Problem, documented, invalid
+from .problems import Problem, documented, invalid, key_not_found
 from .routing import KeyInPath, StrictRoute, path_bytes, timeout_of
 
 PATH = "/v1/kv/{key:rest}"
@@ -129,7 +129,7 @@ async def get_key(
     async with read_permit(client, READS, timeout, request.app.state.is_short_of_memory) as left_s:
         page = await client.range(name, end, limit=1, timeout=left_s)  # unlike `get`, this returns the revision
     if not page.items:
-        raise _not_found()
+        raise key_not_found()
     (item,) = page.items
     tag = f'"{item.revision}"'
     if required and not required & {"*", tag, f"W/{tag}"}:
@@ -156,7 +156,7 @@ async def delete_key(
     if not outcome.succeeded:
         raise _precondition_failed()
     if not outcome.results[0]:
-        raise _not_found()
+        raise key_not_found()
     return Response(status_code=204)
 
 
@@ -185,10 +185,6 @@ def _conditional(write: AsyncTransaction, key: bytes, if_match: str | None, if_n
     elif if_none is not None:
         raise invalid("If-None-Match of a write must be *")
     return write
-
-
-def _not_found() -> Problem:
-    return Problem(404, "key-not-found", "the key does not exist")
 
 
 def _precondition_failed() -> Problem:

@@ -54,6 +54,7 @@ TABLE: dict[type[Exception], tuple[int, str]] = {
     errors.Refused: (409, "refused"),
     errors.CommandRefused: (409, "refused"),
     errors.NotAnswerable: (409, "query-failed"),
+    errors.NotANumber: (409, "not-a-number"),
     errors.StoreFull: (409, "store-full"),
     errors.TooManyLeases: (409, "too-many-leases"),
     errors.Compacted: (410, "compacted"),
@@ -184,6 +185,11 @@ class _ProblemResponse(Response):
 def invalid(detail: str) -> Problem:
     """Return the problem for an invalid parameter or body."""
     return Problem(422, "invalid-request", detail)
+
+
+def key_not_found() -> Problem:
+    """Return the problem for a missing key."""
+    return Problem(404, "key-not-found", "the key does not exist")
 
 
 def overloaded(detail: str, **headers: str) -> Problem:

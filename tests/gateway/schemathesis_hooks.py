@@ -55,9 +55,11 @@ def use_existing_resources(case):
     case.headers = {}
     if is_numbered:
         case.headers = {"Quorate-Session": send("POST", "/v1/sessions")["id"], "Quorate-Sequence": "1"}
-    if case.path == "/v1/kv/{key}":
+    if case.path in ("/v1/kv/{key}", "/v1/expire/{key}"):
         send("PUT", "/v1/kv/existing")
         case.path_parameters, case.query = {"key": "existing"}, {}
+    elif case.path == "/v1/incr/{key}":
+        case.path_parameters, case.body = {"key": "count"}, {"amount": 1}
     elif case.path == "/v1/sessions/{id}":
         case.path_parameters = send("POST", "/v1/sessions")
     elif case.path.startswith("/v1/leases/"):

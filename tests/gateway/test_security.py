@@ -125,6 +125,8 @@ def test_reader_token_reads_but_cannot_write(https, name):
     https.put(url, content=b"hello", headers=bearer(token("web"))).raise_for_status()
 
     assert https.delete(url, headers=reader).status_code == 403
+    assert https.post(f"/v1/incr/{name}", json={"amount": 1}, headers=reader).status_code == 403
+    assert https.post(f"/v1/expire/{name}", json={"ttl": 1}, headers=reader).status_code == 403
     assert https.get(url, headers=reader).content == b"hello"
 
 

@@ -81,6 +81,8 @@ def writes(http, name):
     operations = [{"op": "put", "key": f"{name}/a", "value": "1"}, {"op": "get", "key": f"{name}/a"}]
     return {
         "putKey": ("PUT", f"/v1/kv/{name}?ttl=600", None),
+        "incrementKey": ("POST", f"/v1/incr/{name}-count", {"amount": 1}),
+        "expireKey": ("POST", f"/v1/expire/{name}", {"ttl": 900}),
         "deleteKey": ("DELETE", f"/v1/kv/{name}", None),
         "commitTransaction": ("POST", "/v1/txn", {"then": operations}),
         "deletePrefix": ("DELETE", f"/v1/kv?prefix={name}/", None),
@@ -273,6 +275,10 @@ def test_fallback_that_takes_several_commands_rejects_the_headers(tmp_path):
         assert problem(put(http, "key?ttl=600", numbers(session, 1))) == (422, "cannot-be-numbered", "none")
         assert http.get("/v1/kv/key").status_code == 404
         assert put(http, "key", numbers(session, 2)).status_code == 204
+
+        increment = "POST", "/v1/incr/count", {"amount": 1}
+        assert problem(send(http, increment, numbers(session, 3))) == (422, "cannot-be-numbered", "none")
+        assert send(http, increment, {}).json() == {"value": 1}
 
 
 def test_no_session_is_opened_at_feature_level_1(tmp_path):
