@@ -18,8 +18,6 @@ MAX_STALENESS_S = 5.0  # longer than an election, during which nothing changes a
 def recent_replica(member: Member) -> Replica | None:
     """Return this process's state if it is recent, or None if a read must ask the cluster."""
     lifecycle = member._lifecycle
-    if lifecycle.settings.is_guest:  # a command that reads a few keys should not fetch the whole state
-        return None
     if not lifecycle.is_open:
         return None
     try:
@@ -28,7 +26,8 @@ def recent_replica(member: Member) -> Replica | None:
     except QuorateError:
         return None
     if replica is None:
-        background.call_soon(process.attachment.ask_for_copy)
+        if not lifecycle.settings.is_guest:  # a command that reads a few keys should not fetch the whole state
+            background.call_soon(process.attachment.ask_for_copy)
         return None
     staleness_s = process.staleness_s
     if staleness_s is None or staleness_s > MAX_STALENESS_S:

@@ -6,12 +6,12 @@ import logging
 from collections.abc import Iterator, Mapping
 
 from quorate.client.store.calls import AsyncKeyValueCalls
-from quorate.raft.machines.kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES
-from quorate.raft.machines.kv_transactions import MAX_PARTS, MAX_TRANSACTION_BYTES
+from quorate.raft.machines.kv_commands import MAX_VALUE_BYTES
+from quorate.raft.machines.kv_transactions import MAX_PARTS
 
 from .entries import EXPIRED
 
-MAX_BATCH_BYTES = MAX_TRANSACTION_BYTES - 2 * MAX_PARTS * MAX_KEY_BYTES  # of values; the rest is for keys and framing
+MAX_BATCH_BYTES = MAX_VALUE_BYTES // 2  # of values: a member's log entries hold little more than the largest one
 
 Changes = Mapping[bytes, bytes | None]  # None deletes the key
 
