@@ -1,0 +1,239 @@
+"""What the cache promises beyond Django's own tests, which `tests/upstream` runs."""
+
+import asyncio
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from http import HTTPStatus
+
+import pytest
+from django.core.exceptions import ImproperlyConfigured
+
+from quorate import Member, MemberClosed, OutOfBounds, Unavailable
+from quorate.actors.runtime import background
+from quorate.django.cache import Cache, backend, local
+from tests.member.members import create, running, runtime_of
+from tests.support.waiting import T, until
+
+pytestmark = [pytest.mark.system, pytest.mark.contract("J3"), pytest.mark.filterwarnings("ignore:Cache key")]
+
+SESSION = "django.contrib.sessions.cache" + "a" * 32
+MIB = 1 << 20
+YEAR_S = 365 * 24 * 3600
+
+
+def new_cache(location="", prefix="", **options):
+    return Cache(location, {"KEY_PREFIX": prefix, "OPTIONS": {"CALL_TIMEOUT": T, **options}})
+
+
+def entries_of(member):
+    return background.call(lambda: runtime_of(member).actor.applied_index)
+
+
+def ttls_of(member):
+    return [lease.ttl for lease in member.leases(T)]
+
+
+@pytest.fixture(scope="module")
+def shared_member(tmp_path_factory):
+    with Member(dev=True, data_dir=tmp_path_factory.mktemp("cache")) as member:
+        yield member
+
+
+@pytest.fixture
+def member(shared_member, monkeypatch):
+    monkeypatch.setattr(backend, "get_member", lambda: shared_member)
+    shared_member.delete_prefix("", T, allow_empty=True)
+    shared_member.cluster.set_eviction_budget(None, timeout=T)
+    return shared_member
+
+
+@pytest.fixture
+def cache(member):
+    return new_cache()
+
+
+def test_clear_removes_only_its_own_keys(member):
+    member.put("own", "kept", timeout=T)
+    long = "p" * 2000
+    names = [("", ""), ("", "a"), ("", "a/b"), ("", "ab"), ("a", ""), ("ab", ""), ("", long), ("", long + "q")]
+    caches = [new_cache(*name) for name in names]
+    for number, cache in enumerate(caches):
+        cache.set_many({"key": number, SESSION: number})
+
+    for number, cache in enumerate(caches):
+        assert cache.get_many(["key", SESSION]) == {"key": number, SESSION: number}
+        cache.clear()
+        assert cache.get_many(["key", SESSION]) == {}
+    assert [item.key for item in member.scan("", timeout=T)] == [b"own"]
+
+
+def test_flood_of_pages_evicts_no_session_and_no_other_cache(member, cache):
+    member.cluster.set_eviction_budget(2 * MIB, timeout=T)
+    cache.set(SESSION, {"user": 1})
+    new_cache("other").set("key", "kept")
+
+    cache.set_many({number: bytes(100_000) for number in range(50)})
+
+    assert list(cache.get_many([0, 49])) == [49]
+    assert cache.get(SESSION) == {"user": 1}
+    assert new_cache("other").get("key") == "kept"
+
+
+def test_increments_from_many_loops_are_atomic_and_keep_the_ttl(member, cache):
+    async def increment():
+        return [cache.incr("count"), *await asyncio.gather(*(cache.aincr("count") for _ in range(24)))]
+
+    cache.set("count", 0, 1234)
+    with ThreadPoolExecutor(4) as pool:
+        totals = pool.map(asyncio.run, [increment() for _ in range(4)])
+
+    assert sorted(total for each in totals for total in each) == list(range(1, 101))
+    assert ttls_of(member) == [1234]
+
+
+@pytest.mark.parametrize("value", [True, HTTPStatus.OK, -(1 << 63), 1 << 63, b"12", "12", 1.0])
+def test_values_that_resemble_counters_keep_their_type(cache, value):
+    cache.set("key", value)
+
+    assert repr(cache.get("key")) == repr(value)
+
+
+def test_many_keys_take_few_entries(member, cache):
+    values = {number: str(number) for number in range(300)} | {f"large{n}": bytes(MIB - 100) for n in range(3)}
+    before = entries_of(member)
+
+    assert cache.set_many(values) == []
+    assert cache.get_many(iter([*values, "missing"])) == values
+    assert asyncio.run(cache.aget_many(iter([*values, "missing"]))) == values
+    cache.delete_many(iter(values))
+
+    assert entries_of(member) - before < 30
+    assert member.usage(T).keys == 0
+
+
+def test_any_key_works(member):
+    cache = new_cache("l" * 64, "p" * 2000)
+    values = {"é" * 5000 + "a": 1, "é" * 5000 + "b": 2, "\ud800": 3, "": 4, SESSION * 50: 5}
+
+    cache.set_many(values)
+
+    assert cache.get_many(values) == values
+
+
+def test_value_that_is_too_large_is_dropped_with_its_predecessor(cache, caplog):
+    large = bytes(MIB)
+    cache.set_many({"a": "old", "b": "old"})
+
+    cache.set("a", large)
+    assert cache.set_many({"b": large, "c": "new"}) == ["b"]
+    assert cache.add("d", large) is False
+    assert cache.get_or_set("e", large) == large
+
+    assert cache.get_many("abcde") == {"c": "new"}
+    assert "was not cached, because the limit is 1048576" in caplog.text
+
+
+def test_session_that_is_too_large_raises_and_keeps_its_data(cache):
+    cache.set(SESSION, {"user": 1})
+
+    with pytest.raises(OutOfBounds):
+        cache.set(SESSION, {"user": 1, "upload": bytes(MIB)})
+
+    assert cache.get(SESSION) == {"user": 1}
+
+
+@pytest.mark.parametrize(("timeout", "ttls"), [(None, []), (10 * YEAR_S, [YEAR_S]), (float("inf"), [YEAR_S])])
+def test_long_timeouts(member, cache, timeout, ttls):
+    cache.set("key", "value", timeout)
+
+    assert ttls_of(member) == ttls
+    assert "key" in cache
+
+
+@pytest.mark.parametrize("timeout", [0, -1, 0.001])
+def test_short_timeouts_replace_the_old_value(cache, timeout):
+    cache.set("key", "old", None)
+    assert cache.add("key", "new", timeout) is False
+    assert cache.get("key") == "old"
+
+    cache.set("key", "new", timeout)
+
+    until(lambda: "key" not in new_cache(LOCAL_READS=True), "does the key expire")
+
+
+def test_waiting_calls_block_neither_the_loop_nor_a_thread(cache):
+    async def call_while_stalled():
+        threads = set(threading.enumerate())
+        calls = [cache.aget("a"), cache.aget_many("ab"), cache.aset("b", 1), cache.aadd("c", 1), cache.aincr("a")]
+        calls += [cache.atouch("a"), cache.adelete("d"), cache.ahas_key("a"), cache.aget_or_set("e", 1)]
+        tasks = [asyncio.create_task(call) for call in calls]
+        await asyncio.sleep(0)  # each task runs until it waits
+        assert not any(task.done() for task in tasks)
+        assert set(threading.enumerate()) <= threads
+        resumed.set()
+        await asyncio.gather(*tasks)
+
+    cache.set("a", 1)
+    resumed = threading.Event()
+    background.call_soon(lambda: resumed.wait(T))
+    try:
+        asyncio.run(call_while_stalled())
+    finally:
+        resumed.set()
+
+
+def test_member_that_is_cut_off_reads_locally_for_a_while_and_never_sessions(tmp_path, monkeypatch):
+    with running(create(tmp_path, 2)) as (member, other):
+        monkeypatch.setattr(backend, "get_member", lambda: member)
+        new_cache().set_many({"key": "value", SESSION: {"user": 1}})
+        cache = new_cache(LOCAL_READS=True, CALL_TIMEOUT=0.1)
+        other.close()
+
+        monkeypatch.setattr(local, "MAX_STALENESS_S", YEAR_S)
+        assert cache.get("key") == asyncio.run(cache.aget("key")) == cache.get_many(["key"])["key"] == "value"
+        with pytest.raises(Unavailable):
+            cache.has_key(SESSION)
+        with pytest.raises(Unavailable):
+            new_cache(CALL_TIMEOUT=0.1).get("key")
+
+        monkeypatch.setattr(local, "MAX_STALENESS_S", 0.5)
+        until(lambda: member.staleness_s > 0.5)
+        with pytest.raises(Unavailable):
+            cache.get("key")
+
+        member.close()
+        member.start()  # it has not caught up, so the read waits for the cluster
+        other.start()
+        assert new_cache(LOCAL_READS=True).get("key") == "value"
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ({"location": "redis://:hunter2@localhost"}, "a name, not an address"),
+        ({"location": ["localhost"]}, "a name, not an address"),
+        ({"PASSWORD": "hunter2"}, "are LOCAL_READS and CALL_TIMEOUT; remove PASSWORD"),
+        ({"MAX_ENTRIES": 10}, "eviction budget"),
+        ({"LOCAL_READS": "false"}, "True or False"),
+        ({"CALL_TIMEOUT": None}, "positive number"),
+    ],
+)
+def test_wrong_settings_are_explained(member, settings, message):
+    with pytest.raises(ImproperlyConfigured, match=message) as raised:
+        new_cache(**settings).get("key")
+
+    assert "hunter2" not in str(raised.value)
+
+
+def test_failed_read_does_not_let_a_save_undo_a_logout(member, cache):
+    member.close()
+    found = cache.get(SESSION)  # as the engine does before it saves
+    member.start()
+
+    assert found is not None
+    with pytest.raises(MemberClosed):
+        cache.set(SESSION, {"user": 1})
+    with pytest.raises(MemberClosed):
+        cache.set("copy", found)
+    assert cache.get(SESSION) is None
+    assert cache.add(SESSION, {})
