@@ -63,6 +63,7 @@ nightly: test-extended bench-memory ## Run test-extended, bench-memory and fresh
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) visitors calls jobs leases
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers calls jobs leases
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers schedules
+	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers increments
 	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers queues
 	$(BIN)/python -m tests.workloads 1000 $$(($(NIGHTLY_SEEDS) / 10)) workers calls jobs leases schedules queues deploys lives
 	QUORATE_FUZZ_SECONDS=60 $(BIN)/python -m pytest tests/typed/test_examples_fuzzed.py

@@ -15,7 +15,7 @@ from tests.deploys.rollouts import Releases
 from tests.lives.lives import Lives
 from tests.lives.platforms import Replicas
 from tests.workers.guests import Guests
-from tests.workers.programs import Calls, Jobs, Leases
+from tests.workers.programs import Calls, Increments, Jobs, Leases
 from tests.workers.queues import Queues
 from tests.workers.schedules import Schedules
 from tests.workers.visitors import Visitors
@@ -23,7 +23,21 @@ from tests.workers.workers import Workers
 
 WORKLOADS = {
     each.__name__.lower(): each
-    for each in (Workers, Visitors, Guests, Calls, Jobs, Leases, Schedules, Queues, Deploys, Releases, Lives, Replicas)
+    for each in (
+        Workers,
+        Visitors,
+        Guests,
+        Calls,
+        Increments,
+        Jobs,
+        Leases,
+        Schedules,
+        Queues,
+        Deploys,
+        Releases,
+        Lives,
+        Replicas,
+    )
 }
 
 

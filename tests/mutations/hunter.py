@@ -127,6 +127,7 @@ def _features(simulation):
         "corrupt disks": profile.rot and "crash" in profile.struck,
         "torn writes": profile.tearing and "crash" in profile.struck,
         "disk errors": "disk-error" in profile.struck,
+        "cache": simulation.workload and simulation.workload._oracle.is_cache,
         "locks": simulation.lock_users,
         "embedded": simulation.embedded is not None,
         "product client": any(type(client).__name__ == "RealClient" for client in simulation.session_clients),

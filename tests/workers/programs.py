@@ -10,8 +10,10 @@ from quorate.client.core import Call
 from quorate.member.sharing.copies import Copy
 from quorate.raft.errors import OutcomeUnknown, QuorateError
 from quorate.raft.machines import kv_commands
+from quorate.transport_sim.histories import ADD, COUNTER, GET, Recorder
 from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
+from quorate.transport_sim.workloads.workload import judge
 from quorate.transport_sim.world.checker_state import InvariantError
 
 PATIENT_S = 10.0
@@ -269,3 +271,36 @@ class Leases(Workload):
         while not self.service.is_ending:
             await worker.loop.sleep(0.2)
         await worker.calls.put(key, b"", timeout=PATIENT_S)
+
+
+class Increments(Workload):
+    """Workers that add to one counter, whose history must be linearizable across takeovers (C6)."""
+
+    def __init__(self, service):
+        super().__init__(service)
+        self._history = Recorder(service.now_s, COUNTER)
+        self._processes = 0
+
+    def begin(self, worker):
+        self._processes += 1
+        worker.loop.spawn(partial(self._add, worker, self._processes))
+
+    def check(self):
+        total = self.service.cluster.leader().machine.store.read(kv_commands.get(b"sum")).value
+        self._history.begin(0, GET, "sum").end(int(total or 0))
+        self.service.seen["undecided counters"] += judge(self._history.operations, COUNTER, 0)
+
+    async def _add(self, worker, process):
+        while worker.is_open and not self.service.is_ending:
+            amount = worker.rng.between(1, 9)
+            operation = self._history.begin(process, ADD, "sum", amount)
+            try:
+                total = await worker.calls.incr("sum", amount, timeout=worker.rng.pick((0.1, 1, PATIENT_S)))
+            except OutcomeUnknown:
+                self.service.seen["increments in doubt"] += 1
+            except QuorateError:
+                operation.discard()
+            else:
+                operation.end(total)
+                self.service.seen["increments"] += 1
+            await worker.loop.sleep(worker.rng.long_tailed(1000, 400_000 * len(self.service.workers)) / 1e6)

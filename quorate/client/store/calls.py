@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from quorate.actors.arguments import as_bytes, warns_of_positional_timeout
 from quorate.actors.client.blocking_query import Waiter
-from quorate.actors.client.deadline import Deadline
 from quorate.actors.client.stale_read import StaleRead
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import Loop, run
@@ -20,9 +19,8 @@ from quorate.client.dispatch import DispatchedWaiter, Dispatcher
 from quorate.client.links import Links
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from quorate.raft.errors import InvalidCommand, InvalidConfig
-from quorate.raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions
+from quorate.raft.machines import kv_commands, kv_leases, kv_ranges
 from quorate.raft.machines.kv import DONE, Result
-from quorate.raft.machines.kv_commands import OutOfBounds
 from quorate.raft.machines.session_commands import StoreBytes
 
 from . import operations
@@ -32,13 +30,12 @@ from .results import checked, granted, ttl_in_ms
 from .scans import AsyncScan, Pager, Scan
 from .transactions import AsyncBatch, AsyncTransaction, Batch, Transaction
 from .types import BaseLease, Item, LeaseInfo, Page, StoreUsage, lease_id
-from .watches import AsyncWatch, BaseWatch, RestoreDetector, Watch
+from .watches import AsyncWatch, Watch
 
 if TYPE_CHECKING:
     from .lease_keepalive import LeaseKeepalive
 
 T = TypeVar("T")
-W = TypeVar("W", bound=BaseWatch)
 
 _CONSISTENT = (LINEARIZABLE, LEASE)
 _EMPTY_RANGE = kv_ranges.between(b"", b"", 1)  # a query that returns only the store's revision
@@ -371,7 +368,7 @@ class KeyValueCalls:
             OutOfBounds: both or neither of `key` and `prefix` were given, or an argument is invalid.
             Unavailable, OutcomeUnknown: the cluster did not respond in time.
         """
-        return run(self._async._watch(Watch, key, prefix, from_revision, timeout, previous))
+        return run(operations.watch(self._async, Watch, key, prefix, from_revision, timeout, previous))
 
     def mirror(self, prefix: bytes | str, *, page_size: int = kv_ranges.MAX_LIMIT, timeout: float = 5.0) -> Mirror:
         """Return a local copy of the keys with a prefix, which yields those keys and then every change to them.
@@ -710,7 +707,7 @@ class AsyncKeyValueCalls:
 
         The timeout limits setting up the watch, not the watch itself.
         """
-        return await self._watch(AsyncWatch, key, prefix, from_revision, timeout, previous)
+        return await operations.watch(self, AsyncWatch, key, prefix, from_revision, timeout, previous)
 
     async def mirror(
         self, prefix: bytes | str, *, page_size: int = kv_ranges.MAX_LIMIT, timeout: float = 5.0
@@ -776,34 +773,6 @@ class AsyncKeyValueCalls:
     async def _revision(self, timeout: float) -> int:
         revision: int = (await self._query(_EMPTY_RANGE, timeout)).value[0]
         return revision
-
-    async def _watch(
-        self,
-        kind: type[W],
-        key: bytes | str | None,
-        prefix: bytes | str | None,
-        start: int | None,
-        timeout: float,
-        previous: bool = False,
-    ) -> W:
-        if (key is None) == (prefix is None):
-            raise OutOfBounds(
-                "key",
-                "given with a prefix" if key is not None else "missing",
-                "given if there is no prefix, and omitted if there is one",
-            )
-        is_prefix = key is None
-        watched = as_bytes("prefix", prefix) if is_prefix else as_bytes("key", key)
-        kv_history.changes(watched, is_prefix, 1 if start is None else start)  # validates before anything is sent
-        deadline = Deadline(timeout)
-        current = await self._revision(deadline.left_s)
-        if not current:  # the store is not counting revisions yet; any transaction starts the count
-            _, current, _ = (await self._command(kv_transactions.encode([], [], []), deadline.left_s)).value
-        start = current + 1 if start is None else start
-        detector = RestoreDetector(start, current, self._revision)
-        first = await self._dispatcher.call(lambda core, left: core.store_waiter(left), deadline.left_s, is_read=True)
-        waiter = DispatchedWaiter(self._dispatcher, first)
-        return kind(waiter, self._check_open, watched, is_prefix, start, detector, previous)
 
 
 def _invalid_consistency(consistency: str, hint: str = "") -> InvalidConfig:

@@ -3,23 +3,27 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Any
+from typing import Any, TypeVar
 
+from quorate.actors.arguments import as_bytes
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import CommandRefused, LeaseExpired, TookEffect
+from quorate.client.dispatch import DispatchedWaiter
 from quorate.raft.errors import NoEffect, OutcomeUnknown, ProposalRefused
-from quorate.raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
+from quorate.raft.machines import kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_transactions
 from quorate.raft.machines.kv import NO_LEASE
 from quorate.raft.machines.kv_commands import CACHE_LEVEL, COUNTING_LEVEL, DELETE_RANGE, SET_QUOTA, OutOfBounds
 
 from .protocols import Store
 from .results import in_doubt_without_result, is_unsupported
 from .types import BaseLease, Item, LeaseInfo, Page, StoreUsage, lease_id
+from .watches import BaseWatch, RestoreDetector
 
 LEVEL_PAUSE_S = 0.25  # between attempts to set the quota while the feature level is too low
 
 _NO_OP = kv_transactions.encode([], [], [])
 
+W = TypeVar("W", bound=BaseWatch)
 _LeasePage = tuple[list[LeaseInfo], tuple[int, bytes] | None]
 
 
@@ -96,6 +100,36 @@ async def _read_and_delete_batch(
     for item in page.items:
         deletion.delete(item.key)
     return (await deletion.commit(deadline.left_s)).results.count(True), page.next_key
+
+
+async def watch(
+    calls: Store,
+    kind: type[W],
+    key: bytes | str | None,
+    prefix: bytes | str | None,
+    start: int | None,
+    timeout: float,
+    previous: bool = False,
+) -> W:
+    """Open a watch at `start`, or else after the store's current revision."""
+    if (key is None) == (prefix is None):
+        raise OutOfBounds(
+            "key",
+            "given with a prefix" if key is not None else "missing",
+            "given if there is no prefix, and omitted if there is one",
+        )
+    is_prefix = key is None
+    watched = as_bytes("prefix", prefix) if is_prefix else as_bytes("key", key)
+    kv_history.changes(watched, is_prefix, 1 if start is None else start)  # validates before anything is sent
+    deadline = Deadline(timeout)
+    current = await calls._revision(deadline.left_s)
+    if not current:  # the store is not counting revisions yet; any transaction starts the count
+        _, current, _ = (await calls._command(_NO_OP, deadline.left_s)).value
+    start = current + 1 if start is None else start
+    detector = RestoreDetector(start, current, calls._revision)
+    first = await calls._dispatcher.call(lambda core, left: core.store_waiter(left), deadline.left_s, is_read=True)
+    waiter = DispatchedWaiter(calls._dispatcher, first)
+    return kind(waiter, calls._check_open, watched, is_prefix, start, detector, previous)
 
 
 async def usage(calls: Store, timeout: float) -> StoreUsage:
