@@ -19,7 +19,7 @@ from quorate.actors.runtime.loop import run
 from quorate.actors.runtime.native_threads import prepare_for_threads
 from quorate.actors.supervision.state_lock import READER_WAIT_S, StateLock
 from quorate.client.dispatch.background import BLOCKED, LATE_S
-from quorate.raft.errors import ReadFailed, UsageError
+from quorate.raft.errors import QuorateError, ReadFailed, UsageError
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.session_commands import StoreBytes
@@ -73,6 +73,22 @@ class LocalState:
         if replica is None:
             replica = _OwnersState(process)
         return replica
+
+    def recent_store(self, max_staleness_s: float) -> Callable[[bytes], bytes | None] | None:
+        """Return a function that reads a key, or None if this process has no state that recent. This does not wait."""
+        try:
+            process = self._running()
+            replica = process.replica()
+        except QuorateError:
+            return None
+        if replica is None:
+            if not process.settings.is_guest:  # a command that reads a few keys should not fetch the whole state
+                background.call_soon(process.attachment.ask_for_copy)
+            return None
+        staleness_s = process.staleness_s
+        if staleness_s is None or staleness_s > max_staleness_s:
+            return None
+        return lambda key: replica.state_lock.read(_stored_value, replica, kv_commands.get(key))
 
 
 class _OwnersState:
@@ -164,7 +180,7 @@ class _Read(LocalQuery):
         return node.reader.decode_result(answer)
 
 
-def stored_value(node: Replica, request: bytes) -> bytes | None:
+def _stored_value(node: Replica, request: bytes) -> bytes | None:
     """Answer a `kv_commands.get`. The caller holds the state lock."""
     store = node.store
     if store is None:  # the machine is a wrapper of the store
@@ -178,7 +194,7 @@ class _Get(LocalQuery):
         return kv_commands.get(as_bytes("key", key))
 
     def answer(self, node: Replica, request: bytes) -> Any:
-        return stored_value(node, request)
+        return _stored_value(node, request)
 
     def decode(self, node: Replica, answer: bytes | None) -> bytes | None:
         return answer

@@ -10,7 +10,7 @@ from django.core.exceptions import ImproperlyConfigured
 
 from quorate import Member, MemberClosed, OutOfBounds, Unavailable
 from quorate.actors.runtime import background
-from quorate.django.cache import Cache, backend, local
+from quorate.django.cache import Cache, backend
 from tests.member.members import create, running, runtime_of
 from tests.support.waiting import T, until
 
@@ -189,14 +189,14 @@ def test_member_that_is_cut_off_reads_locally_for_a_while_and_never_sessions(tmp
         cache = new_cache(LOCAL_READS=True, CALL_TIMEOUT=0.1)
         other.close()
 
-        monkeypatch.setattr(local, "MAX_STALENESS_S", YEAR_S)
+        monkeypatch.setattr(backend, "MAX_STALENESS_S", YEAR_S)
         assert cache.get("key") == asyncio.run(cache.aget("key")) == cache.get_many(["key"])["key"] == "value"
         with pytest.raises(Unavailable):
             cache.has_key(SESSION)
         with pytest.raises(Unavailable):
             new_cache(CALL_TIMEOUT=0.1).get("key")
 
-        monkeypatch.setattr(local, "MAX_STALENESS_S", 0.5)
+        monkeypatch.setattr(backend, "MAX_STALENESS_S", 0.5)
         until(lambda: member.staleness_s > 0.5)
         with pytest.raises(Unavailable):
             cache.get("key")

@@ -55,7 +55,7 @@ def test_local_reads_see_own_writes_and_only_servers_fetch_the_state(start_site,
         site = start_site(peers, guest=guest)
         assert site("cache.get_or_set('count', 0)") == 0
         if not guest:
-            site.until("backend.recent_replica(member) is not None")
+            site.until("cache._local_reader('count') is not None")
 
         assert site("all(cache.incr('count') == cache.get('count') for _ in range(50))") is True
         assert site.has_copy is not guest

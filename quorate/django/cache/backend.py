@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cached_property
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from asgiref.sync import sync_to_async
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
@@ -14,15 +14,16 @@ from django.core.exceptions import SynchronousOnlyOperation
 
 from quorate.actors.errors import NotANumber
 from quorate.actors.runtime.loop import run
-from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.django.process import get_member
-from quorate.member.any_loop import awaitable_calls
-from quorate.member.local import Replica
 
 from . import entries, sessions, writes
-from .local import recent_replica, value_at
 from .options import Options, parse_options
 
+if TYPE_CHECKING:
+    from quorate.client.store.calls import AsyncKeyValueCalls
+
+# Keys expire only through the log, so without a bound, a member that is cut off would serve them for ever.
+MAX_STALENESS_S = 5.0  # longer than an election, during which nothing changes anyway
 MAX_READS = 128  # in flight for one `get_many`, so that it cannot crowd out other requests
 
 Timeout = float | None
@@ -78,16 +79,15 @@ class Cache(BaseCache):
     def get_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
         found: dict[Any, bytes | None] = {}
         for batch in _batches(keys):
-            pipeline = get_member().pipeline()
-            pending = {}
+            remote = []
             for key in batch:
-                replica = self._replica_for(key)
-                if replica is None:
-                    pending[key] = pipeline.get(self._key(key, version), self._timeout_s)
+                read_locally = self._local_reader(key)
+                if read_locally is None:
+                    remote.append(key)
                 else:
-                    found[key] = value_at(replica, self._key(key, version))
-            for key, future in pending.items():
-                found[key] = future.get()
+                    found[key] = read_locally(self._key(key, version))
+            if remote:
+                found.update(self._read_together(remote, version))
         return _decoded(found)
 
     async def aget_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
@@ -98,23 +98,31 @@ class Cache(BaseCache):
         return _decoded(found)
 
     def _read(self, key: Any, version: int | None) -> bytes | None:
-        replica = self._replica_for(key)
-        if replica is not None:
-            return value_at(replica, self._key(key, version))
+        read_locally = self._local_reader(key)
+        if read_locally is not None:
+            return read_locally(self._key(key, version))
         return get_member().get(self._key(key, version), self._timeout_s)
 
     async def _aread(self, key: Any, version: int | None) -> bytes | None:
-        replica = self._replica_for(key)
-        if replica is not None:
-            return value_at(replica, self._key(key, version))
+        read_locally = self._local_reader(key)
+        if read_locally is not None:
+            return read_locally(self._key(key, version))
         calls = await _awaitable()
         return await calls.get(self._key(key, version), self._timeout_s)
 
-    def _replica_for(self, key: Any) -> Replica | None:
-        """Return the local state, if the key may be read from it. A login or a logout must hold everywhere at once."""
+    def _read_together(self, keys: list[Any], version: int | None) -> dict[Any, bytes | None]:
+        with get_member().pipeline() as pipeline:
+            futures = {key: pipeline.get(self._key(key, version), self._timeout_s) for key in keys}
+        return {key: future.get() for key, future in futures.items()}
+
+    def _local_reader(self, key: Any) -> Callable[[bytes], bytes | None] | None:
+        """Return None unless the key may be read locally. A login or a logout must hold everywhere at once."""
         if not self.options.local_reads or sessions.is_session(key):
             return None
-        return recent_replica(get_member())
+        member = get_member()
+        if not member._lifecycle.is_open:  # the first use would block an event loop
+            return None
+        return member._state.recent_store(MAX_STALENESS_S)
 
     # Writes
 
@@ -227,6 +235,8 @@ def _blocking() -> AsyncKeyValueCalls:
 
 
 async def _awaitable() -> AsyncKeyValueCalls:
+    from quorate.member.any_loop import awaitable_calls  # imports gevent, which a system check should not pay for
+
     return await awaitable_calls(get_member())
 
 

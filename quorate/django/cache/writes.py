@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
 
-from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.raft.machines.kv_commands import MAX_VALUE_BYTES
 from quorate.raft.machines.kv_transactions import MAX_PARTS
 
 from .entries import EXPIRED
+
+if TYPE_CHECKING:
+    from quorate.client.store.calls import AsyncKeyValueCalls
 
 MAX_BATCH_BYTES = MAX_VALUE_BYTES // 2  # of values: a member's log entries hold little more than the largest one
 
