@@ -5,8 +5,9 @@ from __future__ import annotations
 from django.apps import AppConfig
 from django.core import checks
 
+from . import work
 from .checks import TAG, check_deployment, check_settings
-from .process import assume_role
+from .process import assume_role, on_serve
 
 
 class QuorateConfig(AppConfig):
@@ -18,4 +19,6 @@ class QuorateConfig(AppConfig):
     def ready(self) -> None:
         checks.register(check_settings, TAG)
         checks.register(check_deployment, TAG, deploy=True)
+        work.register_checks()
+        on_serve(work.declare)
         assume_role()  # last, since it may start the member

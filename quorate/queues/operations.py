@@ -109,6 +109,15 @@ async def has_ready(jobs: StoredJobs, timeout: float) -> bool:
     return ready > 0
 
 
+async def unserved_s(jobs: StoredJobs, timeout: float) -> float:
+    """Return how long the oldest ready job has waited; 0 if any job is running, or if that is unknown."""
+    counts = await _counts(jobs, timeout)
+    if counts is None:
+        return 0.0
+    ready, _, running, _, due_ms = counts
+    return (stored.wall_ms() - due_ms) / 1000 if ready and not running else 0.0
+
+
 async def _counts(jobs: StoredJobs, timeout: float) -> tuple[int, ...] | None:
     """Return None if the member runs an earlier release."""
     try:

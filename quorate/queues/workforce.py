@@ -200,7 +200,7 @@ _open_shifts: WeakSet[_Shift] = WeakSet()
 
 
 @atexit.register
-def _drain_at_exit() -> None:
+def drain_at_exit() -> None:
     """Drain before `logging` shuts down. Nothing is closed, so daemon threads wait in `take` instead of raising."""
     shifts = [shift for shift in list(_open_shifts) if not shift.home.is_inherited]
     for shift in shifts:

@@ -58,7 +58,7 @@ def command(targets: tuple[str, ...], log_level: str) -> None:
         signals.install()  # the module may start workers
         queues = {target: _find_queue(target) for target in targets}
         signals.install()  # or install handlers of its own
-        _show_log(log_level)
+        show_log(log_level)
         # Imported after the program, which may begin with gevent's monkey-patching.
         from quorate.cli.working import work
 
@@ -96,6 +96,7 @@ def _import(name: str) -> ModuleType:
         exit_with_error(f"importing {name} raised {type(error).__name__}: {error}", USAGE)
 
 
-def _show_log(level: str) -> None:
+def show_log(level: str) -> None:
+    """Log to stderr, unless the program has configured logging."""
     if not logging.getLogger("quorate").hasHandlers():
         logging.basicConfig(level=level.upper(), format=LOG_FORMAT)

@@ -1,0 +1,146 @@
+"""Runs the jobs of a queue as tasks.
+
+An exception of the task is its result, and finishes the job. Whatever keeps the task from starting, or its result from
+being stored, fails the job instead. The queue then retries it, so in a deploy a worker of the next release can take it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+import threading
+from collections.abc import Awaitable, Callable
+from functools import cache, partial
+from inspect import iscoroutinefunction
+from traceback import format_exception
+from typing import Any
+
+from asgiref.sync import async_to_sync
+from django.utils import timezone
+
+from quorate.queues import failures
+from quorate.queues.errors import JobLost, QueueEmpty
+from quorate.queues.queue import has_workers
+from quorate.queues.worker import Job, is_stop_request
+from quorate.queues.workforce import drain_at_exit
+
+from . import lookup
+from .backend import Tasks
+from .framework import InvalidTaskBackend, Task, TaskContext, TaskResult, signals, task_backends
+from .record import Record
+
+POLL_S = 0.2
+
+
+def our_backends() -> list[Tasks]:
+    """Return those back ends in `TASKS` that are Quorate's."""
+    backends = []
+    for alias in task_backends:
+        try:
+            backend = task_backends[alias]
+        except InvalidTaskBackend:
+            continue  # the framework reports that where it is used
+        if isinstance(backend, Tasks):
+            backends.append(backend)
+    return backends
+
+
+class Runner:
+    """The worker of one queue."""
+
+    def __init__(self, backend: Tasks, queue_name: str) -> None:
+        self._backend = backend
+        self.tasks = backend._stored(queue_name)
+
+    def declare(self, concurrency: int) -> None:
+        """Give the queue this many threads, unless it has some."""
+        if not has_workers(self.tasks.queue):
+            self.tasks.queue.worker(concurrency)(self.run)
+            _drain_before_executors_stop()
+
+    def run_next(self) -> bool:
+        """Run one job in this thread, and return whether one was ready."""
+        job = None
+        try:
+            with self.tasks.queue.take(timeout=0) as job:
+                self.run(job)
+        except QueueEmpty:
+            return False
+        except Exception as error:
+            if job is None:
+                raise
+            failures.report(f"job {job.id} of the queue {self.tasks.name!r} raised {failures.one_line(error)}", error)
+        return True
+
+    def run(self, job: Job[bytes]) -> None:
+        """Run a job's task, and store the result."""
+        record = self.tasks.saved(job.id) or Record.decode(job.value)
+        if record.finished_at:
+            return  # the last worker lost the job just after it had stored the result
+        task = lookup.find_task(record.path)
+        lookup.check_arguments(task, record.args, record.kwargs)
+        record.start(f"{socket.gethostname()[:50]}:{os.getpid()}", _now())
+        self.tasks.save(job, record)
+        try:
+            return_value = self._call(job, self._result(job, record, task))
+            record.succeed(return_value, _now())
+        except BaseException as error:
+            if _is_caused_by_exit(error):
+                raise
+            if job.lost:  # that may have caused the error, so leave the task to its next attempt
+                raise JobLost(self.tasks.name, job.id) from error
+            record.fail(type(error), "".join(format_exception(error)), _now())
+            self._finish(job, record, task)  # here, because Django's receiver logs the current exception
+        else:
+            self._finish(job, record, task)
+
+    def _call(self, job: Job[bytes], result: TaskResult[Any]) -> object:
+        signals.task_started.send(type(self._backend), task_result=result)
+        context = [TaskContext(task_result=result)] if result.task.takes_context else []
+        args = [*context, *result.args]
+        if iscoroutinefunction(result.task.func):
+            return async_to_sync(_cancel_if_lost)(job, partial(result.task.acall, *args, **result.kwargs))
+        return result.task.call(*args, **result.kwargs)
+
+    def _finish(self, job: Job[bytes], record: Record, task: Task[..., Any]) -> None:
+        self.tasks.save(job, record)
+        signals.task_finished.send_robust(type(self._backend), task_result=self._result(job, record, task))
+
+    def _result(self, job: Job[bytes], record: Record, task: Task[..., Any]) -> TaskResult[Any]:
+        return record.to_result(self.tasks.id_of(job.id, record), task, self._backend.alias)
+
+
+@cache
+def _drain_before_executors_stop() -> None:
+    """Begin the grace period before Python waits for the executors in which `async def` tasks run.
+
+    It waits before it calls any `atexit` handler, and without a limit. This is the hook that the executors use, and the
+    last function to register runs first.
+    """
+    threading._register_atexit(drain_at_exit)  # type: ignore[attr-defined]
+
+
+async def _cancel_if_lost(job: Job[bytes], call: Callable[[], Awaitable[object]]) -> object:
+    """Await a task while this worker holds it. Its loop's thread would otherwise keep the process from exiting."""
+    loop = asyncio.get_running_loop()
+    running = asyncio.current_task()
+    assert running is not None
+
+    def check() -> None:
+        if job.lost:
+            running.cancel()
+        elif not running.done():
+            loop.call_later(POLL_S, check)
+
+    check()
+    return await call()
+
+
+def _is_caused_by_exit(error: BaseException) -> bool:
+    # Executors and new threads may be refused once the interpreter has begun to exit.
+    return is_stop_request(error) or (isinstance(error, RuntimeError) and "interpreter shutdown" in str(error))
+
+
+def _now() -> str:
+    return timezone.now().isoformat()

@@ -1,0 +1,112 @@
+"""Where the tasks of one queue are in the store.
+
+Until a task has finished, its job is the authority on it. So enqueuing is a single write, and nothing has to be
+repaired after a crash: a task is running while its job has a lease, and has failed if that is a dead letter. Workers
+write their progress and the result to an evictable key, which therefore takes no space from the queue.
+"""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+
+from quorate.actors.errors import Unavailable
+from quorate.actors.log import logger
+from quorate.actors.runtime.loop import run
+from quorate.django.process import get_member
+from quorate.queues import operations, stored
+from quorate.queues.errors import JobLost
+from quorate.queues.queue import WORKER_ATTEMPTS, Queue
+from quorate.queues.worker import Job
+from quorate.raft.errors import OutcomeUnknown, Overloaded, QuorateError
+from quorate.raft.machines.kv_commands import EVICTABLE_ROOT
+from quorate.typed.packing import unpack
+
+from .framework import TaskResultStatus
+from .ids import ResultId, label_of
+from .options import DAY_S, Options
+from .record import Record
+
+RESULTS = EVICTABLE_ROOT + b"tasks/"
+TIMEOUT_S = 5.0
+RETRY_S = 0.2
+UNSERVED_S = 60  # how long tasks may wait in an idle queue before a warning, and the time between warnings
+
+
+class StoredTasks:
+    """One queue of one back end. Creating it sends nothing, and threads may share it."""
+
+    def __init__(self, alias: str, label: str, options: Options) -> None:
+        self.label = label
+        self.name = f"tasks.{label_of(alias)}.{label}"
+        self._member = get_member()
+        self.queue = Queue(
+            self._member, self.name, bytes, attempts=WORKER_ATTEMPTS, grace=options.grace, limit=options.limit
+        )
+        self._jobs = stored.StoredJobs(self._member._async, self.name)
+        self._result_ttl = options.result_ttl
+        self._next_check_s = 0.0
+
+    def id_of(self, job_id: str, record: Record) -> str:
+        """Return the id of a task's result."""
+        return str(ResultId(job_id, record.nonce, self.label))
+
+    def saved(self, job_id: str) -> Record | None:
+        """Return what a worker has last saved about a task."""
+        data = self._member.get(self._result_key(job_id))
+        return None if data is None else Record.decode(data)
+
+    def save(self, job: Job[bytes], record: Record) -> None:
+        """Store a task's progress, or raise `JobLost` unless this worker still holds its job."""
+        change = self._member.txn().if_value(self._lease_key(job.id), f"{job._keepalive.ticket:016x}")
+        change.put(self._result_key(job.id), record.encode(), ttl=self._result_ttl if record.finished_at else DAY_S)
+        while True:
+            try:
+                if change.commit().succeeded:
+                    return
+                raise JobLost(self.name, job.id)
+            except (Unavailable, OutcomeUnknown, Overloaded):
+                # Giving up on a result would run the task again. A repeated start could overwrite the result.
+                if job.lost or not record.finished_at:
+                    raise
+            time.sleep(RETRY_S)
+
+    def current(self, job_id: str) -> Record | None:
+        """Return the state of a task; None if it never existed, or its result is gone."""
+        saved = self.saved(job_id)
+        if saved is not None and saved.finished_at:
+            return saved
+        is_held = self._member.get(self._lease_key(job_id)) is not None
+        dead = run(self._jobs.find_dead(job_id, TIMEOUT_S))
+        value = run(self._jobs.value(job_id, TIMEOUT_S))
+        saved = self.saved(job_id)  # last, because a worker saves the result before it deletes the job
+        if saved is not None and saved.finished_at:
+            return saved
+        if not value:
+            return None
+        record = saved or Record.decode(unpack(value))
+        if not is_held:
+            record.status = TaskResultStatus.READY
+        for _, letter in dead:
+            problem = f"the task is a dead letter of the queue {self.name!r}: {letter.error}"
+            record.fail(RuntimeError, f"RuntimeError: {problem}\n", record.last_attempted_at or record.enqueued_at)
+        return record
+
+    def warn_if_unserved(self) -> None:
+        """Notice a deployment without workers, which is easy to make because development needs none."""
+        if time.monotonic() < self._next_check_s:
+            return
+        self._next_check_s = time.monotonic() + UNSERVED_S
+        with suppress(QuorateError):  # the caller's task has been enqueued
+            if run(operations.unserved_s(self._jobs, timeout=1.0)) > UNSERVED_S:
+                logger.warning(
+                    "no worker is taking the tasks of the queue {!r}; run `manage.py quorate_worker`, or set WORKERS "
+                    "in the OPTIONS of TASKS",
+                    self.name,
+                )
+
+    def _lease_key(self, job_id: str) -> bytes:
+        return self._jobs.held_key(job_id) + stored.LEASE
+
+    def _result_key(self, job_id: str) -> bytes:
+        return RESULTS + f"{self.name}/{job_id}".encode()

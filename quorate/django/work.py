@@ -1,0 +1,42 @@
+"""The background work of a web process: its apps' schedules, and the workers of its tasks."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from importlib.util import find_spec
+from typing import TYPE_CHECKING
+
+import django
+from django.conf import settings
+from django.utils.module_loading import autodiscover_modules
+
+if TYPE_CHECKING:
+    from quorate.member.member import Member
+
+_FRAMEWORK = "django.tasks" if django.VERSION >= (6,) else "django_tasks"
+
+
+def register_checks() -> None:
+    """Have the tasks framework check its back ends, even if no module has imported it yet."""
+    if _uses_tasks():
+        import_module(f"{_FRAMEWORK}.checks")
+
+
+def declare(member: Member) -> None:
+    """Declare the work on a server's member, before it starts."""
+    autodiscover_modules("schedules")
+    if not _uses_tasks():
+        return
+    from .tasks.runner import Runner, our_backends
+
+    for backend in our_backends():
+        workers = backend._options.workers
+        if workers is None:
+            workers = 1 if member._lifecycle.settings.is_dev else 0
+        if workers:
+            for name in backend._queue_names:
+                Runner(backend, name).declare(workers)
+
+
+def _uses_tasks() -> bool:
+    return settings.is_overridden("TASKS") and find_spec(_FRAMEWORK) is not None
