@@ -132,8 +132,10 @@ class SessionModel:
             limits = SessionLimits.decode(command.payload) if command.kind == LIMITS else self._limits
         except ValueError:
             return
-        if command.kind in (STORE, STORE_SESSION) and (feature_level < STORE_LEVEL or self._machine.side is None):
-            return
+        if command.kind in (STORE, STORE_SESSION):
+            if feature_level < STORE_LEVEL or self._machine.side is None:
+                return
+            self._machine.side.__quorate_level__(feature_level)
         if command.kind in (PLAIN, STORE):
             self._recipient(command).apply(command.payload)
         elif command.kind == REGISTER:
