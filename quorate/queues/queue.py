@@ -256,7 +256,7 @@ class AsyncQueue(Generic[T]):
     ) -> str:
         """Add a job exactly once, and return its id. A cancelled call may still add it."""
         _check_seconds("delay", delay, MAX_SECONDS)
-        if isinstance(priority, bool) or not isinstance(priority, int) or abs(priority) > MAX_PRIORITY:
+        if type(priority) is not int or abs(priority) > MAX_PRIORITY:
             raise InvalidConfig("priority", priority, f"a whole number from -{MAX_PRIORITY} to {MAX_PRIORITY}")
         try:
             data = pack(self._kind.encode(value, VALUE_2))
