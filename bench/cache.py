@@ -91,7 +91,7 @@ def compare(worker: Worker, alias: str, call: str, count: int, rounds: int) -> s
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
-@click.option("--rounds", type=click.IntRange(min=1), default=60, show_default=True, help="For each cell.")
+@click.option("--rounds", type=click.IntRange(min=1), default=40, show_default=True, help="For each cell.")
 @signals_as_exceptions()
 def main(rounds: int) -> None:
     """Time cache calls on three members, interleaved with the same calls on a Redis server, all on the loopback."""
