@@ -105,13 +105,18 @@ class CallerSpans:
         with self._ending(span), api.use_span(span, record_exception=False, set_status_on_exception=False):
             yield
 
+    def mark_failed(self, error: BaseException, span: Span | None = None) -> None:
+        """Give a span, by default the active one, an error's type. The message may contain user data."""
+        span = span or self._api.get_current_span()
+        span.set_attribute("error.type", type(error).__name__)
+        span.set_status(self._api.StatusCode.ERROR)
+
     @contextmanager
     def _ending(self, span: Span) -> Iterator[None]:
         try:
             yield
         except BaseException as error:
-            span.set_attribute("error.type", type(error).__name__)  # its message may contain user data
-            span.set_status(self._api.StatusCode.ERROR)
+            self.mark_failed(error, span)
             raise
         finally:
             span.end()

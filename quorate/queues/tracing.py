@@ -37,6 +37,13 @@ class QueueTracing:
         return spans.resume(parent, "job", {QUEUE: self._name, "quorate.job": job.id, "quorate.attempt": job.attempt})
 
 
+def note_failure(job: Job[Any], error: BaseException) -> None:
+    """Mark the running attempt's span as failed, for a job that handles its own error."""
+    spans = spans_for(None)
+    if spans is not None and job._keepalive.context:
+        spans.mark_failed(error)
+
+
 def context_to_store() -> bytes:
     """Return the encoded span of the put that is running; empty if it is not traced."""
     context = current()

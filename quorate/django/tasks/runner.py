@@ -22,6 +22,7 @@ from django.utils import timezone
 from quorate.queues import failures
 from quorate.queues.errors import JobLost, QueueEmpty
 from quorate.queues.queue import has_workers
+from quorate.queues.tracing import note_failure
 from quorate.queues.worker import Job, is_stop_request
 from quorate.queues.workforce import drain_at_exit
 
@@ -90,6 +91,7 @@ class Runner:
                 raise
             if job.lost:  # that may have caused the error, so leave the task to its next attempt
                 raise JobLost(self.tasks.name, job.id) from error
+            note_failure(job, error)
             record.fail(type(error), "".join(format_exception(error)), _now())
             self._finish(job, record, task)  # here, because Django's receiver logs the current exception
         else:
