@@ -1,4 +1,4 @@
-"""The replicated state of `shop_django.py` and `shop_flask.py`."""
+"""The replicated state of `shop_flask.py`."""
 
 from quorate import Machine, command, query
 

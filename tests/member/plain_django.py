@@ -1,10 +1,4 @@
-"""A Django service whose hosts are the cluster. All workers of a host share one member.
-
-QUORATE_DEV=1 gunicorn --workers 4 --chdir examples/web shop_django
-curl -X POST 127.0.0.1:8000/sales/tea
-
-In production, set QUORATE_NAME, QUORATE_PEERS, QUORATE_DATA_DIR and QUORATE_SECRET instead of QUORATE_DEV.
-"""
+"""A Django service that starts its own member, without `quorate.django`, as release 0.3 recommended."""
 
 from django.conf import settings
 from django.core.wsgi import get_wsgi_application
