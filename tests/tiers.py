@@ -60,6 +60,7 @@ PATHS = {
     "terraform": LONG,
     "faults/test_faults.py": LONG,
     "faults/test_prefork.py": LONG,
+    "faults/test_django_shop.py": LONG,
     "upgrade": LONG,
     "upstream": LONG,
     "transport_sim/test_many_seeds.py": LONG,
