@@ -44,6 +44,7 @@ def test_script_that_imports_wsgi_is_a_guest_whatever_its_arguments(project):
 
 def test_importing_the_member_loads_none_of_its_libraries(project):
     project.configure('INSTALLED_APPS += ["quorate.django"]')
+    project.configure('CACHES = {"default": {"BACKEND": "quorate.django.Cache"}}')
     project.append("shop/models.py", "from quorate.django import member")
 
     project.shell("""
