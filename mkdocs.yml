@@ -80,6 +80,7 @@ nav:
       - upgrade-machine.md
       - member.md
       - jobs.md
+      - django.md
       - rate-limits.md
       - get-started.md
       - clients.md

@@ -117,6 +117,9 @@ PATHS = {
 # Patterns of test names. CI keeps at least one variant of each test, and one for each release that the test covers.
 FURTHER_VARIANTS = {
     "cluster/test_faults.py": r"\[(3-usual|5-many) snapshots",
+    "django_app/test_commands.py": r"\[(peers down|dev mode)\]",
+    "django_app/test_isolation.py": r"\[(serial|spawn|2)\]",
+    "django_app/test_servers.py": r"\[.*, |does_not_start\[(?!gunicorn)",
     "firmware/test_digest.py": r"\[(five|leases|witness|members)\]",
     "member/test_footprint.py": r"many_tasks.*\[leader\]",
     "micro/test_storm.py": r"\[(amd64-3|i386-4)\]",
@@ -135,6 +138,7 @@ FURTHER_VARIANTS = {
 # By the beginning of a test's id. The test's own folder is an input too.
 BOARDS = ("raft/", "micro/", "examples/boards/", "tests/micro/", "tests/micropython/")
 INPUTS = {
+    "django_app/test_servers.py": ("quorate/django/", "quorate/member/", "quorate/queues/", "setup.cfg"),
     "firmware/test_digest.py": BOARDS,
     "firmware/test_memory.py": BOARDS,
     "firmware/test_stack.py": BOARDS,

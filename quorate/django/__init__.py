@@ -15,7 +15,10 @@ from .process import get_member
 if TYPE_CHECKING:
     from quorate.member.member import Member
 
-__all__ = ["Cache", "Tasks", "member"]  # noqa: F822
+    from .cache import Cache
+    from .tasks import Tasks
+
+__all__ = ["Cache", "Tasks", "member"]
 
 member = cast("Member", SimpleLazyObject(get_member))
 """This process's member. The app starts and closes it."""

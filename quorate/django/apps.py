@@ -6,6 +6,7 @@ from django.apps import AppConfig
 from django.core import checks
 
 from . import work
+from .cache.checks import check_caches
 from .checks import TAG, check_deployment, check_settings
 from .process import assume_role, on_serve
 
@@ -18,6 +19,7 @@ class QuorateConfig(AppConfig):
 
     def ready(self) -> None:
         checks.register(check_settings, TAG)
+        checks.register(check_caches, TAG)
         checks.register(check_deployment, TAG, deploy=True)
         work.register_checks()
         on_serve(work.declare)

@@ -81,7 +81,8 @@ def test_server_runs_a_job_before_any_request_and_finishes_it_on_sigterm(project
 
 @pytest.mark.extended
 @pytest.mark.parametrize(
-    ("app", "command"), [(None, "runserver"), ("daphne", "runserver"), ("django_extensions", "runserver_plus")]
+    ("app", "command"),
+    [(None, "runserver"), ("daphne", "runserver"), ("django_extensions", "runserver_plus --reloader-type stat")],
 )
 def test_only_the_reloaders_child_runs_the_member(project, app, command):
     if app:
@@ -134,7 +135,7 @@ def test_server_is_live_but_not_ready_while_its_peers_and_its_database_are_down(
 
     attached = project.start(GUNICORN, **variables)
     for server in (owner, attached):
-        until(lambda server=server: 'quorate_term{node="n1"}' in server.get("/quorate/metrics").text)
+        until(lambda server=server: 'quorate_raft_term{node="n1"}' in server.get("/quorate/metrics").text)
 
 
 @pytest.mark.extended

@@ -27,6 +27,7 @@ OTHERS = {
     "boards-operation.md": (*RUN, "console"),
     "containers.md": ("console",),
     "deploy.md": ("console", "dockerfile", "systemd"),
+    "django.md": ("python",),
     "kubernetes.md": ("console", "yaml"),
     "kubernetes-apps.md": ("console", "yaml", "dockerfile"),
     "aws.md": ("console", "hcl"),
