@@ -78,6 +78,8 @@ _FIRST_COMMAND = kv_transactions.encode([(kv_transactions.ABSENT, b"quorate.new-
 # Indexed keys lie between `EVICTABLE_ROOT` and this. Two comparisons are faster than `startswith`.
 _AFTER_QUEUES = QUEUE_ROOT[:-1] + b"0"
 _MAX_PUT_BYTES = KEY_OVERHEAD_BYTES + MAX_KEY_BYTES + MAX_VALUE_BYTES
+# An election loses the time since the last entry. A quiet site that deploys daily would keep its sessions for ever.
+_MAX_IDLE_MS = 60_000
 
 
 class KeyValue:
@@ -322,8 +324,11 @@ class KeyValue:
                 self._delete(key)
 
     def due_ms(self) -> "int | None":
-        """Return the log time at which the next lease expires, or None if there is none."""
-        return self._leases.due_ms
+        """Return the log time at which the store needs an entry, for a lease to expire; None if it has no lease."""
+        due_ms = self._leases.due_ms
+        if due_ms is not None and self._leases.counts[EXEMPT]:
+            return min(due_ms, self._now_ms + _MAX_IDLE_MS)
+        return due_ms
 
     def _apply_counted(self, command: bytes) -> Result:
         """Apply a command that needs revisions; the first such command starts revision counting."""

@@ -5,6 +5,7 @@ import pytest
 
 from quorate import CommandRefused, Counter, LocalCluster, Lock, NotANumber, OutOfBounds, Queue, StoreFull
 from quorate.cluster.local_cluster import LOCAL_CONFIG
+from quorate.raft.machines import kv
 from tests.support.local_clusters import leader_status
 from tests.support.waiting import T, until
 
@@ -104,3 +105,17 @@ def test_full_cache_and_full_store_leave_each_other_alone(cluster):
 def test_budget_names_the_feature_level_that_it_needs(cluster):
     with pytest.raises(CommandRefused, match="needs feature level 7"):
         cluster.cluster.set_eviction_budget(1000, 1)
+
+
+def test_evictable_key_ages_in_an_idle_cluster_whose_leader_keeps_changing(monkeypatch):
+    monkeypatch.setattr(kv, "_MAX_IDLE_MS", 20)
+    with LocalCluster(3) as cluster:
+        cluster.cluster.set_eviction_budget(None, T)  # waits for feature level 7
+        cluster.put("quorate/evictable/sessions/ann", "", ttl=1)
+
+        def is_gone_after_a_deploy():
+            gevent.sleep(0.2)
+            cluster.cluster.transfer_leadership(timeout=T)
+            return cluster.get("quorate/evictable/sessions/ann", T) is None
+
+        until(is_gone_after_a_deploy, "the key expires")

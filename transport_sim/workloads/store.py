@@ -289,8 +289,11 @@ class CheckedStore:
     def due_ms(self) -> int | None:
         """Return and check the log time at which the next lease expires."""
         due_ms = self._store.due_ms()
-        if due_ms != self.expected.due_ms:
-            raise InvariantError("C6", f"the next lease expires at {due_ms} ms instead of {self.expected.due_ms} ms")
+        expected_ms = self.expected.due_ms
+        if expected_ms is not None and any(lease.is_exempt for lease in self.expected.leases.values()):
+            expected_ms = min(expected_ms, self.now_ms + 60_000)
+        if due_ms != expected_ms:
+            raise InvariantError("C6", f"the next lease expires at {due_ms} ms instead of {expected_ms} ms")
         return due_ms
 
     def skip_numbers(self, count: int, floor: int = 0) -> None:
