@@ -9,6 +9,8 @@ from gevent.socket import wait_read
 
 from quorate import Client, CommandRefused, Queue, QueueEmpty, QueueFull
 from quorate.raft.features import FEATURE_LEVEL
+from quorate.raft.machines import kv_queue_commands
+from quorate.typed.packing import pack
 from tests.support.daemon_cluster import IDS, Daemons
 from tests.support.daemons import bootstrapper, ready
 from tests.support.waiting import until
@@ -136,6 +138,23 @@ def test_both_releases_share_a_queue_through_a_rolling_upgrade(release, tmp_path
     assert old.length() == 0
     for member in cluster.members.values():
         until(lambda member=member: counts(member) == (0, 0, 0, 0), f"the counts of {member.id}")
+
+
+def test_old_worker_keeps_the_priority_and_context_of_a_job(release, tmp_path, closing):
+    member = ready(closing(bootstrapper(tmp_path)).start())
+    wait_for_level(FEATURE_LEVEL, member)
+    client = closing(Client(member.client_address))
+    old = closing(OldUser(release, member.client_address))
+    old.open("mail", SETTINGS)
+    mail = Queue(client, "mail", int, **SETTINGS)
+    client.propose(kv_queue_commands.add(b"mail", 0, 10, [(0, b"", pack(1), -1, b"trace")]), T)
+
+    assert old.take() == [1, 1]
+    old.fail(1)
+    old.put(2)
+
+    with mail.take(T) as first, mail.take(T) as second:
+        assert (first.value, second.value, second._keepalive.context) == (2, 1, b"trace")
 
 
 def test_counts_limit_keys_and_cancel_follow_the_writes_of_old_clients(release, tmp_path, closing):
