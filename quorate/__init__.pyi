@@ -115,6 +115,7 @@ from quorate.actors.errors import TookEffect as TookEffect
 from quorate.actors.errors import Unavailable as Unavailable
 from quorate.actors.errors import UnknownNode as UnknownNode
 from quorate.actors.errors import WrongThread as WrongThread
+from quorate.actors.errors import NotANumber as NotANumber
 from quorate.actors.metrics.selection import UnknownMetric as UnknownMetric
 from quorate.actors.storage.backup_file import DamagedBackup as DamagedBackup
 from quorate.actors.storage.backup_file import FileIsThere as FileIsThere
@@ -136,7 +137,6 @@ from quorate.queues.errors import JobLost as JobLost
 from quorate.queues.errors import QueueEmpty as QueueEmpty
 from quorate.queues.errors import QueueFull as QueueFull
 from quorate.recipes.errors import AlreadyHeld as AlreadyHeld
-from quorate.actors.errors import NotANumber as NotANumber
 from quorate.recipes.errors import NotHeld as NotHeld
 from quorate.recipes.errors import PlaceLost as PlaceLost
 from quorate.typed.errors import CommandFailed as CommandFailed
