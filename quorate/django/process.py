@@ -24,15 +24,20 @@ _on_serve: list[Callable[[Member], object]] = []
 
 def get_member() -> Member:
     """Return this process's member. It is always the same object, and asking for it starts nothing."""
-    global _member
-    if _member is None:
-        from .project_member import ProjectMember
-
-        with _creating:
-            _member = _member or ProjectMember()
+    member = _member or _create_member()
     if current() is Role.TEST:
-        isolation.adopt(_member)
-    return _member
+        isolation.adopt(member)
+    return member
+
+
+def _create_member() -> Member:
+    from .project_member import ProjectMember
+
+    global _member
+    with _creating:
+        if _member is None:
+            _member = ProjectMember()
+        return _member
 
 
 def on_serve(function: Callable[[Member], object]) -> None:

@@ -20,10 +20,10 @@ PROMETHEUS_TEXT = "text/plain; version=0.0.4; charset=utf-8"
 
 
 def _probe(view: View) -> View:
+    view.login_required = False  # type: ignore[attr-defined]  # for LoginRequiredMiddleware
     view = never_cache(require_safe(view))
     for alias in settings.DATABASES:
         view = transaction.non_atomic_requests(alias)(view)  # or a database's outage would restart every replica
-    view.login_required = False  # type: ignore[attr-defined]  # for LoginRequiredMiddleware
     return view
 
 

@@ -89,6 +89,7 @@ class Server:
 
         def check():
             assert self.process.poll() is None, "the server has exited"
+            assert "in thread django-main-thread" not in self.log, "runserver has failed, and waits for an edit"
             return condition()
 
         return until(check, what, WITHIN_S)
