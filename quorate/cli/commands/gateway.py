@@ -25,13 +25,13 @@ from .settings_options import refuse
 
 # The extra "gateway": each library's lowest version, and the first that is too new.
 LIBRARIES = {
-    "fastapi": ("0.168", "1"),
-    "httptools": ("0.7", "1"),
+    "fastapi": ("0.135", "1"),
+    "httptools": ("0.6.4", "1"),
     "pydantic": ("2.9", "3"),
-    "starlette": ("1.6", "2"),
+    "starlette": ("0.46", "2"),
     "typing_extensions": ("4.13", "5"),
-    "uvicorn": ("0.58", "0.59"),
-    "uvloop": ("0.22", "1"),
+    "uvicorn": ("0.53", "0.59"),
+    "uvloop": ("0.21", "1"),
 }
 
 _ORIGIN = re.compile(r"[a-z][a-z0-9+.-]*://([a-z0-9._-]+|\[[0-9a-f:.]+\])(:[0-9]{1,5})?")
