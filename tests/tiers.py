@@ -146,6 +146,7 @@ INPUTS = {
     "micro/test_load.py": BOARDS,
     "terraform/test_modules.py::test_checkov": ("ops/terraform/",),
     "terraform/test_modules.py::test_module_passes": ("ops/terraform/",),
+    "upstream/test_limits.py": ("quorate/limits/", "quorate/client/store/", "raft/machines/"),
     "upstream/test_tasks.py": ("quorate/django/", "quorate/queues/"),
     "upstream/test_cache.py": ("quorate/django/cache/", "quorate/member/", "quorate/client/", "raft/machines/"),
 }

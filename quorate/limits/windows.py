@@ -110,10 +110,8 @@ class _RunningTotal(Window):
         return _State(items.get(self._period_key), items.get(self._total_key), next(uses, None))
 
     async def _begin_period(self, state: _State, previous: int, ttl: float) -> None:
-        """Begin a period and renew the total, unless another caller has changed either since `state` was read."""
-        change = self._calls.txn()
-        change.if_revision(self._period_key, state.period.revision if state.period else 0)
-        change.if_revision(self._total_key, state.total.revision if state.total else 0)
+        """Begin a period and renew the total, unless another caller has written the total since `state` was read."""
+        change = self._calls.txn().if_revision(self._total_key, state.total.revision if state.total else 0)
         change.put(self._period_key, f"{previous} {state.position}", ttl=ttl)
         change.put(self._total_key, str(state.position), ttl=2 * self._expiry + MAX_TIMEOUT_S)
         await change.commit(self._deadline.left_s)

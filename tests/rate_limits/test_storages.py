@@ -19,8 +19,10 @@ from limits.strategies import STRATEGIES
 
 from quorate import AsyncClient, AsyncMember, Member
 from quorate.limits import AsyncStorage, Storage
+from quorate.transport_zmq.security.secret import Secrets, generate
+from quorate.transport_zmq.security.tokens import Token
 from tests.gateway.served import T, one_member
-from tests.support.daemons import CHECKOUT, CLEAN_ENV
+from tests.support.daemons import CHECKOUT, CLEAN_ENV, free_ports
 
 pytestmark = [pytest.mark.system, pytest.mark.contract("J5")]
 
@@ -89,6 +91,17 @@ def test_async_storage_takes_every_client_and_lets_the_loop_run(member, endpoint
     with from_uri.storage:
         asyncio.run(check(from_uri))
         asyncio.run(check(from_uri))  # on another loop
+
+
+def test_token_admits_a_storage_to_a_cluster_with_a_secret(tmp_path):
+    secret = generate()
+    peer, endpoint = (f"127.0.0.1:{port}" for port in free_ports(2))
+    token = Token.create(Secrets(secret), "web", "client").encode()
+
+    with Member(name="n1", peers=f"n1={peer}", data_dir=tmp_path, secret=secret, client_listen=endpoint):
+        storage = storage_from_string(f"quorate://{endpoint}", token=token, timeout=T)
+        with storage.storage:
+            assert storage.incr("key", 60) == 1
 
 
 def settings(client, strategy):

@@ -5,6 +5,7 @@ import time
 
 import gevent
 import pytest
+from gevent.queue import Queue
 from limits import parse
 from limits.errors import StorageError
 from limits.strategies import STRATEGIES
@@ -42,6 +43,32 @@ def commands(limiter, monkeypatch):
     return sent
 
 
+@pytest.fixture
+def paused_hit(limiter, monkeypatch):
+    """Starts a hit, pauses it after some commands, and returns a function that finishes it."""
+    gates = {}
+    send = AsyncKeyValueCalls._command
+
+    def wait_and_send(self, command, timeout):
+        if gevent.getcurrent() in gates:
+            gates[gevent.getcurrent()].get()
+        return send(self, command, timeout)
+
+    def start(limit, commands):
+        caller = gevent.spawn(limiter.hit, limit)
+        gates[caller] = Queue(items=range(commands))
+        gevent.sleep(0.2)
+
+        def finish():
+            gates.pop(caller).put(None)
+            return caller.get()
+
+        return finish
+
+    monkeypatch.setattr(AsyncKeyValueCalls, "_command", wait_and_send)
+    return start
+
+
 def admitted(limiter, limit, callers, hits=1):
     greenlets = [gevent.spawn(lambda: sum(limiter.hit(limit) for _ in range(hits))) for _ in range(callers)]
     return sum(greenlet.get() for greenlet in greenlets)
@@ -55,6 +82,41 @@ def test_contenders_get_exactly_the_limit_with_few_small_entries(limiter, comman
 
     assert len(commands) <= entries * callers * hits + callers  # each may have tried to begin the period
     assert max(map(len, commands)) < 400
+
+
+@pytest.mark.parametrize("strategy", [MOVING, SLIDING])
+@pytest.mark.parametrize("step", range(3))
+def test_limit_is_exact_wherever_others_overtake_a_hit(limiter, paused_hit, step):
+    limit = parse("3/hour")
+    finish = paused_hit(limit, commands=step)
+
+    assert admitted(limiter, limit, 5) + finish() == 3
+
+
+@pytest.mark.parametrize("strategy", [MOVING])
+def test_new_period_keeps_a_hit_that_was_in_flight(limiter, paused_hit):
+    limit = parse("3 per 3 seconds")
+    limiter.hit(limit)
+    gevent.sleep(2.5)
+    finish_last_of_period = paused_hit(limit, commands=1)
+    gevent.sleep(1)
+    finish_first_of_next = paused_hit(limit, commands=0)
+
+    assert finish_last_of_period() and finish_first_of_next()
+    assert admitted(limiter, limit, 3) == 1
+
+
+@pytest.mark.parametrize("strategy", [MOVING])
+def test_hit_that_overlaps_a_clear_does_not_raise_the_limit(limiter, paused_hit):
+    limit = parse("3/hour")
+    limiter.hit(limit, cost=2)
+    finish = paused_hit(limit, commands=0)
+    limiter.clear(limit)
+
+    overlapping = gevent.spawn(finish)
+    later = admitted(limiter, limit, 6)
+
+    assert later <= 3 <= later + overlapping.get()  # the overlapping hit may be among those that were cleared
 
 
 @pytest.mark.parametrize("strategy", [MOVING])
