@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from http import HTTPStatus
 
-from django.conf import settings
-from django.db import transaction
+from django.db import connections
 from django.http import HttpRequest, HttpResponse
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_safe
@@ -21,10 +20,9 @@ PROMETHEUS_TEXT = "text/plain; version=0.0.4; charset=utf-8"
 
 def _probe(view: View) -> View:
     view.login_required = False  # type: ignore[attr-defined]  # for LoginRequiredMiddleware
-    view = never_cache(require_safe(view))
-    for alias in settings.DATABASES:
-        view = transaction.non_atomic_requests(alias)(view)  # or a database's outage would restart every replica
-    return view
+    # Like `non_atomic_requests` for every alias: an outage of a database must not restart all replicas.
+    view._non_atomic_requests = connections  # type: ignore[attr-defined]
+    return never_cache(require_safe(view))
 
 
 @_probe

@@ -122,8 +122,7 @@ def test_server_is_live_but_not_ready_while_its_peers_and_its_database_are_down(
         DEBUG = False
         DATABASES["default"] |= {"NAME": BASE_DIR / "missing/db", "ATOMIC_REQUESTS": True}
         MIDDLEWARE += ["django.contrib.auth.middleware.LoginRequiredMiddleware"]
-        ADMINS = [("Ada", "ada@example.com")]
-        EMAIL_BACKEND = "django.core.mail.backends.console.EmailBackend"
+        import logging; logging.basicConfig()
     """)
     variables = production(project, members=3)
     owner = project.start(GUNICORN, **variables)
@@ -131,7 +130,7 @@ def test_server_is_live_but_not_ready_while_its_peers_and_its_database_are_down(
     readiness = owner.get("/quorate/readyz")
     assert readiness.status_code == 503
     assert "no-store" in readiness.headers["Cache-Control"]
-    assert "ada@example.com" not in owner.log
+    assert "ERROR:django" not in owner.log  # which would be mailed to the admins
 
     attached = project.start(GUNICORN, **variables)
     for server in (owner, attached):
