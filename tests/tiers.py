@@ -139,6 +139,13 @@ FURTHER_VARIANTS = {
 BOARDS = ("raft/", "micro/", "examples/boards/", "tests/micro/", "tests/micropython/")
 INPUTS = {
     "django_app/test_servers.py": ("quorate/django/", "quorate/member/", "quorate/queues/", "setup.cfg"),
+    "faults/test_django_shop.py": (
+        "examples/django_shop/",
+        "quorate/django/",
+        "quorate/limits/",
+        "quorate/member/",
+        "quorate/queues/",
+    ),
     "firmware/test_digest.py": BOARDS,
     "firmware/test_memory.py": BOARDS,
     "firmware/test_stack.py": BOARDS,

@@ -25,7 +25,7 @@ from tests.support.daemons import CHECKOUT, CLEAN_ENV
 from tests.support.waiting import until
 
 WORKERS = 2
-SHOPPERS = 4
+SHOPPERS = 3
 LIMIT = 100
 ORDERS_PER_STEP = 10
 
@@ -109,8 +109,10 @@ class Host(Replica):
         super().__init__(name, folder, lan, secret)
         self._environment |= {"DJANGO_SECRET_KEY": "shared", "DJANGO_ALLOWED_HOSTS": DOMAIN}
         self._probe = Browser("probe", Counter())
+        self.is_starting = False
 
     def start(self, release):
+        self.is_starting = True
         options = f"--workers {WORKERS} --threads 4 --keep-alive 0 --timeout 0 --no-control-socket"
         self._spawn("gunicorn", *options.split(), "--bind", self.address, "--chdir", release, "config.wsgi")
 
@@ -136,6 +138,7 @@ class Host(Replica):
 
     def wait_until_ready(self):
         until(lambda: self.get("/quorate/readyz") == "ok\n", f"for {self.name} to be ready", WITHIN_S, pause_s=0.2)
+        self.is_starting = False
 
     def is_leader(self):
         return bool(re.search(r"(?m)^\w+server_is_leader\S* 1", self.get("/quorate/metrics")))

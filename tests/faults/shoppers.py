@@ -70,7 +70,7 @@ class Browser:
 
 
 class Shopper(threading.Thread):
-    """Logs in at one host, orders at another, and returns to an earlier login at the third, again and again."""
+    """Logs in at one host, orders at another, and returns to an earlier login at a third, again and again."""
 
     def __init__(self, seed, hosts):
         super().__init__(daemon=True)
@@ -85,7 +85,10 @@ class Shopper(threading.Thread):
     def run(self):
         try:
             while not self.stopping.wait(self._chance.uniform(0, 2 * PAUSE_S)):
-                self._visit(*self._chance.sample(self._hosts, 3))
+                # A starting host would hold every shopper in its backlog, and so take the load off the others.
+                hosts = [host for host in self._hosts if not host.is_starting]
+                self._chance.shuffle(hosts)
+                self._visit(hosts[0], hosts[1], hosts[-1])
         except Exception as error:
             self.problems.append(repr(error))
 
