@@ -36,7 +36,7 @@ def after_serving(close: Callable[[], None]) -> None:
     if is_called_by("granian"):
         from multiprocessing.util import Finalize
 
-        Finalize(None, close, exitpriority=0)  # its workers end with `os._exit`
+        Finalize(None, close, exitpriority=0)  # version 2 forks its workers, which end with `os._exit`
     elif "uvicorn.server" in sys.modules:
         _close_with_uvicorn(close)
 
