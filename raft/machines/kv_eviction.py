@@ -10,6 +10,7 @@ import heapq
 
 from .kv_commands import EVICTABLE_ROOT
 from .kv_quota import KEY_OVERHEAD_BYTES, LEASE_OVERHEAD_BYTES, MAX_EVICTIONS
+from .kv_ranges import bisect_left
 from .kv_view import revision_in
 
 TYPE_CHECKING = False
@@ -17,15 +18,38 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 _SPARE = 64  # stale heap entries allowed before a rebuild
+_BLOCK = 512  # a block with more keys is split
 
 
 class _Group:
-    __slots__ = ("by_age", "count", "size_bytes")
+    """A group's keys, sorted by age in short blocks. Rebuilding a heap would stall all members at the same entry."""
+
+    __slots__ = ("_blocks", "_bounds", "size_bytes")
 
     def __init__(self) -> None:
-        self.count = 0
         self.size_bytes = 0
-        self.by_age: list[tuple[int, bytes]] = []  # a heap of (revision, key); stale if the key has changed since
+        self._blocks: list[list[bytes]] = [[]]  # of `_age_of` each key; only a sole block may be empty
+        self._bounds: list[bytes] = []  # the largest item that each block but the last may hold
+
+    def oldest_key(self) -> bytes:
+        return self._blocks[0][0][8:]
+
+    def add(self, age: bytes) -> None:
+        number = bisect_left(self._bounds, age)
+        block = self._blocks[number]
+        block.insert(bisect_left(block, age), age)
+        if len(block) > _BLOCK:
+            self._blocks.insert(number + 1, block[_BLOCK // 2 :])
+            del block[_BLOCK // 2 :]
+            self._bounds.insert(number, block[-1])
+
+    def remove(self, age: bytes) -> None:
+        number = bisect_left(self._bounds, age)
+        block = self._blocks[number]
+        del block[bisect_left(block, age)]
+        if not block and self._bounds:
+            del self._blocks[number]
+            del self._bounds[max(number - 1, 0)]
 
 
 class EvictableKeys:
@@ -63,14 +87,15 @@ class EvictableKeys:
         held = self._values.get(key)
         if before is not None:
             self._charge(group, key, before, -1)
+            group.remove(_age_of(key, before))
         if held is not None:
             self._charge(group, key, held, 1)
-            heapq.heappush(group.by_age, (revision_in(held), key))
-        if group.count:
+            group.add(_age_of(key, held))
+        if group.size_bytes:
             heapq.heappush(self._by_size, (-group.size_bytes, name))
         else:
             del self._groups[name]
-        self._compact(group)
+        self._compact()
 
     def adopt(self, keys: "Iterable[bytes]") -> None:
         """Follow the evictable ones among sorted keys that the table already has."""
@@ -85,13 +110,8 @@ class EvictableKeys:
         for _ in range(MAX_EVICTIONS):
             if self.size_bytes <= budget_bytes:
                 return
-            delete(self._oldest(self._largest()))
+            delete(self._largest().oldest_key())
             self.evictions += 1
-
-    def _oldest(self, group: _Group) -> bytes:
-        while not self._is_current(*group.by_age[0]):
-            heapq.heappop(group.by_age)
-        return group.by_age[0][1]
 
     def _largest(self) -> _Group:
         while True:
@@ -101,24 +121,21 @@ class EvictableKeys:
                 return group
             heapq.heappop(self._by_size)
 
-    def _is_current(self, revision: int, key: bytes) -> bool:
-        held = self._values.get(key)
-        return held is not None and revision_in(held) == revision
-
     def _charge(self, group: _Group, key: bytes, held: bytes, sign: int) -> None:
         size_bytes = KEY_OVERHEAD_BYTES + LEASE_OVERHEAD_BYTES + len(key) + len(held) - 8
-        group.count += sign
         group.size_bytes += sign * size_bytes
         self._count += sign
         self.size_bytes += sign * size_bytes
 
-    def _compact(self, group: _Group) -> None:
-        if len(group.by_age) > 2 * group.count:
-            group.by_age = [entry for entry in group.by_age if self._is_current(*entry)]
-            heapq.heapify(group.by_age)
+    def _compact(self) -> None:
         if len(self._by_size) > 2 * len(self._groups) + _SPARE:
             self._by_size = [(-each.size_bytes, name) for name, each in self._groups.items()]
             heapq.heapify(self._by_size)
+
+
+def _age_of(key: bytes, held: bytes) -> bytes:
+    """Return a key prefixed with its revision, so that the least recently written sorts first."""
+    return revision_in(held).to_bytes(8, "big") + key
 
 
 def _group_of(key: bytes) -> bytes:

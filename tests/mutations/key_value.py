@@ -126,7 +126,7 @@ KEY_VALUE = (
     _in_store("increment drops the key's lease", "kv_updates", "digits, lease)", "digits, 0)"),
     _in_store("increment renews the TTL", "kv_updates", "if value is None and self.ttl_ms:", "if self.ttl_ms:"),
     _in_store("increment ignores the quota", "kv", "self._refusal(self._growth_bytes([put]))", "None"),
-    _in_store("eviction ignores a later write", "kv_eviction", " and revision_in(held) == revision", ""),
+    _in_store("eviction ignores a later write", "kv_eviction", 'revision_in(held).to_bytes(8, "big")', "bytes(8)"),
     _in_store("eviction picks a group that has shrunk", "kv_eviction", " and group.size_bytes == -negated_bytes", ""),
     _in_store("eviction forgets restored keys", "kv", "evictable.adopt(keys)", "pass"),
     _in_store("eviction leaves TTLs in the quota", "kv", "EXEMPT if self._is_evictable(key) else IMPLICIT", "IMPLICIT"),

@@ -41,7 +41,7 @@ SMALL_LIMITS = {
     "kv_leases": {"MAX_LEASES": 5, "MAX_LISTED_BYTES": 90, "_SPARE": -2},
     "kv_transactions": {"MAX_ANSWER_BYTES": 34},
     "kv_quota": {"MAX_EVICTIONS": 2},
-    "kv_eviction": {"_SPARE": 2},
+    "kv_eviction": {"_BLOCK": 2, "_SPARE": 2},
 }
 """With these, a dozen keys reach what otherwise takes thousands: compaction, split blocks, snapshots in many pieces."""
 HOSTILE_SHARE = 0.5  # share of our own runs in which hostile clients use the store
