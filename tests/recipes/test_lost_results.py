@@ -40,13 +40,14 @@ def test_worker_does_not_claim_to_have_finished_its_job(cluster, lag):
         lag()
 
 
-@pytest.mark.parametrize("step", [0, 1])
-def test_counter_does_not_claim_to_have_added(cluster, lag, step):
+@pytest.mark.parametrize(("amount", "step", "stored"), [(1, 0, 1), (2**64, 0, 0), (2**64, 1, 2**64)])
+def test_counter_does_not_claim_to_have_added(cluster, lag, amount, step, stored):
+    cluster.cluster.set_eviction_budget(None, T)  # waits for the level at which only a huge amount takes two steps
     lag(step)
 
     with pytest.raises(OutcomeUnknown):
-        Counter(cluster, "n").add(timeout=T)
-    assert Counter(cluster, "n").value(T) == step
+        Counter(cluster, "n").add(amount, timeout=T)
+    assert Counter(cluster, "n").value(T) == stored
 
 
 @pytest.mark.parametrize("step", [0, 1])
