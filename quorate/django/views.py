@@ -28,13 +28,14 @@ def _probe(view: View) -> View:
 @_probe
 def livez(request: HttpRequest) -> HttpResponse:
     """Answer 200 unless the member has failed, and needs a restart."""
-    return _verdict(get_member().failure)
+    return _verdict(_failure())
 
 
 @_probe
 def readyz(request: HttpRequest) -> HttpResponse:
     """Answer 200 if the member knows a leader and has caught up; otherwise 503, with the reason."""
-    return _verdict(get_member().why_not_ready)
+    reason = get_member().why_not_ready  # first, or it could describe a failure that the next line has missed
+    return _verdict(_failure() or reason)
 
 
 @_probe
@@ -48,7 +49,12 @@ def metrics(request: HttpRequest) -> HttpResponse:
     return HttpResponse(text, content_type=PROMETHEUS_TEXT)
 
 
-def _verdict(problem: object) -> HttpResponse:
+def _failure() -> str | None:
+    """Leave out the cause: anyone may ask, and the exception of a machine may quote its data."""
+    return None if get_member().failure is None else "the member has failed; see its log"
+
+
+def _verdict(problem: str | None) -> HttpResponse:
     if problem is None:
         return HttpResponse("ok\n", content_type=TEXT)
     response = HttpResponse(f"{problem}\n", content_type=TEXT, status=HTTPStatus.SERVICE_UNAVAILABLE)

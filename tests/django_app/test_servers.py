@@ -195,3 +195,24 @@ def test_member_starts_before_all_apps_are_ready_only_if_one_calls_it(project, n
     project.append("shop/apps.py", LATER_APP)
 
     assert project.start(SERVERS[name]).get("/sell").text == "2"
+
+
+FRAGILE = """
+    class Fragile:
+        def apply(self, command):
+            raise ValueError("card " + command.decode())
+"""
+
+
+def test_probes_do_not_quote_the_exception_of_a_machine(project):
+    project.append("shop/state.py", FRAGILE)
+    project.configure('QUORATE["MACHINE"] = "shop.state.Fragile"')
+    project.append("mysite/urls.py", 'urlpatterns += [path("pay", lambda request: member.propose(b"4242", 60))]')
+    server = project.start(GUNICORN)
+
+    server.get("/pay")
+
+    server.until(lambda: server.get("/quorate/livez").status_code == 503, "for the failure")
+    server.until(lambda: "card 4242" in server.log, "for the log to have the cause")
+    for probe in ("livez", "readyz"):
+        assert server.get(f"/quorate/{probe}").text == "the member has failed; see its log\n"
