@@ -8,7 +8,7 @@ from django.core import checks
 from . import work
 from .cache.checks import check_caches
 from .checks import TAG, check_deployment, check_settings
-from .process import assume_role, on_serve
+from .process import assume_role, leave_real_state
 
 
 class QuorateConfig(AppConfig):
@@ -21,6 +21,6 @@ class QuorateConfig(AppConfig):
         checks.register(check_settings, TAG)
         checks.register(check_caches, TAG)
         checks.register(check_deployment, TAG, deploy=True)
+        checks.register(leave_real_state, TAG)
         work.register_checks()
-        on_serve(work.declare)
-        assume_role()  # last, since it may start the member
+        assume_role(work.declare)  # last, since it may start the member

@@ -15,11 +15,12 @@ from .roles import Role, chosen, current
 from .servers import after_serving, before_serving
 
 if TYPE_CHECKING:
+    from django.core.checks import CheckMessage
+
     from quorate.member.member import Member
 
 _member: Member | None = None
 _creating = threading.Lock()
-_on_serve: list[Callable[[Member], object]] = []
 
 
 def get_member() -> Member:
@@ -40,27 +41,31 @@ def _create_member() -> Member:
         return _member
 
 
-def on_serve(function: Callable[[Member], object]) -> None:
-    """Have a server call a function once all apps are ready, just before it starts its member."""
-    _on_serve.append(function)
-
-
 @cache  # Django makes the apps ready again whenever a test overrides INSTALLED_APPS
-def assume_role() -> None:
-    """Prepare this process for its role."""
+def assume_role(declare_work: Callable[[Member], None]) -> None:
+    """Prepare this process for its role. A server declares its work once all apps are ready, and then starts."""
     role = current()
     if role is Role.SERVER:
-        before_serving(_serve)
+        before_serving(lambda: _serve(declare_work))
     elif role is Role.TEST:
         isolation.wrap_unittest()
-    elif chosen() is None:
+    elif chosen() is not Role.GUEST:
         request_started.connect(_warn_of_unknown_server)
 
 
-def _serve() -> None:
+def leave_real_state(**_: object) -> list[CheckMessage]:
+    """Move a member that a script has already used to a temporary state, if the script is about to run tests.
+
+    This poses as a system check, since those are all that Django's test runner calls in an app before the first test.
+    """
+    if _member is not None and current() is Role.TEST:
+        isolation.adopt(_member)
+    return []
+
+
+def _serve(declare_work: Callable[[Member], None]) -> None:
     member = get_member()
-    for function in _on_serve:
-        function(member)
+    declare_work(member)
     member.start()
     after_serving(member.close)
 
@@ -71,5 +76,6 @@ def _warn_of_unknown_server(sender: type | None, **_: object) -> None:
     request_started.disconnect(_warn_of_unknown_server)
     logging.getLogger("quorate").warning(
         "this process serves requests, but Quorate does not know its server, so it runs no member, tasks or "
-        "schedules; start it with QUORATE_GUEST=0, or with QUORATE_GUEST=1 if other processes run them"
+        "schedules; start it with QUORATE_GUEST=0 and without manage.py, or with QUORATE_GUEST=1 if other processes "
+        "run them"
     )

@@ -30,11 +30,9 @@ class Role(Enum):
 
 
 def current() -> Role:
-    """Return this process's role. Only a guest's can change, when a script goes on to run Django's test runner."""
+    """Return this process's role. It changes only when a script goes on to run Django's test runner."""
     role = _at_setup()
-    if role is Role.GUEST and _has_test_environment():
-        return Role.TEST
-    return role
+    return Role.TEST if _has_test_environment() else role
 
 
 def chosen() -> Role | None:
@@ -65,19 +63,20 @@ def _at_setup() -> Role:
     command = _management_command()
     if command in TEST_COMMANDS or is_called_by(*TEST_RUNNERS):
         return Role.TEST
+    if command is not None:  # it ignores QUORATE_GUEST=0, which `migrate` inherits in a server's container
+        is_serving = command in SERVER_COMMANDS and _runserver_serves_here()
+        return Role.SERVER if is_serving and chosen() is not Role.GUEST else Role.GUEST
     if role := chosen():
         return role
-    if command in SERVER_COMMANDS:
-        return Role.SERVER if _runserver_serves_here() else Role.GUEST
     return Role.SERVER if is_called_by(*SERVERS) or _is_uwsgi() else Role.GUEST
 
 
 def _management_command() -> str | None:
-    if len(sys.argv) < 2:
-        return None
     # Some projects' manage.py sets Django up by itself.
-    is_command = is_called_by("django.core.management") or Path(sys.argv[0]).name == "manage.py"
-    return sys.argv[1] if is_command else None
+    program, *arguments = sys.argv or [""]
+    if is_called_by("django.core.management") or Path(program).name == "manage.py":
+        return arguments[0] if arguments else "help"
+    return None
 
 
 def _runserver_serves_here() -> bool:

@@ -8,18 +8,24 @@ from typing import TYPE_CHECKING
 
 import django
 from django.conf import settings
+from django.core import checks
 from django.utils.module_loading import autodiscover_modules
+
+from .checks import TAG
 
 if TYPE_CHECKING:
     from quorate.member.member import Member
 
 _FRAMEWORK = "django.tasks" if django.VERSION >= (6,) else "django_tasks"
+NO_FRAMEWORK = "before Django 6, tasks need the package django-tasks; run `pip install django-tasks`"
 
 
 def register_checks() -> None:
     """Have the tasks framework check its back ends, even if no module has imported it yet."""
     if _uses_tasks():
         import_module(f"{_FRAMEWORK}.checks")
+    else:
+        checks.register(_check_framework, TAG)
 
 
 def declare(member: Member) -> None:
@@ -38,5 +44,17 @@ def declare(member: Member) -> None:
                 Runner(backend, name).declare(workers)
 
 
+def has_framework() -> bool:
+    """Whether `django.tasks` or its backport is installed."""
+    return find_spec(_FRAMEWORK) is not None
+
+
+def _check_framework(**_: object) -> list[checks.CheckMessage]:
+    # Without the framework, TASKS may be a setting of the project's own, in any shape.
+    if "quorate.django" in str(getattr(settings, "TASKS", "")) and not has_framework():
+        return [checks.Error(NO_FRAMEWORK, obj="TASKS", id="quorate.E202")]
+    return []
+
+
 def _uses_tasks() -> bool:
-    return settings.is_overridden("TASKS") and find_spec(_FRAMEWORK) is not None
+    return settings.is_overridden("TASKS") and has_framework()

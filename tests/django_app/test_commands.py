@@ -118,3 +118,25 @@ def test_checks_explain_wrong_settings(project):
         assert expected in report, case
     assert SECRET not in output
     assert not has_data(project)
+
+
+def test_command_that_inherits_the_role_of_its_server_is_a_guest(project):
+    add_shop(project)
+
+    project.manage("migrate", "contenttypes", **production(project), QUORATE_GUEST="0")
+
+    assert not has_data(project)
+
+
+@pytest.mark.parametrize("command", ["check", "quorate_worker"])
+def test_missing_tasks_framework_is_explained(project, command):
+    project.configure("""
+        import sys; sys.modules["django_tasks"] = None  # as if it were not installed
+        INSTALLED_APPS += ["quorate.django"]
+        TASKS = {"default": {"BACKEND": "quorate.django.Tasks"}}
+    """)
+
+    output = project.manage(command, status=1)
+
+    assert "pip install django-tasks" in output
+    assert "Traceback" not in output

@@ -138,3 +138,11 @@ def test_development_keeps_its_state(project, command):
     assert "sold 1" in project.shell(SELL)
     assert "Ran 9 tests" in project.python(*command.split())
     assert "sold 2" in project.shell(SELL)
+
+
+@pytest.mark.parametrize("guest", ["1", pytest.param("0", marks=pytest.mark.extended)])
+def test_script_that_has_used_the_real_state_leaves_it_for_its_tests(project, guest):
+    project.append("shop/admin.py", "from quorate.django import member; member.get('flag')")
+
+    assert "Ran 9 tests" in project.python("runner.py", QUORATE_GUEST=guest)
+    assert "sold 2" in project.shell(SELL)  # the import of `tests.py` came before the first test

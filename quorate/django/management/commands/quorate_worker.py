@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
@@ -11,8 +11,11 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from quorate.cli.commands.work import CUT_OFF, USAGE, show_log
 from quorate.cli.stop_signals import Interrupted, StopSignals
 from quorate.cli.working import work
-from quorate.django.tasks.runner import Runner, our_backends
+from quorate.django.work import NO_FRAMEWORK, has_framework
 from quorate.raft.errors import QuorateError
+
+if TYPE_CHECKING:
+    from quorate.django.tasks.runner import Runner
 
 
 class Command(BaseCommand):
@@ -45,6 +48,10 @@ class Command(BaseCommand):
 
 
 def _runners(alias: str | None, names: list[str]) -> list[Runner]:
+    if not has_framework():
+        raise CommandError(NO_FRAMEWORK, returncode=USAGE)
+    from quorate.django.tasks.runner import Runner, our_backends
+
     backends = [backend for backend in our_backends() if alias in (None, backend.alias)]
     if not backends:
         remedy = f"set TASKS[{alias or 'default'!r}] = {{'BACKEND': 'quorate.django.Tasks'}}"
