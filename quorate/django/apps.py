@@ -7,7 +7,7 @@ from django.core import checks
 
 from . import work
 from .cache.checks import check_caches
-from .checks import TAG, check_deployment, check_settings
+from .checks import TAG, check_deployment, check_probes, check_schedules, check_settings
 from .process import assume_role, leave_real_state
 
 
@@ -20,6 +20,8 @@ class QuorateConfig(AppConfig):
     def ready(self) -> None:
         checks.register(check_settings, TAG)
         checks.register(check_caches, TAG)
+        checks.register(check_probes, TAG)
+        checks.register(check_schedules, TAG, deploy=True)
         checks.register(check_deployment, TAG, deploy=True)
         checks.register(leave_real_state, TAG)
         work.register_checks()
