@@ -56,7 +56,8 @@ def system_ports(settings: Settings) -> Ports:
         directory=DataDirectory(settings),
         connect=partial(_connect, settings),
         new_machine=partial(_new_machine, settings),
-        watch_loop=lambda: LoopWatch(GilWatch() if settings.is_embedded else None),
+        # Dev mode has no election to lose, and a host's imports hold the GIL at every reload.
+        watch_loop=lambda: LoopWatch(GilWatch() if settings.is_embedded and not settings.is_dev else None),
     )
 
 

@@ -8,11 +8,12 @@ from functools import partial
 import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 
+from quorate import Member
 from quorate.actors.debugging import gil_watch, scheduling
 from quorate.actors.runtime import background
 from quorate.member.settings import settings_from
 from tests.member.host_program import run_host
-from tests.member.members import create, running
+from tests.member.members import create, running, runtime_of
 from tests.support.daemons import free_ports
 from tests.support.scenario import Scenario
 from tests.support.waiting import until
@@ -172,6 +173,11 @@ def test_gil_taken_while_the_watchdog_reads_a_file_is_reported(start, logged, mo
     monkeypatch.setattr(owner, method, lose_the_gil)
 
     until(lambda: [line for line in logged if line.startswith("WARNING another thread held the GIL")], timeout=5)
+
+
+def test_dev_mode_does_not_watch_the_gil(tmp_path):
+    with Member(dev=True, data_dir=tmp_path) as member:
+        assert runtime_of(member).diagnostics._loop_watch._gil is None
 
 
 def test_host_that_holds_the_gil_with_a_small_share_of_the_cpu_is_reported(monkeypatch, logged):
