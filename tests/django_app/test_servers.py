@@ -11,7 +11,7 @@ from tests.support.waiting import until
 
 pytestmark = pytest.mark.contract("J1")
 
-GUNICORN = "-m gunicorn mysite.wsgi --no-control-socket --bind 127.0.0.1:{port}"
+GUNICORN = "-m gunicorn mysite.wsgi --no-control-socket --timeout 600 --graceful-timeout 600 --bind 127.0.0.1:{port}"
 UWSGI = (
     "-c 'import pyuwsgi; pyuwsgi.run()' --module mysite.wsgi --master --need-app --die-on-term "
     "--http-socket 127.0.0.1:{port}"
