@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 from functools import cached_property
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from django.core.exceptions import ImproperlyConfigured
 
@@ -16,6 +16,9 @@ from quorate.runtime.settings import Settings
 from .conf import machine_class, member_settings
 from .isolation import isolation
 from .roles import Role, current
+
+if TYPE_CHECKING:
+    from quorate.typed.machine import Machine
 
 START_TIMEOUT_S = 15.0  # for the host's name to resolve; gunicorn kills a worker that takes 30 s to boot
 
@@ -47,6 +50,13 @@ class ProjectMember(Member[Any]):
     @cached_property
     def _machine(self) -> Callable[[], Any] | None:  # type: ignore[override]
         return machine_class()
+
+    def _typed_machine(self) -> type[Machine]:
+        if self._machine is None:
+            raise AttributeError(
+                '`calls` needs a machine; name its class, as in QUORATE = {"MACHINE": "shop.state.Shop"}'
+            )
+        return super()._typed_machine()
 
     def _resolve_settings(self, keywords: dict[str, Any]) -> Settings:
         role = current()

@@ -169,3 +169,9 @@ def test_deployment_check_finds_an_invalid_schedule(project):
     assert "quorate.E004" in output
     assert "Europe/Berlim" in output
     assert not has_data(project)
+
+
+def test_calls_without_a_machine_name_the_setting(project):
+    project.configure('INSTALLED_APPS += ["quorate.django"]')
+
+    assert "AttributeError: `calls` needs a machine; name its class" in project.shell(SELL, status=1)
