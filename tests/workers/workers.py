@@ -176,6 +176,10 @@ class Workers(Workload):
         site.host.disk.fails = True
         service.cluster.leader().propose(plain(self._ledger.new_command()), lambda *_: None)  # for it to write
         service.run(service.timeout_s)
+        disk = site.host.disk
+        if disk.fails and not disk.has_failed:  # a follower that waits for a snapshot has had nothing to write
+            service.expect("H10", lambda: disk.fails and not disk.has_failed and "the member has written nothing")
+            service.run(service.timeout_s)
         if service.buffer_bytes > 10_000 and (spared := [each for each in doomed if each.is_open]):
             raise InvariantError("H10", f"the member has failed, but not in {spared}")
         for worker in doomed:
