@@ -126,7 +126,9 @@ class Ages:
         position = bisect_right(known.moments_ms, moment_ms) - 1
         if position < 0:
             raise InvariantError("L5", f"{host.id} reports its staleness without having heard from a leader")
-        since_us = known.since_us[position] + host.lasts_us(moment_ms - known.moments_ms[position])
+        # Clocks show whole milliseconds, and the round may have begun at the very end of one.
+        elapsed_ms = max(moment_ms - known.moments_ms[position] - 1, 0)
+        since_us = known.since_us[position] + host.lasts_us(elapsed_ms)
         since_us = min(since_us, self._now_us())  # a clock jump can push this into the future
         owed = bisect_left(self._committed_us, since_us) - 1
         applied = host.node.log.applied_index
