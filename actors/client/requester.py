@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from pykka import Future
 
 MIN_READ_S = 0.1  # minimum time for one member to answer a read, if the deadline allows it
+RECHECK_S = 1.0  # until a leader that has refused a request is asked again
 
 # Transient refusals: the leader must finish another operation first.
 _BUSY = (TransferInProgress, TermNotCommitted, ChangeInProgress)
@@ -157,7 +158,10 @@ class Requester:
                 await self.leadership.wait(seen, moment.take_s())
             except (NotLeader, NodeStopped) as refusal:
                 refusal.__traceback__ = None  # see `_try_each_member`
-                await self.leadership.wait(seen, deadline.left_s)
+                wait_s = deadline.left_s
+                if self.leadership.leader() is not None:  # nothing announces that a leader has cancelled its stop
+                    wait_s = min(wait_s, RECHECK_S)
+                await self.leadership.wait(seen, wait_s)
             except OutcomeUnknown as error:
                 if once:
                     deadline.in_doubt = error

@@ -252,7 +252,7 @@ def test_closed_cluster_raises_on_use(cluster):
 def test_pending_calls_fail_when_the_cluster_closes():
     with LocalCluster(3) as cluster:
         cluster.partition([0], [1], [2])
-        waiting = gevent.spawn(caught, cluster.put, "key", "1", T)
+        waiting = gevent.spawn(caught, lambda: cluster.put("key", "1", timeout=T))
         gevent.sleep(0.05)
 
     assert isinstance(waiting.get(timeout=T), ClusterClosed)
@@ -264,7 +264,7 @@ def test_write_in_flight_at_close_has_an_unknown_outcome(tmp_path):
         leader = cluster.wait_for_leader(T)
         last_index = next(status for status in cluster.status() if status.id == leader).raft.last_index
         cluster.partition([leader], others(cluster, leader))
-        waiting = gevent.spawn(caught, cluster.put, "key", "1", T)
+        waiting = gevent.spawn(caught, lambda: cluster.put("key", "1", timeout=T))
         until(lambda: any(status.raft.last_index > last_index for status in cluster.status()))
 
     assert isinstance(waiting.get(timeout=T), OutcomeUnknown)
