@@ -88,6 +88,9 @@ class LocalState:
         staleness_s = process.staleness_s
         if staleness_s is None or staleness_s > max_staleness_s:
             return None
+        store = replica.store
+        if type(store) is KeyValue:  # a subclass may answer queries in its own way
+            return partial(replica.state_lock.read, KeyValue._value_of, store)
         return lambda key: replica.state_lock.read(_stored_value, replica, kv_commands.get(key))
 
 
