@@ -17,8 +17,8 @@ class Tally(Machine):
 
 
 @pytest.mark.contract("C1")
-def test_command_that_was_refused_meanwhile_is_retried(tmp_path):
-    with LocalCluster(1, machine=Tally, data_dir=tmp_path) as cluster:
+def test_command_that_was_refused_meanwhile_is_retried():
+    with LocalCluster(1, machine=Tally) as cluster:
         tally = Tally.on(cluster)
         tally.add(timeout=T)
         actor = cluster._nodes["n1"].supervisor._actor
