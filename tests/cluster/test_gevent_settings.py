@@ -29,7 +29,7 @@ with LocalCluster(1, directory=sys.argv[1]) as cluster:
     cluster.put("key", "1", timeout=20)
     os.fdatasync = fdatasync
     disk.acquire()
-    writing = gevent.spawn(cluster.put, "key", "2", 20)
+    writing = gevent.spawn(cluster.put, "key", "2", timeout=20)
     while not threads:
         gevent.sleep(0.001)
     disk.release()

@@ -41,7 +41,7 @@ def test_command_gets_exact_keys_and_values_and_may_fail(shell, client, name):
         (prefix + b"/empty", b""),
         (prefix + b"/empty", None),
     ]
-    first = client.put_item(*changes[0], T).revision
+    first = client.put_item(*changes[0], timeout=T).revision
     for key, value in changes[1:]:
         client.delete(key, T) if value is None else client.put(key, value, timeout=T)
     script = "n=$QUORATE_WATCH_REVISION; cat > $n.stdin; cat /proc/$$/environ > $n.env; exit 3"
