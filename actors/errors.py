@@ -235,7 +235,7 @@ class StoreFull(CommandRefused):
 
 
 class NotANumber(NoEffect):
-    """The counter's key does not hold an integer; nothing was changed.
+    """The key does not hold an integer that can be incremented; nothing was changed.
 
     Attributes:
         key: the counter's key.

@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 import os
-from contextlib import closing
 
 from limits.errors import ConfigurationError
 
-from quorate.actors.runtime.background import Work
 from quorate.client import environment
 from quorate.client.client import Client
 from quorate.client.connections.remote import AnyMachine
 from quorate.client.dispatch.asyncio_loop import AsyncioLoop
-from quorate.client.dispatch.background import BackgroundDispatcher
-from quorate.client.links import Links
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
-from quorate.member.any_loop import awaitable_calls
-from quorate.member.async_dispatch import Waits
+from quorate.member.any_loop import AwaitingDispatcher, awaitable_calls
 from quorate.member.async_member import AsyncMember
 from quorate.member.dispatch import MemberDispatcher
 from quorate.member.member import Member
@@ -59,10 +54,4 @@ async def asyncio_calls(client: AnyClient) -> AsyncKeyValueCalls:
     if isinstance(client, Member):
         return await awaitable_calls(client)
     core = client._async._dispatcher.shared().core
-    return AsyncKeyValueCalls(_AwaitingDispatcher(core), AsyncioLoop())
-
-
-class _AwaitingDispatcher(BackgroundDispatcher[Links]):
-    async def _cross(self, work: Work, timeout: float | None) -> bool:
-        with closing(Waits()) as waits:
-            return await waits.run(work, timeout)
+    return AsyncKeyValueCalls(AwaitingDispatcher(core), AsyncioLoop())

@@ -6,14 +6,18 @@ An `AsyncMember` belongs to one loop. Under Django, one member serves threads an
 from __future__ import annotations
 
 import asyncio
+from contextlib import closing
 from typing import Any
 
 from quorate.actors.runtime.background import Work
+from quorate.client.dispatch import L
 from quorate.client.dispatch.asyncio_loop import AsyncioLoop
+from quorate.client.dispatch.background import BackgroundDispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
 
 from .async_dispatch import Waits
 from .dispatch import MemberDispatcher
+from .links import MemberLinks
 from .member import Member
 
 
@@ -27,10 +31,13 @@ async def awaitable_calls(member: Member[Any]) -> AsyncKeyValueCalls:
     return AsyncKeyValueCalls(dispatcher, dispatcher.caller_loop)
 
 
-class _RunningLoopDispatcher(MemberDispatcher):
+class AwaitingDispatcher(BackgroundDispatcher[L]):
+    """Suspends the calling task, on whichever loop it runs, instead of blocking its thread."""
+
     async def _cross(self, work: Work, timeout: float | None) -> bool:
-        waits = Waits()
-        try:
+        with closing(Waits()) as waits:
             return await waits.run(work, timeout)
-        finally:
-            waits.close()
+
+
+class _RunningLoopDispatcher(MemberDispatcher, AwaitingDispatcher[MemberLinks]):
+    pass

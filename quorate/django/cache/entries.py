@@ -1,7 +1,7 @@
 """How the cache's keys, values and timeouts map to those of the store.
 
 A key is `quorate/evictable/GROUP/KEY_PREFIX/KEY`. The group is `cache` or `sessions`, followed by `:LOCATION` if there
-is one. The store evicts from its largest group, so a flood of pages logs nobody out.
+is one. The store evicts from its largest group, so a flood of pages leaves the sessions their share.
 """
 
 from __future__ import annotations
