@@ -10,7 +10,7 @@ from contextlib import closing
 from typing import Any
 
 from quorate.actors.runtime.background import Work
-from quorate.client.dispatch import L
+from quorate.client.core import L
 from quorate.client.dispatch.asyncio_loop import AsyncioLoop
 from quorate.client.dispatch.background import BackgroundDispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
