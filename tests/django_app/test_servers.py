@@ -13,8 +13,8 @@ pytestmark = pytest.mark.contract("J1")
 
 GUNICORN = "-m gunicorn mysite.wsgi --no-control-socket --timeout 600 --graceful-timeout 600 --bind 127.0.0.1:{port}"
 UWSGI = (
-    "-c 'import pyuwsgi; pyuwsgi.run()' --module mysite.wsgi --master --need-app --die-on-term "
-    "--http-socket 127.0.0.1:{port}"
+    "-c 'import pyuwsgi; pyuwsgi.run()' --module mysite.wsgi --master --need-app "
+    "--hook-master-start 'unix_signal:15 gracefully_kill_them_all' --http-socket 127.0.0.1:{port}"
 )
 UVICORN = "-m uvicorn mysite.asgi:application --timeout-worker-healthcheck 60 --port {port}"
 RUNSERVER = "manage.py runserver 127.0.0.1:{port}"
@@ -41,6 +41,10 @@ SERVERS = {
 # A job that runs until its process begins to stop in an orderly way.
 SLOW_JOB = """
     import time
+
+    from django.core.signals import request_finished
+
+    request_finished.connect(lambda **_: time.sleep(0.5), weak=False)  # so that the signal finds a worker busy
 
     @mail.worker(concurrency=1)
     def send(job):
