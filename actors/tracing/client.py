@@ -124,7 +124,7 @@ class CallerSpans:
 
 def spans_for(tracing: ClientTracing | None) -> CallerSpans | None:
     """Return the spans of a client's own tracer, or else the host's; None if the host has no OpenTelemetry."""
-    if tracing is not None:
+    if isinstance(tracing, ClientTracing):  # any other object needs only `follow`
         return tracing._spans
     return _host_spans() if sys.modules.get(API) else None
 

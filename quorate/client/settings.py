@@ -63,7 +63,7 @@ def settings_from(
         raise InvalidConfig("token", "***", "given without `keys` and `server_keys`, which it replaces")
     if machine is not None and not callable(machine):
         raise InvalidConfig("machine", type(machine), "the state machine's class, not an instance of it")
-    if tracing is not None and not isinstance(tracing, ClientTracing):
+    if tracing is not None and not hasattr(tracing, "follow"):
         raise InvalidConfig("tracing", tracing, "a ClientTracing or None")
     with _naming(variables.get("endpoints")):
         addresses = _endpoints(endpoints)

@@ -10,7 +10,7 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from quorate import AsyncLock, AsyncMember, AsyncQueue, Client, Member, Queue
+from quorate import AsyncLock, AsyncMember, AsyncQueue, Client, ClientTracing, Member, Queue
 from quorate.actors.runtime import background
 from quorate.actors.tracing.client import _host_spans
 from quorate.client.store.calls import AsyncKeyValueCalls
@@ -85,6 +85,27 @@ def collector(monkeypatch):
 def member(tmp_path):
     with Member(dev=True, data_dir=tmp_path) as member:
         yield member
+
+
+def test_subclass_of_client_tracing_follows_every_command(start, host):
+    class Counting(ClientTracing):
+        commands = 0
+
+        async def follow(self, call):
+            self.commands += 1
+            return await super().follow(call)
+
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    start(1, client_listen=address)
+    tracing = Counting(host.provider.get_tracer("own"), sampling=0)
+
+    with Client(address, tracing=tracing) as client:
+        client.put("a", "", timeout=T)
+        with host.span("request") as request:
+            client.put("b", "", timeout=T)
+
+    assert tracing.commands == 2
+    assert host.calls(request) == [("command", "put")]
 
 
 def test_calls_of_members_guests_and_clients_join_the_trace(start, host):

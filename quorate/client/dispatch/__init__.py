@@ -87,7 +87,9 @@ class Dispatcher(Generic[L]):
     def propose(self, command: bytes, timeout: float, session: bool = True) -> Coroutine[Any, Any, Any]:
         """Call `Core.propose`."""
         call = self.call(lambda core, deadline: core.propose(command, deadline, session), timeout)
-        return self.traced(call, "command", request=command, may_sample=True)
+        if self.tracing is not None:
+            call = self.tracing.follow(call)  # samples the commands outside a trace
+        return self.traced(call, "command", request=command)
 
     def read(
         self, query: Any, timeout: float, consistency: str, node: str | int | None = None
@@ -97,13 +99,7 @@ class Dispatcher(Generic[L]):
         return self.traced(call, "query", request=query)
 
     def traced(
-        self,
-        call: Coroutine[Any, Any, T],
-        name: str,
-        *,
-        request: object = None,
-        method: str = "",
-        may_sample: bool = False,
+        self, call: Coroutine[Any, Any, T], name: str, *, request: object = None, method: str = ""
     ) -> Coroutine[Any, Any, T]:
         """Give a call a span if the caller is in a trace. It names the store's operation, or the machine's method."""
         if API not in sys.modules:
@@ -111,7 +107,7 @@ class Dispatcher(Generic[L]):
         from quorate.actors.tracing.client import spans_for
 
         spans = spans_for(self.tracing)
-        if spans is None or not spans.is_wanted(may_sample=may_sample):
+        if spans is None or not spans.is_wanted():
             return call
         return spans.follow_request(call, name, request, method)
 
