@@ -13,6 +13,7 @@ from unittest.mock import patch
 from quorate import AsyncQueue, JobLost, NoEffect, QuorateError
 from quorate.queues import operations, stored
 from quorate.queues.workforce import FLUSH_S
+from quorate.raft.machines.kv_commands import QUEUE_LEVEL
 from quorate.raft.machines.kv_queues import ABANDONED, _Queue
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
@@ -293,8 +294,11 @@ class Queues(Workload):
         delay = self._rng.pick((0, 0, 0, 0.2, 1))
         key = self._keys[number] = None if is_old else self._rng.pick((None, None, None, "a", "a", "b"))
         self._due_s[number] = self.service.now_s() + 0.95 * delay  # the hosts' clocks drift
-        priority = self._priorities[number] = 0 if is_old else PRIORITIES[number % len(PRIORITIES)]
-        timeout = self._rng.pick((0.1, 1 if key or priority else 5))
+        leader = self.service.cluster.leader()
+        # Below that level a priority is refused, which would thin out the load.
+        has_priorities = not is_old and leader is not None and leader.feature_level >= QUEUE_LEVEL
+        priority = self._priorities[number] = PRIORITIES[number % len(PRIORITIES)] if has_priorities else 0
+        timeout = self._rng.pick((0.1, 1 if key else 5))
         try:
             id = await queue.put(number, delay=delay, key=key, priority=priority, timeout=timeout)
         except NoEffect:
