@@ -120,11 +120,11 @@ class Run:
 
     def _mend(self):
         """All faults have ended; whoever is left out is added, and a write is acknowledged soon."""
-        self._tell("all is mended")
+        self._tell("all is healed")
         stopwatch = Stopwatch()
-        self._cluster.client.put("mended", "yes", timeout=LEVEL_S)
+        self._cluster.client.put("healed", "yes", timeout=LEVEL_S)
         self.found["recovery_s"] = round(stopwatch.seconds, 3)
-        assert stopwatch.seconds < RECOVERY_S, f"the first write took {stopwatch.seconds:.1f} s when all was mended"
+        assert stopwatch.seconds < RECOVERY_S, f"the first write took {stopwatch.seconds:.1f} s when all was healed"
         for member in self._cluster.missing():
             self._cluster.add(member, ScaledDeadline(RECOVERY_S))
 
