@@ -12,7 +12,7 @@ import pytest
 from quorate import MemberFailed, VolumeUnusable
 from quorate.actors.storage.real_disk import RealDisk
 from quorate.raft.storage.files import BALLAST
-from tests.member.members import T, create
+from tests.member.members import T, create, origin_has
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.contract("D2")
@@ -38,7 +38,7 @@ def _delete_the_log(directory):
 def member(start, tmp_path):
     """An idle member. It writes `origin` after it is ready, which would race with a test that deletes its files."""
     (member,) = start(1)
-    until((tmp_path / "n1" / "origin").exists)
+    origin_has("cluster", tmp_path / "n1")  # an earlier version of the file has none
     return member
 
 
