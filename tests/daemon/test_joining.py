@@ -66,8 +66,10 @@ def test_cluster_with_a_witness_survives_a_member_loss_and_adds_members(tmp_path
     del witness.arguments[place : place + 2]
     ready(started(witness))
     assert witness.status["witness"] is True
-    assert not any(b"counter" in file.read_bytes() for file in witness.data.iterdir() if file.is_file())
     writer.goes_on()
+    witness.kill()  # or it could delete a snapshot while its files are read
+    assert not any(b"counter" in file.read_bytes() for file in witness.data.iterdir() if file.is_file())
+    ready(started(witness))
 
     # A new member is added by one command, receives a snapshot and the log under load, and is a voter by itself.
     asked = ("--endpoints", ",".join(daemon.client_address for daemon in full))
