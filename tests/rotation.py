@@ -60,13 +60,16 @@ SCENARIOS = (
     Scenario(3, ("faults/test_service.py", "faults/test_moving.py", "daemon"), ("examples/web/",)),
     Scenario(5, ("firmware", "micro"), ("micro/", "examples/boards/")),
     Scenario(2, ("bench",), ("bench/",)),
+    Scenario(2, ("django_app", "rate_limits"), ("quorate/django/", "quorate/limits/")),
+    Scenario(5, ("faults/test_django_shop.py", "upstream"), ("examples/django_shop/",)),
     Scenario(5, ("transport_sim/test_many_seeds.py",)),
     Scenario(3, ("deploys",)),
     Scenario(6, ("mutations",)),
     Scenario(6, ("upgrade",)),
     Scenario(6, ("lives", "workers")),
     Scenario(6, ("transport_sim",), keywords="test_scenarios or test_simulation or test_storage_faults"),
-    Scenario(4, ("cluster", "micropython", "packaging", "member/test_footprint.py")),
+    Scenario(4, ("cluster", "micropython", "packaging")),
+    Scenario(4, ("actors", "cli", "faults/test_prefork.py", "machines", "member", "raft", "storage", "typed")),
 )
 
 

@@ -25,6 +25,7 @@ def test_scenarios_name_existing_paths_and_cover_all_but_the_simulators_tools():
 
     assert [path for path in paths if not (ROOT / path).exists()] == []
     assert [path for path in PATHS if PATHS[path] == EXTENDED and not path.startswith((*tests, "transport_sim"))] == []
+    assert [path for path in (*FURTHER_VARIANTS, *INPUTS) if not path.startswith(tests)] == []
 
 
 @pytest.mark.parametrize(
