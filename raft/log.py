@@ -51,6 +51,7 @@ class Log:
         writes: the numbered writes that carry the log (and term and vote) to disk.
         configurations: the configurations in this log (contract M3).
         is_held: whether applying is suspended because the state machine is being restored.
+        is_paused: whether it is suspended while the state machine stays readable; see `driver/sliced_work.py`.
     """
 
     def __init__(
@@ -90,7 +91,7 @@ class Log:
         self._base_is_staged = True  # whether the current base was included in a write
         self._base_stamp_ms = base_stamp_ms
         self.applied_bytes = 0
-        self.is_held = False
+        self.is_held = self.is_paused = False
 
     @classmethod
     def restored(cls, restored: "Restored", configuration: Configuration) -> "Log":
@@ -283,7 +284,7 @@ class Log:
     @property
     def has_committed(self) -> bool:
         """Whether `take_committed` would return entries."""
-        return self._applying_index < self.appliable_index and not self.is_held
+        return self._applying_index < self.appliable_index and not (self.is_held or self.is_paused)
 
     @property
     def readable_index(self) -> int:
@@ -297,7 +298,7 @@ class Log:
         """
         first = self._applying_index + 1
         last = min(self.appliable_index, self._applying_index + max_entries)
-        if last < first or self.is_held:
+        if last < first or self.is_held or self.is_paused:
             return ()
         entries = self._entries[first - self.base_index - 1 : last - self.base_index]
         size_bytes = 0

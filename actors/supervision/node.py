@@ -145,7 +145,7 @@ class NodeActor(GeventActor, NodeView):
         self._note_stored()
         self._restorer = runner.restorer(self.actor_ref, self.state_lock)
         ports = (clock, self._timer, transport, storage, self._stack.top, observer, self._restorer)
-        self._raft = server_actor(self._node, *ports, runner.lateness(self), self.state_lock)
+        self._raft = server_actor(self._node, *ports, runner.lateness(self), self.state_lock, runner.slicer())
         self.on_receive = self._raft.on_receive  # type: ignore[method-assign]
         self.actor_inbox.may_wait = partial(can_defer, self._node)
         self._tenures = Tenures(self._node)

@@ -1,24 +1,24 @@
 """The `Restorer` port: restores a state machine from a snapshot while the event loop keeps running.
 
-`restore(chunks)` runs in its own greenlet, which yields between chunks once it has used up its time slice.
+`restore(chunks)` runs in slices, which end between two chunks, or wherever the machine pauses.
 """
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
+from functools import partial
 from typing import Any
 
 import gevent
 
+from quorate.actors.runtime import slices
 from quorate.raft.driver.restoring import MachineRestored
 
 from .state_lock import StateLock
 
 SMALL_BYTES = 128 * 1024
 """A snapshot up to this size is restored synchronously, which fits within the time limit of a batch."""
-SLICE_S = 0.004
-"""How long a restore may run before it yields to other greenlets."""
 PAUSE_S = 1e-6
 """Must not be 0, or the loop would resume the restore up to 50 times before polling timers and sockets."""
 
@@ -50,7 +50,11 @@ class GeventRestorer:
         try:
             while not self._lock.begin_change():
                 gevent.sleep(PAUSE_S)
-            self._restore_and_unlock(machine, self._in_slices(chunks))
+            with closing(slices.steps(partial(self._restore_and_unlock, machine, _pausing(chunks)))) as steps:
+                for _ in steps:
+                    gevent.sleep(PAUSE_S)
+                    if self._is_closed:
+                        return
         except gevent.GreenletExit:
             return
         except BaseException as error:
@@ -68,12 +72,8 @@ class GeventRestorer:
         finally:
             self._lock.end_change(is_complete)
 
-    def _in_slices(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
-        until_s = time.perf_counter() + SLICE_S
-        for chunk in chunks:
-            if time.perf_counter() > until_s:
-                gevent.sleep(PAUSE_S)
-                if self._is_closed:
-                    raise gevent.GreenletExit
-                until_s = time.perf_counter() + SLICE_S
-            yield chunk
+
+def _pausing(chunks: Iterable[bytes]) -> Iterator[bytes]:
+    for chunk in chunks:
+        slices.pause()
+        yield chunk

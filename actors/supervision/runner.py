@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Generator, Iterable
 from functools import partial
 from typing import Any, Protocol
 
@@ -12,6 +12,7 @@ from pykka import ActorRef
 from quorate.actors.ports import Clock
 from quorate.actors.runtime.gevent_actor import GeventActor, GeventInbox
 from quorate.actors.runtime.loop import Stop, run
+from quorate.actors.runtime.slices import TimedSlicer
 from quorate.actors.runtime.timers import GeventTimer
 
 from .restorer import GeventRestorer
@@ -39,6 +40,14 @@ class Restorer(Protocol):
     def close(self) -> None: ...
 
 
+class Slicer(Protocol):
+    """Divides long work on a node's state into slices; see `raft.driver.ports.Slicer`."""
+
+    def steps(self, work: Callable[[], object]) -> Generator[None, None, None]: ...
+
+    def rest_ms(self) -> int: ...
+
+
 class Runner(Protocol):
     """Gives a node what depends on how its batches are run."""
 
@@ -49,6 +58,8 @@ class Runner(Protocol):
         """Return a timer that sends a `Tick` when it fires, unless `postpone` returns True."""
 
     def restorer(self, mailbox: ActorRef[Any], lock: StateLock) -> Restorer: ...
+
+    def slicer(self) -> Slicer: ...
 
     def lateness(self, node: GeventActor) -> Callable[[], bool]:
         """Return a function that says whether the current batch has used up its time."""
@@ -65,6 +76,9 @@ class GeventRunner:
 
     def restorer(self, mailbox: ActorRef[Any], lock: StateLock) -> Restorer:
         return GeventRestorer(mailbox.tell, lock)
+
+    def slicer(self) -> Slicer:
+        return TimedSlicer()
 
     def lateness(self, node: GeventActor) -> Callable[[], bool]:
         return node.is_late

@@ -72,6 +72,8 @@ class IdleSnapshots:
         scheduler = self._scheduler
         if not self.is_enabled or scheduler.is_busy or scheduler.is_last or scheduler.failure is not None:
             return False
+        if node.log.is_paused:
+            return False
         if self._typed.schema.schema is None and "" in self._checksums.results:
             return False  # it has skipped a command that other classes may know; a replay can still repair that
         # Snapshots below `PROMPT_LEVEL` lose shared references.
@@ -79,11 +81,6 @@ class IdleSnapshots:
         return is_member and node.features.level >= PROMPT_LEVEL and scheduler.is_allowed(True)
 
     def _is_harmless(self) -> bool:
-        """Whether a snapshot now would cost neither a download, nor the leadership, nor the last space on the disk."""
+        """Whether a snapshot now would cost neither a download nor the last space on the disk."""
         node = self._node
-        if node.snapshots.installing is not None or node.snapshots.is_awaited or node.disk_space.is_full:
-            return False
-        if self._scheduler.is_short() or not node.other_voters or not node.configuration.votes(node.id):
-            return True
-        # The leader may need this follower for its quorum.
-        return node.leading is None and 2 * self._scheduler.stall_ms < node.config.election_timeout_ms
+        return node.snapshots.installing is None and not (node.snapshots.is_awaited or node.disk_space.is_full)

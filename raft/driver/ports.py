@@ -186,6 +186,19 @@ class Restorer:
         return True
 
 
+class Slicer:
+    """Divides long work on a typed machine's state into slices; see `sliced_work.py`. This one runs it at once."""
+
+    def steps(self, work):
+        """Return a generator that calls `work`, and yields between its slices. Closing it abandons the work."""
+        work()
+        yield from ()
+
+    def rest_ms(self) -> int:
+        """Return how long to wait before the next slice."""
+        return 0
+
+
 class Observer:
     """Receives a node's events, such as role changes, for logging and monitoring.
 

@@ -3,6 +3,7 @@
 from ..changes import REMOVED
 from ..errors import NotLeader, OutcomeUnknown, ProposalRefused, StateDiffers
 from ..features import BASE_LEVEL
+from ..machines.session_commands import WHOLE_STATE_KINDS
 from ..members.checksum_comparison import ChecksumComparison
 from ..members.first_level import holds_commands
 from ..members.leader_loss import FastFailover
@@ -14,6 +15,7 @@ from ..members.state_transfer import StateChunkRequest, StateFetch, StateSource
 from ..messages import Append
 from ..node import Node
 from .actor import RaftActor
+from .ports import Slicer
 from .requests import Backup
 from .restoring import Restoration
 from .snapshot_schedule import SnapshotScheduler
@@ -125,18 +127,29 @@ class TypedActor(SharingActor):
     """The actor of a typed machine, which must be wrapped in a `quorate.typed.safety.replay_check.ReplayCheck`."""
 
     # CPython is slower at every attribute and method of an object whose dict has 30 keys or more.
-    __slots__ = ("_checksums", "_in_force", "_rollout", "_source", "_wall_clock", "idle_snapshots", "last_snapshot")
+    __slots__ = (
+        "_checksums",
+        "_in_force",
+        "_rollout",
+        "_source",
+        "_wall_clock",
+        "idle_snapshots",
+        "last_snapshot",
+        "work",
+    )
 
-    def __init__(self, lock, node: Node, *ports, snapshots: SnapshotScheduler, duties, **features) -> None:
+    def __init__(self, lock, node: Node, *ports, snapshots: SnapshotScheduler, duties, slicer=None, **features) -> None:
         # A member without a typed machine loads none of these.
         from ..members.machine_addition import MachineAddition
         from ..members.wall_clock import WallClock
         from .certain_reads import CertainReads
         from .idle_snapshots import IdleSnapshots
         from .last_snapshot import LastSnapshot
+        from .sliced_work import SlicedWork
 
         machine = ports[-2]
         sessions = machine.sessions
+        self.work = snapshots.work = machine.work = SlicedWork(node, slicer or Slicer())
         snapshots.is_allowed = machine.allows_snapshot
         self._wall_clock = WallClock(node, machine.wall, sessions.typed.uses_clock)
         if hasattr(sessions, "store_only"):
@@ -191,6 +204,40 @@ class TypedActor(SharingActor):
             return False
         return super()._must_hold(now) or not self._rollout.may_append()
 
+    def _apply(self, entries) -> None:
+        if not (self.work.is_busy or self._machine.is_replaying):
+            for entry in entries:
+                if entry.data[:1] in WHOLE_STATE_KINDS:
+                    break
+            else:
+                super()._apply(entries)
+                return
+        if self.work.is_busy:  # a backup has begun since the entries were taken
+            self.node.log.put_back()
+        else:
+            self.work.begin(lambda: self._apply_in_slices(entries), self._lock)
+
+    def _apply_in_slices(self, entries) -> None:
+        """Apply entries that may pause. Before each, the earlier ones are answered and count as applied."""
+        log = self.node.log
+        starts = [at for at, entry in enumerate(entries) if not at or entry.data[:1] in WHOLE_STATE_KINDS]
+        try:
+            for start, end in zip(starts, starts[1:] + [len(entries)]):
+                RaftActor._apply(self, entries[start:end])
+                if log.applied_index < entries[end - 1].index:
+                    break
+        finally:
+            log.put_back()
+
+    def _restore(self, snapshot) -> None:
+        self.work.cancel()
+        super()._restore(snapshot)
+
+    def abandon(self, reason: str) -> None:
+        """Fail all pending requests when the node stops."""
+        self.work.cancel()
+        super().abandon(reason)
+
     def _settle(self, first: int, answers: "list[object]") -> None:
         self._machine.flush()
         if not self._in_force.is_authoritative:
@@ -241,13 +288,31 @@ class TypedActor(SharingActor):
         """End the batch."""
         if self._reads.parked:
             self._reads.resume()  # before any entry makes the state provisional again
+        work = self.work
         try:
+            if work.is_busy and self._now is not None and work.due_ms <= self.node.pass_time(self._now):
+                self._advance_work()
             super().on_drained()
         except StateDiffers:
             self._machine.forget()
             raise
         if self._held and not self._must_hold(self.node.now):
             self._wake()
+        elif work.is_busy:
+            self._wake_by(work.due_ms)
+
+    def _advance_work(self) -> None:
+        applied_index = self.node.log.applied_index
+        self.work.advance()
+        if self._blocking_queries is not None and self.node.log.applied_index != applied_index:
+            self._blocking_queries.settle(True)
+
+    def _wake_by(self, due_ms: int) -> None:
+        if self.deadline is None or due_ms < self.deadline:
+            self.deadline = due_ms
+        if self._alarm is None or due_ms < self._alarm:
+            self._alarm = due_ms
+            self._timer.set(due_ms)
 
 
 def _may_raise(machine, clock):
@@ -256,7 +321,7 @@ def _may_raise(machine, clock):
 
 
 def server_actor(
-    node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late, lock=None
+    node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late, lock=None, slicer=None
 ) -> SharingActor:
     """Return an actor that uses these ports (see `ports.py`).
 
@@ -274,8 +339,9 @@ def server_actor(
     if getattr(machine, "setup", None) is not None:
         duties.append(MachineSetup(node, machine.setup))
     if hasattr(machine, "state"):
-        machine.state.is_cheap = snapshots.is_short
+        machine.state.is_cheap = snapshots.is_unobtrusive
         duties.append(StateComparison(node, machine.state, sessions and sessions.digest_done))
+    typed_ports = {} if sessions is None else {"slicer": slicer}
     return (SharingActor if sessions is None else TypedActor)(
         lock,
         node,
@@ -290,4 +356,5 @@ def server_actor(
         duties=duties,
         failover=FastFailover(node),
         is_late=is_late,
+        **typed_ports,
     )

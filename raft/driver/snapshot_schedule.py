@@ -5,9 +5,10 @@ If a snapshot fails, the node continues and retries later.
 Rewriting a large state too often would cost more than the commands do, so the log must first grow to a fraction of the
 state's size. Each member then waits for its own *slot*, so that a majority is always free to serve commands.
 
-The machine's `snapshot` method blocks the node. If it is slow, the node looks dead: followers depose a blocked leader,
-and a leader with too many blocked followers steps down. Members therefore stagger slow snapshots, in slots derived from
-the log index, which they all know. A leader transfers leadership first, and takes its snapshot as a follower.
+A typed machine's state is captured in slices. Any other machine's `snapshot` method blocks the node. If it is slow, the
+node looks dead: followers depose a blocked leader, and a leader with too many blocked followers steps down. Members
+therefore stagger such snapshots, in slots derived from the log index, which they all know. A leader transfers
+leadership first, and takes its snapshot as a follower.
 
 Boards omit this module to save memory, so a failed snapshot stops the node there.
 """
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from ..leader import Leader
     from ..node import Node
     from ..snapshot import Snapshot
+    from .sliced_work import SlicedWork
 
 SHORT_STALL_DIVISOR = 4  # a stall shorter than election timeout / SHORT_STALL_DIVISOR goes unnoticed
 TAIL_DIVISOR = 4  # the tail of the log holds at most `snapshot_bytes` / TAIL_DIVISOR
@@ -49,6 +51,7 @@ class SnapshotScheduler:
         failure: the exception that made the last attempt fail, or None.
         is_allowed: returns whether a snapshot may be taken, given whether it is an extra one below the thresholds.
         is_last: whether the node is about to stop, so that a snapshot must not wait for its slot.
+        work: captures the state in slices; None if the machine cannot do that.
         handlers: maps each mailbox message class that this object handles to its handler.
     """
 
@@ -57,12 +60,13 @@ class SnapshotScheduler:
         self.is_allowed = lambda is_extra: True
         self.is_last = False
         self.failure: "Exception | None" = None
+        self.work: "SlicedWork | None" = None
         self.handlers = {SnapshotAborted: self._on_failed}
         self._node = node
         self._machine = machine
         self._storage = storage
         self._clock = clock
-        self.is_busy = False  # whether the storage is saving a snapshot
+        self.is_busy = False  # whether a snapshot is being captured or saved
         self._covered_bytes = 0  # the size of the entries that this snapshot will replace
         self._content_bytes = 0  # how much of the content the storage has read
         self._urgent_index = 0  # see `hurry`
@@ -76,26 +80,35 @@ class SnapshotScheduler:
 
     def begin(self, now: int) -> None:
         """Start saving a snapshot that is due, unless it should be deferred."""
-        if self.is_busy or now < self._retries.due_ms:
+        if self.is_busy or self._node.log.is_paused or now < self._retries.due_ms:
             return
         if not self.is_allowed(not self.has_grown(1)):
             return
         is_urgent = self.is_last or self.covered < self._urgent_index
-        if not is_urgent and (self._is_early() if self.is_short() else self._should_wait(now)):
+        if not is_urgent and (self._is_early() if self.is_unobtrusive() else self._should_wait(now)):
             return  # each case has its own slots
         self._has_handed_over = False
+        if self.work is None:
+            self._take()
+        else:
+            self.work.begin(self._take)
+
+    def _take(self) -> None:
+        self.is_busy = True
         self._covered_bytes = self._node.log.applied_bytes
         snapshot = self._node.snapshots.describe()
         began_ms = self._clock.now_ms()
         try:
             content = self._machine.snapshot()
         except Exception as error:
-            self._failed(error, now)
+            self._failed(error, self._node.now)
             return
         finally:
+            self.is_busy = False
             self._lasted_ms = max(self._clock.now_ms() - began_ms, self._lasted_ms // 2)
             self._expected_ms = 0
-        self.save(snapshot, content)
+        if self._node.snapshots.installing is None:  # a newer one may have arrived between two slices
+            self.save(snapshot, content)
 
     def save(self, snapshot: "Snapshot", content) -> None:
         """Hand a snapshot to the storage, which must not be busy."""
@@ -211,11 +224,15 @@ class SnapshotScheduler:
 
     @property
     def stall_ms(self) -> int:
-        """How long a snapshot is expected to block the node."""
+        """How long a snapshot is expected to keep the node from applying entries."""
         return max(self._lasted_ms, self._expected_ms)
 
+    def is_unobtrusive(self) -> bool:
+        """Whether the node keeps answering its peers in time while it takes a snapshot."""
+        return self.work is not None or self.is_short()
+
     def is_short(self) -> bool:
-        """Whether taking a snapshot is expected to block the node for only a small part of an election timeout."""
+        """Whether `stall_ms` is only a small part of an election timeout."""
         return SHORT_STALL_DIVISOR * max(self._lasted_ms, self._expected_ms) < self._node.config.election_timeout_ms
 
     def _should_wait(self, now: int) -> bool:

@@ -49,6 +49,8 @@ CHECK = 15
 VERDICT = 16
 RELEASE = 17
 TYPED_KINDS = (b"\x0d", b"\x0e", b"\x0f", b"\x10")
+# `COMPARE`, `SCHEMA`, `VERDICT` and `RELEASE`, for which a typed machine may read or convert its whole state.
+WHOLE_STATE_KINDS = (b"\x08", b"\x0d", b"\x10", b"\x11")
 
 CLOSING_LEVEL = 2  # the feature level (see `raft.features`) that introduces `LIMITS`, `CLOSE` and `OPEN`
 MACHINE_LEVEL = 4  # the feature level that introduces `MACHINE`, `COMPARE` and `EXPECT`

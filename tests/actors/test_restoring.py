@@ -6,7 +6,8 @@ import gevent
 import pytest
 
 from quorate import Config, KeyValue, LocalCluster
-from quorate.actors.supervision.restorer import SLICE_S, SMALL_BYTES, GeventRestorer
+from quorate.actors.runtime.slices import SLICE_S
+from quorate.actors.supervision.restorer import SMALL_BYTES, GeventRestorer
 from quorate.raft.events.observer import RestoreProgress
 from tests.support.local_clusters import contents, level, others
 from tests.support.waiting import T, until

@@ -35,7 +35,7 @@ class StorageRules:
 
     def reported(self, message: object) -> None:
         """Check a node that has handled one of `REPORTS`."""
-        self._is_long = not self._scheduler.is_short()
+        self._is_long = not self._scheduler.is_unobtrusive()
         if isinstance(message, SnapshotAborted):
             self._aborted = message.error
         elif isinstance(message, SnapshotSaved) and message.snapshot is not None:
@@ -77,7 +77,7 @@ class StorageRules:
         if has_begun:
             self._check_not_early(multiple)
             self._begun, self._is_saving = self._host.disk.snapshots_begun, True
-            self._is_long = not scheduler.is_short()
+            self._is_long = not scheduler.is_unobtrusive()
             self._saved_bytes, self._log_bytes = self._log_bytes, 0
             if has_failed:
                 self._failed(scheduler.failure)

@@ -16,6 +16,7 @@ from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.runner import Task
 from quorate.actors.supervision.state_lock import StateLock
 from quorate.raft.driver.actor import Tick
+from quorate.raft.driver.ports import Slicer
 from quorate.raft.driver.requests import ChangeMembership, Propose, ProposeAll, Read, ReadAll, TransferLeadership
 from quorate.raft.machines.session_commands import FIRST_CHOSEN, OPEN, open_as
 from quorate.raft.members.tenure import Tenure
@@ -52,6 +53,9 @@ class SimRunner:
 
     def restorer(self, mailbox: ActorRef[Any], lock: StateLock) -> SimRestorer:
         return self._host.new_restorer()
+
+    def slicer(self) -> Slicer:
+        return Slicer()
 
     def lateness(self, node: object) -> Callable[[], bool]:
         return self._host.is_late

@@ -574,7 +574,7 @@ class Host:
         snapshots = None if self.actor is None else self.actor.behaviour.snapshots
         if type(event) is ConfigurationChanged:
             self._world.leadership.observe(event)
-        elif type(event) is TransferBegun and snapshots is not None and not snapshots.is_short():
+        elif type(event) is TransferBegun and snapshots is not None and not snapshots.is_unobtrusive():
             self.changes += 1  # the node may transfer leadership before its next snapshot (contract N9)
         elif type(event) is TransferBegun and self.replay and not self.replay.typed.release.is_authoritative:
             self.changes += 1  # only a holder with the right state may lead (contract P2)

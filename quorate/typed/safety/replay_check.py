@@ -40,6 +40,7 @@ from .second_replay import SecondReplay
 
 if TYPE_CHECKING:
     from quorate.actors.ports import Notes, Wall
+    from quorate.raft.driver.sliced_work import SlicedWork
     from quorate.raft.entries import Entry
     from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
     from quorate.raft.node import Node
@@ -70,9 +71,12 @@ class ReplayCheck(MachineWrapper):
 
     Attributes:
         label: the user's name for this member's release, if any. It is set before the node runs.
+        work: the actor's, which it sets. Offline tools have none, and run no duties.
+        is_replaying: whether entries are still checked against the notes, which may take the whole state.
     """
 
     label: str | None = None
+    work: SlicedWork
 
     def __init__(
         self,
@@ -140,7 +144,7 @@ class ReplayCheck(MachineWrapper):
         if self._expected:
             make_spare = make_spare or partial(with_sessions, typed.initial_copy(), sessions.limits)
             self._second = SecondReplay(partial(self._spare, make_spare, schemas))
-        self._is_replaying = True
+        self.is_replaying = True
         self.oversize = self._check_size()
         self.sessions.on_digest = self._note_digest
         self._hold_level()
@@ -180,6 +184,7 @@ class ReplayCheck(MachineWrapper):
     # Applying entries
 
     def _recorded_restore(self, chunks: Iterable[bytes]) -> None:
+        self._trial = None  # it may have been abandoned in its first step
         self._unwritten.clear()  # they may be provisional, and the snapshot covers them
         self._restore(chunks if self._second is None else self._second.record_snapshot(chunks))
 
@@ -373,7 +378,7 @@ class ReplayCheck(MachineWrapper):
         if not self._release.was_ready:
             is_alone = node.configuration.members == (node.id,)
             level = node.features.offered if is_alone else node.configuration.feature_level
-            if not self.is_verified() or (is_alone and self._is_replaying) or (is_alone and self._trial is not None):
+            if not self.is_verified() or (is_alone and self.is_replaying) or (is_alone and self._trial is not None):
                 return "it is replaying its log"
             if self.migration.is_unchecked:
                 return "it is trying migrate on a copy of its state"
@@ -485,11 +490,11 @@ class ReplayCheck(MachineWrapper):
     def deadline(self, now: int) -> int | None:
         """Return when to write the notes, or to save the state on trial, which shows early if a snapshot would fail."""
         node = self._node
-        if self._is_replaying and self.is_verified():
+        if self.is_replaying and self.is_verified():
             if self._release.contradiction is not None and not self._release.code:  # the first switch was truncated
                 raise ReplayDiffers(self.typed.name, *self._release.contradiction)
             self.migration.check()
-            self._is_replaying, self._expected = False, {}
+            self.is_replaying, self._expected = False, {}
             self._second = None
             self._release_results()
             vars(self)["apply"] = self._apply
@@ -497,7 +502,7 @@ class ReplayCheck(MachineWrapper):
             self.sessions.state.wants_snapshot |= bool(self._contradicted)
         if self._flush_ms is None and self._unwritten:
             self._flush_ms = now + FLUSH_MS
-        if self._is_replaying:
+        if self.is_replaying:
             return self._flush_ms
         newest = node.snapshots.newest
         if newest is not None and newest.index > self._covered:
@@ -506,20 +511,26 @@ class ReplayCheck(MachineWrapper):
             self.flush()
         if self._trial_ms is None and node.log.applied_index != self._tried_index:
             self._trial_ms = now + TRIAL_MS * (1 + self._trial_bytes // TRIAL_BYTES)
-        return self._flush_ms if self._trial_ms is None else min(self._trial_ms, self._flush_ms or self._trial_ms)
+        if self._trial_ms is None or self.work.is_busy:
+            return self._flush_ms
+        return min(self._trial_ms, self._flush_ms or self._trial_ms)
 
     def settle(self, now: int) -> None:
         """Write the notes, or encode the next piece of the trial."""
         if self._flush_ms is not None and self._flush_ms <= now:
             self.flush()
-        if self._trial_ms is None or self._trial_ms > now:
+        if self._trial_ms is None or self._trial_ms > now or self.work.is_busy:
             return
-        if self._trial is None:
-            self._tried_index, self._trial_ms = self._node.log.applied_index, None
-            is_worthwhile = self.sessions.state.is_cheap() or self._node.features.is_held
-            if self._node.snapshots.restoring is not None or not (is_worthwhile and self._release.is_certain):
-                return
+        if self._trial is not None:
+            self._advance_trial()
+            return
+        self._tried_index, self._trial_ms = self._node.log.applied_index, None
+        if self._node.snapshots.restoring is None and self._release.is_certain:
             self._trial, self._trial_bytes, self._trial_ms = self.typed.trial(), 0, now
+            self.work.begin(self._advance_trial)  # the first step captures the state
+
+    def _advance_trial(self) -> None:
+        assert self._trial is not None
         try:
             self._trial_bytes += len(next(self._trial))
             return

@@ -1,0 +1,85 @@
+"""Runs long work on a state in slices, so that the loop can do other things in between.
+
+The work is ordinary code that calls `pause` now and then. Under `steps` it runs in a greenlet, which `pause` suspends
+once the slice is over. Anywhere else `pause` does nothing, so scripts and offline tools call the same functions.
+
+Queries may run during a pause, so the work must not pause while the state is half changed.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Generator, Iterable, Iterator
+from itertools import islice
+from typing import TypeVar
+
+from greenlet import getcurrent, greenlet
+
+T = TypeVar("T")
+
+SLICE_S = 0.004
+RUN_ITEMS = 2000  # take about a millisecond
+
+
+class _Work(greenlet):
+    is_late: Callable[[], bool]
+    run_items: int
+
+
+def pause() -> None:
+    """Let the loop run, if the caller's slice is over. Raises `GreenletExit` if the work is abandoned meanwhile."""
+    current = getcurrent()
+    if type(current) is _Work and current.is_late():
+        assert current.parent is not None
+        current.parent.switch()
+
+
+def in_runs(items: Iterable[T]) -> Iterator[list[T]]:
+    """Yield the items in lists, with a `pause` after each. No result may depend on how long the lists are."""
+    current = getcurrent()
+    count = current.run_items if type(current) is _Work else RUN_ITEMS
+    remaining = iter(items)
+    while run := list(islice(remaining, count)):
+        yield run
+        pause()
+
+
+def _timed_slice() -> Callable[[], bool]:
+    until_s = time.perf_counter() + SLICE_S
+    return lambda: time.perf_counter() > until_s
+
+
+def steps(
+    work: Callable[[], object], begin_slice: Callable[[], Callable[[], bool]] = _timed_slice, run_items: int = RUN_ITEMS
+) -> Generator[None, None, None]:
+    """Run `work`, and yield between its slices. Closing the generator abandons the work.
+
+    Args:
+        begin_slice: returns a function that says whether the slice which begins now is over.
+        run_items: the length of the lists from `in_runs`.
+    """
+    running = _Work(work)
+    running.run_items = run_items
+    try:
+        while True:
+            running.is_late = begin_slice()
+            running.parent = getcurrent()
+            running.switch()
+            if running.dead:
+                return
+            yield
+    finally:
+        if running:  # a suspended greenlet is never collected
+            running.is_late = bool
+            running.parent = getcurrent()
+            running.throw()
+
+
+class TimedSlicer:
+    """The `raft.driver.ports.Slicer` of a real member."""
+
+    def steps(self, work: Callable[[], object]) -> Generator[None, None, None]:
+        return steps(work)
+
+    def rest_ms(self) -> int:
+        return 0
