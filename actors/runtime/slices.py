@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import AbstractContextManager, contextmanager
 from itertools import islice
 from typing import TypeVar
 
@@ -24,6 +25,7 @@ RUN_ITEMS = 2000  # take about a millisecond
 class _Work(greenlet):
     is_late: Callable[[], bool]
     run_items: int
+    locks: tuple[AbstractContextManager[object], ...] = ()
 
 
 def pause() -> None:
@@ -31,7 +33,28 @@ def pause() -> None:
     current = getcurrent()
     if type(current) is _Work and current.is_late():
         assert current.parent is not None
-        current.parent.switch()
+        for lock in current.locks:
+            lock.__exit__(None, None, None)
+        try:
+            current.parent.switch()
+        finally:
+            for lock in current.locks:
+                lock.__enter__()
+
+
+@contextmanager
+def holding(lock: AbstractContextManager[object]) -> Iterator[None]:
+    """Hold a lock, except during pauses."""
+    current = getcurrent()
+    with lock:
+        if type(current) is not _Work:
+            yield
+            return
+        current.locks += (lock,)
+        try:
+            yield
+        finally:
+            current.locks = current.locks[:-1]
 
 
 def in_runs(items: Iterable[T]) -> Iterator[list[T]]:

@@ -10,6 +10,8 @@ from functools import partial
 from itertools import cycle
 from typing import Any
 
+from quorate.actors.runtime.slices import in_runs
+
 from .encoding import VALUE_2, Encoding, Misfit, Unacceptable, UnknownValue
 from .kinds import Composite, Kind
 from .packing import pack_state
@@ -76,6 +78,8 @@ class Items(Composite):
             raise Misfit(self.text, value)
         if self._class is deque and value.maxlen is not None:
             raise Misfit(f"{self.text} without maxlen, which would be lost", value)
+        if encoding.is_sliced:
+            return [taken for run in in_runs(value) for taken in self._item.take_all(run, encoding)]
         return self._item.take_all(value, encoding)
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
@@ -166,6 +170,11 @@ class Mapping(Composite):
             raise Misfit(self.text, value)
         if type(value) is defaultdict and not self._is_own(value.default_factory, encoding):
             raise Unacceptable("must have the empty value of its items' type as its default")
+        if encoding.is_sliced:
+            # Copies, because a query may rearrange a defaultdict during a pause.
+            keys = [taken for run in in_runs(list(value)) for taken in self._key.take_all(run, encoding)]
+            items = [taken for run in in_runs(list(value.values())) for taken in self._item.take_all(run, encoding)]
+            return _alternating(keys, items)
         return _alternating(self._key.take_all(value, encoding), self._item.take_all(value.values(), encoding))
 
     def _is_own(self, factory: Callable[[], Any] | None, encoding: Encoding) -> bool:

@@ -160,6 +160,7 @@ class Encoding:
         is_strict: whether to reject an instance of a subclass, such as a `StrEnum` member where a str belongs.
         is_lean: whether to omit every field that equals its default.
         has_unset: whether a pydantic model lists the fields that were not set explicitly.
+        is_sliced: whether the value is part of a snapshot, so that the work on it may pause; see `slices.py`.
         rows: the shared objects of the snapshot being written.
         follow: returns the shared object for a link and its kind, in the snapshot being read.
         removed: checks snapshot fields that the class no longer has.
@@ -177,6 +178,7 @@ class Encoding:
     is_strict: bool = False
     is_lean: bool = False
     has_unset: bool = True
+    is_sliced: bool = False
     rows: SharedObjects | None = None
     follow: Callable[[Any, Any, Encoding], Any] | None = None
     removed: RemovedFields | None = None

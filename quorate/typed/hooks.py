@@ -11,6 +11,7 @@ from dataclasses import fields, is_dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
+from quorate.actors.runtime.slices import holding
 from quorate.raft.errors import EntryTooLarge
 from quorate.raft.features import RELEASE_LEVEL
 from quorate.raft.members.checksum_comparison import STATE
@@ -80,7 +81,7 @@ class Hooks:
 
     def change_schema(self, payload: bytes) -> bool:
         """See `Replica.change_schema`."""
-        with self._machine._typed.defaultdicts.lock:
+        with holding(self._machine._typed.defaultdicts.lock):
             return self._replica.change_schema(self._machine, payload)
 
     def offer(self) -> bytes:
@@ -90,7 +91,7 @@ class Hooks:
 
     def switch(self, offer: bytes) -> None:
         """Give the state the shape of an offer; raise `ValueError`, and change nothing, if that is malformed."""
-        with self._machine._typed.defaultdicts.lock:
+        with holding(self._machine._typed.defaultdicts.lock):
             self._replica.switch(self._machine, offer)
 
     @property
@@ -104,7 +105,7 @@ class Hooks:
 
     def objection(self) -> str:
         """Return why this class must not take over the state, which must be certain, and the remedy; or ""."""
-        with self._machine._typed.defaultdicts.lock:
+        with holding(self._machine._typed.defaultdicts.lock):
             return self._replica.objection(self._machine)
 
     def change_release(self, entry: tuple[bytes, int]) -> bool:
@@ -197,7 +198,7 @@ class Hooks:
 
     def trial(self) -> Iterator[bytes]:
         """Yield a snapshot in the newest encoding."""
-        with self._machine._typed.defaultdicts.lock:
+        with holding(self._machine._typed.defaultdicts.lock):
             chunks = self._replica.snapshot(self._machine, is_trial=True)
         yield from chunks
 
@@ -235,7 +236,7 @@ class Hooks:
         return crc32(" ".join(lacked).encode(), self.schema.stored.layout(self._replica.version))
 
     def _canonical(self) -> Iterator[bytes]:
-        with self._machine._typed.defaultdicts.lock:
+        with holding(self._machine._typed.defaultdicts.lock):
             return self._replica.snapshot(self._machine, is_exact=False)
 
     def check(self, command: bytes) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overload
 
+from quorate.actors.runtime.slices import holding
 from quorate.raft.errors import ReadFailed
 from quorate.raft.features import SCHEMA_LEVEL
 from quorate.raft.members.releases import PROVISIONAL
@@ -297,7 +298,7 @@ class Machine:
     def snapshot(self) -> Iterator[bytes]:
         """Capture the state now, and return an iterator that encodes it incrementally."""
         self._inside.has_history = True
-        with self._typed.defaultdicts.lock:
+        with holding(self._typed.defaultdicts.lock):
             return self._inside.snapshot(self)
 
     def restore(self, chunks: Iterable[bytes]) -> None:

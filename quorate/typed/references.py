@@ -18,6 +18,8 @@ from itertools import chain
 from operator import attrgetter, methodcaller
 from typing import Any
 
+from quorate.actors.runtime.slices import pause
+
 from .encoding import Encoding, Misfit
 from .kinds import Composite
 from .packing import Link
@@ -60,6 +62,7 @@ class Survey:
     def _walk(self, field: str, root: Any, seen: set[int]) -> None:
         pending = [([root], False)]  # (values, whether they are items of collections that are visited only once)
         while pending:
+            pause()
             values, are_items = pending.pop()
             classes = set(map(type, values))
             for cls in classes:
@@ -148,6 +151,7 @@ class Rows:
     def added(self, encoding: Encoding) -> list[tuple[Link, Composite, int, Any]]:
         """Complete the rows that were added since the last call, and return them."""
         while self._pending:
+            pause()
             row, value = self._pending.pop()
             first, kind, depth, _ = self._rows[row]
             try:
@@ -200,5 +204,6 @@ class Objects:
     def complete(self, encoding: Encoding) -> None:
         """Fill the instances of recursive classes that `follow` has left blank."""
         while self._pending:
+            pause()
             kind, value, plain = self._pending.pop()
             kind.fill(value, plain, encoding)

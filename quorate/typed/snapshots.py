@@ -6,13 +6,13 @@ encoding 2, fields are sorted by name, and each field comes after the shared row
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 from typing import Any, NamedTuple
 
+from quorate.actors.runtime.slices import pause
 from quorate.raft.errors import PortableError
 
 from .carried import Carried
@@ -49,19 +49,15 @@ def write(
         WrongState: a value does not match its annotation or cannot be stored. The iterator may raise it too.
     """
     taken = []
-    collects = gc.isenabled()
-    gc.disable()  # a garbage collection would scan the whole state several times and find no garbage
-    try:
-        for field, value in values:
-            try:
-                value = field.kind.take(value, encoding)
-                rows = [] if encoding.rows is None else encoding.rows.added(encoding)
-            except Misfit as misfit:
-                raise _wrong(machine, field.name, misfit) from None
-            taken.append(_Taken(field.name, field.kind, value, rows))
-    finally:
-        if collects:
-            gc.enable()
+    encoding = replace(encoding, is_sliced=True)
+    for field, value in values:
+        try:
+            value = field.kind.take(value, encoding)
+            rows = [] if encoding.rows is None else encoding.rows.added(encoding)
+        except Misfit as misfit:
+            raise _wrong(machine, field.name, misfit) from None
+        taken.append(_Taken(field.name, field.kind, value, rows))
+        pause()
     return _encoded(machine, heading, taken, replace(encoding, rows=None))
 
 
@@ -101,6 +97,7 @@ def _batches(
             [name, *write_parts(parts[start : start + count], encoding)]
         )
         yield batch
+        pause()
         start += count
         if start >= len(parts):
             return
@@ -239,5 +236,6 @@ def _unpacked(chunks: Iterable[bytes]) -> Iterator[Any]:
             is_whole = True
         else:
             yield packed
+            pause()
     if not is_whole:
         raise ValueError("the end of the snapshot is missing")
