@@ -48,6 +48,8 @@ class SnapshotScheduler:
 
     Attributes:
         size_bytes: the size of the newest snapshot's content; 0 if unknown.
+        duration_ms: how long this node took for its last snapshot, until it was durable.
+        replay_s: the time spent applying entries since the last snapshot began; see `backlog.py`.
         failure: the exception that made the last attempt fail, or None.
         is_allowed: returns whether a snapshot may be taken, given whether it is an extra one below the thresholds.
         is_last: whether the node is about to stop, so that a snapshot must not wait for its slot.
@@ -59,6 +61,9 @@ class SnapshotScheduler:
         self.size_bytes = 0
         self.is_allowed = lambda is_extra: True
         self.is_last = False
+        self.duration_ms = 0
+        self.replay_s = 0.0
+        self._began_ms: "int | None" = None  # while a snapshot of this node's own state is in progress
         self.failure: "Exception | None" = None
         self.work: "SlicedWork | None" = None
         self.handlers = {SnapshotAborted: self._on_failed}
@@ -109,10 +114,13 @@ class SnapshotScheduler:
             self._expected_ms = 0
         if self._node.snapshots.installing is None:  # a newer one may have arrived between two slices
             self.save(snapshot, content)
+            self._began_ms = began_ms
 
     def save(self, snapshot: "Snapshot", content) -> None:
         """Hand a snapshot to the storage, which must not be busy."""
         self.is_busy = True
+        self.replay_s = 0.0
+        self._began_ms = None
         self._storage.save_snapshot(snapshot, self._counted(content))
 
     def can_save(self) -> bool:
@@ -136,6 +144,8 @@ class SnapshotScheduler:
         assert snapshot is not None, "only boards drop snapshots"
         self.is_busy = False
         self.size_bytes = self._content_bytes
+        if self._began_ms is not None:
+            self.duration_ms = max(0, now - self._began_ms)
         self.failure = None
         self._retries = BackOff(self._node.config.election_timeout_ms)
         self._node.snapshots.saved(snapshot)
