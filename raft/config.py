@@ -52,7 +52,8 @@ class Config:
         window_bytes: maximum unacknowledged payload bytes to one follower; one append may exceed it. Default 4 MiB.
         max_entry_bytes: largest command. Default 8 MiB.
         max_uncommitted_bytes: maximum bytes in a leader's log that are not committed, or not on its own disk, before it
-            refuses proposals with `Overloaded`. If nothing is pending, one proposal always passes. Default 64 MiB.
+            refuses proposals with `Overloaded`. If nothing is pending, one proposal always passes. On a server, the
+            same limit holds for the bytes that are committed but not applied. Default 64 MiB.
         max_apply_entries: maximum entries applied in one batch, so that a long backlog does not delay heartbeats.
             Default 4096; fewer if they are large (`log.APPLY_BYTES`).
         max_pending_reads: maximum pending reads at one node before more are refused with `TooManyReads`; reads that

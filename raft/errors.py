@@ -97,11 +97,11 @@ class MemberRemoved(NotLeader):
 
 
 class Overloaded(ProposalRefused):
-    """The leader rejected a command because too many bytes are uncommitted, or not yet on its own disk.
+    """The leader rejected a command because too many wait for a quorum, for its own disk, or to be applied.
 
     Attributes:
-        pending_bytes: bytes of log that are not committed, or not on the leader's own disk.
-        limit_bytes: `Config.max_uncommitted_bytes`.
+        pending_bytes: the bytes of log that wait.
+        limit_bytes: `Config.max_uncommitted_bytes`, or less if the commands are slow.
     """
 
     def __init__(self, pending_bytes: int, limit_bytes: int, problem: str = "") -> None:

@@ -158,6 +158,8 @@ class Follower(Role):
         if node.snapshots.installing is not None:
             return  # a snapshot is about to replace the log; the leader will resend these entries
         log = node.log
+        if log.is_slow and log.unapplied_bytes > node.config.max_uncommitted_bytes and not log.is_held:
+            return  # the state machine must catch up first (contract R7)
         prev_index = message.prev_index
         matches = log.term_at(prev_index) == message.prev_term
         if not matches:

@@ -46,12 +46,14 @@ class Log:
         appliable_index: the lower of commit_index and durable_index; the node applies and reports nothing above it
             (contract S7).
         pending_bytes: total size of the entries above `appliable_index`.
+        unapplied_bytes: total size of the entries up to that index which the state machine has not been handed.
         taken_bytes: total size of all entries written or to be written since startup.
         applied_bytes: total size of the entries handed to the state machine since the last snapshot.
         writes: the numbered writes that carry the log (and term and vote) to disk.
         configurations: the configurations in this log (contract M3).
         is_held: whether applying is suspended because the state machine is being restored.
         is_paused: whether it is suspended while the state machine stays readable; see `driver/sliced_work.py`.
+        is_slow: whether the state machine has been seen to fall far behind; see `driver/backlog.py`.
     """
 
     def __init__(
@@ -90,8 +92,8 @@ class Log:
         self._unstaged_index = index + 1  # first index not yet included in a write
         self._base_is_staged = True  # whether the current base was included in a write
         self._base_stamp_ms = base_stamp_ms
-        self.applied_bytes = 0
-        self.is_held = self.is_paused = False
+        self.applied_bytes = self.unapplied_bytes = 0
+        self.is_held = self.is_paused = self.is_slow = False
 
     @classmethod
     def restored(cls, restored: "Restored", configuration: Configuration) -> "Log":
@@ -308,6 +310,7 @@ class Log:
                 last = entry.index
                 break
         self.applied_bytes += size_bytes
+        self.unapplied_bytes -= size_bytes
         self._applying_index = last
         return tuple(entries[: last + 1 - first])
 
@@ -317,9 +320,13 @@ class Log:
 
     def put_back(self) -> None:
         """Requeue the entries that `take_committed` returned but the state machine has not applied."""
-        for index in range(self.applied_index + 1, self._applying_index + 1):
-            self.applied_bytes -= self.entry(index).size_bytes
+        size_bytes = self._bytes_between(self.applied_index, self._applying_index)
+        self.applied_bytes -= size_bytes
+        self.unapplied_bytes += size_bytes
         self._applying_index = self.applied_index
+
+    def _bytes_between(self, after: int, last: int) -> int:
+        return sum([entry.size_bytes for entry in self._entries[after - self.base_index : last - self.base_index]])
 
     def compact(self, index: int) -> None:
         """Remove the entries up to and including `index`, which a durable snapshot covers."""
@@ -351,6 +358,7 @@ class Log:
         if self.term_at(index) == snapshot.term:
             self.commit_to(index)
             self._applying_index = self.applied_index = index
+            self.unapplied_bytes = self._bytes_between(index, self.appliable_index)
         else:
             self.replace_by_snapshot(snapshot)
             self._base_is_staged = False
@@ -368,7 +376,7 @@ class Log:
         self._applying_index = self.appliable_index = index
         self.base_term = snapshot.term
         self._base_stamp_ms = snapshot.stamp_ms
-        self.pending_bytes = self.applied_bytes = 0
+        self.pending_bytes = self.applied_bytes = self.unapplied_bytes = 0
         self._unstaged_index = index + 1
         self._base_is_staged = True
 
@@ -406,6 +414,7 @@ class Log:
         appliable = min(self.commit_index, self.durable_index)
         for entry in self._entries[self.appliable_index - self.base_index : appliable - self.base_index]:
             self.pending_bytes -= entry.size_bytes
+            self.unapplied_bytes += entry.size_bytes
         self.appliable_index = appliable
 
     def check(self) -> None:
@@ -419,3 +428,4 @@ class Log:
         lowest = min(self.commit_index, self.durable_index)
         assert self.appliable_index == lowest, "R7: appliable entries count as pending"
         assert self.pending_bytes >= 0, "R7: pending bytes leak"
+        assert (self.unapplied_bytes == 0) == (self._applying_index == lowest), "R7: unapplied bytes leak"

@@ -22,6 +22,8 @@ _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 class MonotonicClock:
     """The operating system's monotonic clock in milliseconds; changes of the wall clock do not affect it."""
 
+    seconds = staticmethod(time.perf_counter)
+
     def now_ms(self) -> int:
         return time.clock_gettime_ns(_CLOCK) // 1_000_000
 
@@ -52,6 +54,8 @@ class ClusterClock:
     Raises:
         InvalidConfig: gevent runs on libuv, which does not report when it waits.
     """
+
+    seconds = staticmethod(time.perf_counter)
 
     def __init__(self, longest_stretch_ms: int, source: Clock) -> None:
         loop: Any = get_hub().loop

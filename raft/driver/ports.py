@@ -10,7 +10,7 @@ server it thereby probes only Quorate's own layers: they reach the user's machin
 
 
 class Clock:
-    """A monotonic clock."""
+    """A monotonic clock. It may also have a finer one, `seconds()`, with which a server times its commands."""
 
     def now_ms(self) -> int:
         """Return the time in milliseconds. The clock must be monotonic and keep counting during suspend."""

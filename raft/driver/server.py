@@ -15,14 +15,15 @@ from ..members.state_transfer import StateChunkRequest, StateFetch, StateSource
 from ..messages import Append
 from ..node import Node
 from .actor import RaftActor
+from .backlog import REVIEW_S, Backlog
 from .ports import Slicer
-from .requests import Backup
+from .requests import Backup, ProposeAll
 from .restoring import Restoration
 from .snapshot_schedule import SnapshotScheduler
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from .requests import Propose, ProposeAll
+    from .requests import Propose
 
 MAX_HELD = 10_000  # requests that wait for a switch of code; the clients of any more try again
 
@@ -34,8 +35,11 @@ class SharingActor(RaftActor):
     backups and removals while its cluster yields (contract M19).
     """
 
+    __slots__ = ("_backlog",)  # see `TypedActor`
+
     def __init__(self, lock, *args, **features) -> None:
         super().__init__(*args, **features)
+        self._backlog = Backlog(self.node, features["snapshots"], self._clock)
         self._lock = lock
         self._held: "list[Propose | ProposeAll]" = []  # until a new cluster has its feature level
 
@@ -44,8 +48,23 @@ class SharingActor(RaftActor):
             proposal.settle(ProposalRefused(self.node.yield_reason), None, 0, len(proposal.commands))
         elif self._held or self._must_hold(now):
             self._held.append(proposal)
-        else:
+        elif self.node.leading is None or (
+            self.node.log.applied_index == self.node.log.last_index
+            and (type(proposal) is not ProposeAll or len(proposal.commands) == 1)
+        ):
             super()._propose(proposal, now)
+        else:
+            self._propose_what_fits(proposal, now)
+
+    def _propose_what_fits(self, proposal: "Propose | ProposeAll", now: int) -> None:
+        commands = proposal.commands
+        count, refusal = self._backlog.admit(commands)
+        if refusal is None:
+            super()._propose(proposal, now)
+            return
+        if count:
+            super()._propose(ProposeAll(commands[:count], proposal.reply), now)
+        proposal.settle(refusal, None, count, len(commands))
 
     def _must_hold(self, now: int) -> bool:
         return self.node.configuration.feature_level == BASE_LEVEL and holds_commands(self.node, now)
@@ -98,21 +117,28 @@ class SharingActor(RaftActor):
             super()._on_change_membership(message, now)
 
     def _apply(self, entries) -> None:
-        if self._lock is None:
-            super()._apply(entries)
+        lock = self._lock
+        log = self.node.log
+        if lock is not None and not lock.begin_change():
+            log.put_back()  # as in a batch that has run out of time
             return
-        if not self._lock.begin_change():
-            self.node.log.put_back()  # as in a batch that has run out of time
-            return
+        backlog = self._backlog
+        applied_index = log.applied_index
+        began_s = backlog.seconds()
         is_complete = False
         try:
-            if len(entries) > 1 and hasattr(self._machine, "apply_puts"):
+            if lock is not None and len(entries) > 1 and hasattr(self._machine, "apply_puts"):
                 entries = self._apply_puts(entries)
             if entries:
                 super()._apply(entries)
             is_complete = True
         finally:
-            self._lock.end_change(is_complete)
+            if lock is not None:
+                lock.end_change(is_complete)
+        backlog.spent_s += backlog.seconds() - began_s
+        backlog.entries += log.applied_index - applied_index
+        if backlog.spent_s >= REVIEW_S:
+            backlog.review()
 
     def _apply_puts(self, entries):
         """Apply the leading runs of puts at once, and return the other entries."""
@@ -205,29 +231,30 @@ class TypedActor(SharingActor):
         return super()._must_hold(now) or not self._rollout.may_append()
 
     def _apply(self, entries) -> None:
-        if not (self.work.is_busy or self._machine.is_replaying):
-            for entry in entries:
-                if entry.data[:1] in WHOLE_STATE_KINDS:
-                    break
-            else:
-                super()._apply(entries)
-                return
+        """Apply the leading commands, or else one entry that may need the whole state. The others wait a batch."""
+        count = 0
+        for entry in entries:
+            if entry.data[:1] in WHOLE_STATE_KINDS:
+                break
+            count += 1
         if self.work.is_busy:  # a backup has begun since the entries were taken
             self.node.log.put_back()
+        elif not count or self._machine.is_replaying:
+            self.work.begin(lambda: self._apply_in_slices(entries[: count or 1]), self._lock)
         else:
-            self.work.begin(lambda: self._apply_in_slices(entries), self._lock)
+            super()._apply(entries[:count])
+            if count < len(entries):
+                self.node.log.put_back()
 
     def _apply_in_slices(self, entries) -> None:
-        """Apply entries that may pause. Before each, the earlier ones are answered and count as applied."""
-        log = self.node.log
-        starts = [at for at, entry in enumerate(entries) if not at or entry.data[:1] in WHOLE_STATE_KINDS]
+        assert self.snapshots is not None
+        began_s = self._backlog.seconds()
         try:
-            for start, end in zip(starts, starts[1:] + [len(entries)]):
-                RaftActor._apply(self, entries[start:end])
-                if log.applied_index < entries[end - 1].index:
-                    break
+            RaftActor._apply(self, entries)
         finally:
-            log.put_back()
+            self.node.log.put_back()
+        if self._machine.is_replaying:
+            self.snapshots.replay_s += self._backlog.seconds() - began_s
 
     def _restore(self, snapshot) -> None:
         self.work.cancel()

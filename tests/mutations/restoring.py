@@ -10,8 +10,8 @@ RESTORING = (
     in_core(
         "commands applied to a half-restored state machine",
         "log",
-        "        if last < first or self.is_held:\n",
-        "        if last < first:\n",
+        "        if last < first or self.is_held or self.is_paused:\n",
+        "        if last < first or self.is_paused:\n",
     ),
     Mutation(
         "stale read of a half-restored state machine",

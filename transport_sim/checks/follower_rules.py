@@ -26,8 +26,13 @@ class FollowerRules:
         if type(message) is wire.Append:
             self._matches = self._holds(message.prev_index, message.prev_term)
             self._held_index = self._last_held(message)
+            self._is_backed_up = self._has_full_backlog()
         elif type(message) is wire.SnapshotChunk:
             self._matches = self._holds(message.snapshot.index, message.snapshot.term)
+
+    def _has_full_backlog(self) -> bool:
+        log = self._node.log
+        return log.is_slow and not log.is_held and log.unapplied_bytes > self._node.config.max_uncommitted_bytes
 
     def _holds(self, index: int, term: int) -> bool:
         return index < self._node.log.base_index or self._node.log.term_at(index) == term
@@ -42,6 +47,8 @@ class FollowerRules:
         node, step, log = self._node, self._step, self._node.log
         if self._installing is not None:
             self._require(step.kept_log(), "N3", "changes its log while it installs a snapshot")
+        elif self._is_backed_up:
+            self._require(step.kept_log(), "R7", "takes more entries than it can apply")
         elif not self._matches:
             self._require(step.kept_log(), "S3", "accepts an append that does not match its log")
             hint = min(message.prev_index, log.last_index)

@@ -125,6 +125,10 @@ def is_true(error: Exception, node: Node, request: Any, waited_ms: int) -> bool:
             holds = holds and isinstance(error, errors.MemberRemoved) == node.identity.removal.is_removed
         case errors.EntryTooLarge():
             holds = len(request) == error.size_bytes > error.limit_bytes == config.max_entry_bytes
+        case errors.Overloaded() if "committed commands" in str(error):
+            holds = log.unapplied_bytes == error.pending_bytes > error.limit_bytes == config.max_uncommitted_bytes
+        case errors.Overloaded() if "to be applied" in str(error):
+            holds = log.applied_index < log.last_index
         case errors.Overloaded():
             holds = log.pending_bytes == error.pending_bytes > error.limit_bytes - OVERHEAD_BYTES - len(request)
         case errors.NoSpace():

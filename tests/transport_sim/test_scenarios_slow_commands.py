@@ -1,0 +1,104 @@
+"""Slow commands lead to refusals and early snapshots, not to a backlog or a long replay."""
+
+import pytest
+
+from quorate.raft.errors import Overloaded
+from tests.support.scenario import Scenario
+
+
+def slow_down(cluster, id, milliseconds):
+    """Make each command stall a member, and use up its batch. Return a function that undoes this."""
+    host = cluster.host(id)
+    apply = host.machine.apply
+
+    def slow_apply(command):
+        host.pause(1000 * milliseconds)
+        host._clock.ahead_us += 1000 * milliseconds
+        return apply(command)
+
+    def undo():
+        host.machine.apply = apply
+        host.is_overloaded = False
+
+    host.machine.apply = slow_apply
+    host.is_overloaded = True
+    return undo
+
+
+def flood(cluster, milliseconds, size=0):
+    """Propose a command every 5 ms; return the requests."""
+    requests = []
+    for _ in range(milliseconds // 5):
+        requests.append(cluster.propose(size=size))
+        cluster.run(5)
+    return requests
+
+
+@pytest.mark.contract("R7")
+def test_leader_refuses_at_once_what_would_wait_for_more_than_a_second():
+    with Scenario(3, election_timeout_ms=1000) as cluster:
+        cluster.elect("n1")
+        speed_up = slow_down(cluster, "n1", 20)
+
+        requests = flood(cluster, 2000)
+        cluster.run(40)
+
+        log = cluster.node("n1").log
+        refusals = [each.error for each in requests if each.error]
+        assert 45 <= log.last_index - log.applied_index <= 50
+        assert len(refusals) > 240
+        assert {type(each) for each in refusals} == {Overloaded}
+        assert "commands of about 20.00 ms each wait to be applied" in str(refusals[-1])
+
+        cluster.expect_settled(*requests)
+        cluster.expect_success(*[cluster.propose() for _ in range(40)])  # fewer at once
+        speed_up()
+        cluster.expect_success(*flood(cluster, 500))
+        cluster.expect_success(*[cluster.propose() for _ in range(100)])
+
+
+@pytest.mark.contract("R7")
+def test_leader_counts_the_bytes_that_are_committed_but_not_applied():
+    with Scenario(3, election_timeout_ms=1000, max_uncommitted_bytes=20_000) as cluster:
+        cluster.elect("n1")
+        speed_up = slow_down(cluster, "n1", 10)
+
+        requests = flood(cluster, 1000, size=1000)
+
+        log = cluster.node("n1").log
+        assert log.last_index - log.applied_index < 30
+        assert any("bytes of committed commands wait to be applied" in str(each.error) for each in requests)
+        speed_up()
+
+
+@pytest.mark.contract("R7")
+def test_slow_follower_takes_no_more_entries_than_it_can_apply():
+    limits = {"max_uncommitted_bytes": 20_000, "max_append_bytes": 5000, "window_bytes": 5000}
+    with Scenario(3, election_timeout_ms=1000, snapshot_entries=10_000, **limits) as cluster:
+        cluster.elect("n1")
+        speed_up = slow_down(cluster, "n3", 20)
+
+        cluster.expect_success(*flood(cluster, 2000, size=1000))
+
+        log = cluster.node("n3").log
+        assert log.last_index - log.applied_index < 40
+        speed_up()
+        cluster.run_until(lambda: log.applied_index == cluster.node("n1").log.applied_index)
+
+
+@pytest.mark.contract("N14")
+@pytest.mark.parametrize(("growth_percent", "longest"), [(50, range(40, 47)), (0, range(150, 160))])
+def test_replay_is_bounded_by_time_unless_thresholds_are_explicit(growth_percent, longest):
+    thresholds = {"snapshot_entries": 10_000, "snapshot_growth_percent": growth_percent}
+    with Scenario(3, election_timeout_ms=1000, **thresholds) as cluster:
+        cluster.elect("n1")
+        speed_up = slow_down(cluster, "n1", 50)
+        replays = []
+
+        for _ in range(150):
+            cluster.expect_success(cluster.propose())
+            replays.append(cluster.node("n1").log.applied_index - cluster.host("n1").snapshot_index)
+
+        assert max(replays) in longest
+        assert cluster.host("n2").snapshot_index == 0
+        speed_up()
