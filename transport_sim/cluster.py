@@ -177,6 +177,7 @@ class Cluster:
         for host in self.hosts:
             if host.actor is not None:
                 host.actor.kill()
+                host.abandon_work()
 
     def leader(self) -> Host | None:
         """Return the running leader of the highest term, or None."""

@@ -20,6 +20,7 @@ from quorate.transport_sim.world.cluster_setting import MODEL, REAL, Setting
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.places import initial_address
 from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.slicer import draw_slicing
 
 SPARES = 2
 """Number of standby machines that may become members."""
@@ -160,6 +161,7 @@ def draw_setting(
     favourites = ranked.shuffle(first) if "transfer" in kinds and ranked.happens(PRIORITIES) else []
     priorities = dict(zip(favourites, (5, 4), strict=False))
     initial_witnesses = tuple(sorted(witnesses.intersection(first)))
+    sliced_work, long_work = draw_slicing(rng.fork("slices"), kinds)
     return Setting(
         ids=ids,
         configuration=Configuration(first, witnesses=initial_witnesses, addresses=addresses, priorities=priorities),
@@ -178,6 +180,8 @@ def draw_setting(
         long_snapshots=rng.fork("long snapshots").pick((0.0, 0.0, 0.0, 0.5))
         if "pause" in kinds and not of_users and "lasting" not in focus
         else 0.0,
+        sliced_work=sliced_work,
+        long_work=0.0 if of_users else long_work,
         failing_snapshots=rng.fork("snapshots").pick((0.0, 0.0, 0.0, 0.5)) if "busy" in kinds and not of_users else 0.0,
         drift_ppm=rng.fork("drift").pick((0, config.max_clock_drift_ppm, config.max_clock_drift_ppm))
         if "drift" in kinds

@@ -49,6 +49,7 @@ from quorate.transport_sim.world.initial_state import write_initial_state
 from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.programs import LATEST
 from quorate.transport_sim.world.rng import DecisionLog, RandomSource
+from quorate.transport_sim.world.slicer import draw_slicing
 from quorate.transport_sim.world.stopwatch import COMPARISON, SIMULATOR
 
 from .aftermath import Aftermath
@@ -192,6 +193,7 @@ class Simulation:
                 raise InvalidConfig("workloads", workloads, f"empty if `{name}` is given")
         plan = draw_plan(root.fork("plan"), nodes, self._workloads, self._kinds)
         plan.storage = self._given["storage"] or plan.storage
+        plan.sliced_work, plan.long_work = draw_slicing(root.fork("slices"), self._kinds)
         self.service = Service(root, plan)
         self._climate: str | None = None
         self._use(self.service.cluster)
@@ -641,6 +643,7 @@ class Simulation:
         setting = self.cluster.setting
         setting.disk_speed.stall = 0.0
         setting.busy = setting.slow_restores = setting.failing_snapshots = setting.long_snapshots = 0.0
+        setting.long_work = 0.0
         self.cluster.looked_at = lambda host: None  # no more targeted faults
         self._injector.repair(self.checker.configurations(), self.operator.waits)
 

@@ -25,6 +25,7 @@ class StorageRules:
         self._log_bytes = self._saved_bytes = 0  # of the entries applied after and before the last snapshot began
         self._begun = host.disk.snapshots_begun
         self._is_saving = self._is_long = False
+        self._is_capturing = False  # whether a snapshot has begun, but the storage does not have it yet
         self._failure: Exception | None = None
         self._aborted: Exception | None = None  # in this batch
         self._failures = self._done = 0
@@ -58,6 +59,8 @@ class StorageRules:
             self._failed(self._aborted)
         if log.writes.issued != self._done:
             self._check_disk_times()
+        if self._is_capturing:
+            self._follow_capture()
         if log.base_index > self._applied:  # a snapshot was installed
             self._covered = self._applied = log.base_index
             self._log_bytes = 0
@@ -65,6 +68,8 @@ class StorageRules:
             self._follow_fetch(self._fetch)
         has_failed = scheduler.failure is not self._failure
         has_begun = has_failed or self._host.disk.snapshots_begun != self._begun
+        if scheduler.is_busy and not (has_begun or self._is_saving):
+            has_begun = self._is_capturing = True
         if log.applied_index == self._applied and not has_begun:
             return
         while self._applied < log.applied_index:
@@ -81,9 +86,25 @@ class StorageRules:
             self._saved_bytes, self._log_bytes = self._log_bytes, 0
             if has_failed:
                 self._failed(scheduler.failure)
-        elif multiple and not self._is_saving:
+        elif multiple and not (self._is_saving or log.is_paused):
             self._check_not_late(multiple)
-        self._require(log.applied_bytes == self._log_bytes, "N1", "miscounts the log since its last snapshot")
+        if not log.is_paused:  # else the node has counted entries that it is still applying
+            self._require(log.applied_bytes == self._log_bytes, "N1", "miscounts the log since its last snapshot")
+
+    def _follow_capture(self) -> None:
+        """Account for the end of a capture that has taken several slices."""
+        if self._node.log.base_index > self._applied:  # an install has cancelled it
+            self._is_saving = False
+        elif self._scheduler.failure is not self._failure:
+            self._failed(self._scheduler.failure)
+        elif self._host.disk.snapshots_begun != self._begun:
+            self._begun += 1
+        elif self._scheduler.is_busy:
+            return
+        else:
+            self._require(self._node.snapshots.installing, "N1", "drops the snapshot that it was capturing")
+            self._is_saving = False
+        self._is_capturing = False
 
     def _follow_fetch(self, fetch: StateFetch) -> None:
         """Account for another member's snapshot, which the node stores, and then skips to."""

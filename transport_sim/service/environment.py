@@ -37,7 +37,7 @@ class Plan:
         machine: the first release of the state machine; None for one that only records its commands.
         join, remove_absent_after_ms: as in `Member`.
         config: the fields of the nodes' `Config`.
-        storage, programs, compare_ms, busy, slow_restores: as in `Setting`.
+        storage, programs, compare_ms, busy, slow_restores, sliced_work, long_work: as in `Setting`.
         pauses: the typical times between two steps, in election timeouts.
         is_gentle: whether faults are so mild that no patient call may fail, and no lease be lost.
         is_deployed: whether the service starts its members. Otherwise a workload does.
@@ -60,6 +60,8 @@ class Plan:
     compare_ms: int = 0
     busy: float = 0.0
     slow_restores: float = 0.0
+    sliced_work: float = 0.0
+    long_work: float = 0.0
     pauses: Sequence[float] = (0, 0.02, 0.3, 1, 3)
     is_gentle: bool = False
     is_deployed: bool = True
@@ -126,6 +128,8 @@ class Environment:
             storage=plan.storage,
             busy=plan.busy,
             slow_restores=plan.slow_restores,
+            sliced_work=plan.sliced_work,
+            long_work=plan.long_work,
             programs=plan.programs,
             application=self.releases,
             compare_ms=plan.compare_ms,

@@ -16,7 +16,6 @@ from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.runner import Task
 from quorate.actors.supervision.state_lock import StateLock
 from quorate.raft.driver.actor import Tick
-from quorate.raft.driver.ports import Slicer
 from quorate.raft.driver.requests import ChangeMembership, Propose, ProposeAll, Read, ReadAll, TransferLeadership
 from quorate.raft.machines.session_commands import FIRST_CHOSEN, OPEN, open_as
 from quorate.raft.members.tenure import Tenure
@@ -27,6 +26,7 @@ from quorate.transport_sim.world.loop import SimLoop
 from quorate.transport_sim.world.restorer import SimRestorer
 from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.runtime import SimActor, SimTimer
+from quorate.transport_sim.world.slicer import SimSlicer
 
 
 class SimRunner:
@@ -54,8 +54,8 @@ class SimRunner:
     def restorer(self, mailbox: ActorRef[Any], lock: StateLock) -> SimRestorer:
         return self._host.new_restorer()
 
-    def slicer(self) -> Slicer:
-        return Slicer()
+    def slicer(self) -> SimSlicer:
+        return self._host.new_slicer()
 
     def lateness(self, node: object) -> Callable[[], bool]:
         return self._host.is_late

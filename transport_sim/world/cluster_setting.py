@@ -34,7 +34,9 @@ class Setting:
             it defers work to the next batch.
         slow_restores: probability that a restore is slow.
         failing_snapshots: probability that `snapshot` raises.
-        long_snapshots: probability that `snapshot` is slow, which stalls the node.
+        long_snapshots: probability that `snapshot` is slow, which stalls the node unless its machine is typed.
+        sliced_work: probability that work on a typed machine's whole state takes several slices.
+        long_work: probability that it lasts up to three election timeouts.
         compare_ms: the interval between state comparisons, see `StateDigest.every_ms`.
         boards: whether members behave like microcontroller boards, without the optional features of `RaftActor`.
         drift_ppm: clock drift in parts per million; each clock runs fast or slow by exactly this amount.
@@ -60,6 +62,8 @@ class Setting:
     slow_restores: float = 0.0
     failing_snapshots: float = 0.0
     long_snapshots: float = 0.0
+    sliced_work: float = 0.0
+    long_work: float = 0.0
     drift_ppm: int = 0
     drifts_ppm: Mapping[str, int] = field(default_factory=dict)
     programs: Mapping[str, int] = field(default_factory=dict)

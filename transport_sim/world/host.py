@@ -44,6 +44,7 @@ from .restorer import SimRestorer
 from .rng import RandomSource
 from .runtime import Replies, SimActor, SimClock, SimTimer
 from .scheduler import Scheduler
+from .slicer import SimSlicer
 from .stored_disk import StoredDisk
 from .typed import SimNotes, SimWall
 
@@ -54,6 +55,7 @@ Reply = Callable[[Exception | None, object], None]
 """A callback that receives a request's error (or None) and its result."""
 
 TURN_DELAY_US = 5_000  # maximum delay of a busy actor before a batch
+SHORT_WORK_MS = 5  # the usual duration of sliced work
 WITNESS_DISKS = 0.3  # fraction of new disks formatted as witnesses, regardless of the member's previous role
 COMPARE_ENTRIES = 50  # entries between state comparisons
 UPGRADE_US = 500_000  # time until an outdated release is replaced
@@ -158,6 +160,8 @@ class Host:
         self._clock = SimClock(world.scheduler, self._rng.between(0, 3_600_000_000), drift_ppm)
         self._restores = world.rng.fork(f"restores {id}")
         self._snapshots = world.rng.fork(f"snapshots {id}")
+        self._slices = world.rng.fork(f"slices {id}")
+        self.slicer = SimSlicer(self._slices, self._work_duration_ms)
         self._lateness = world.rng.fork(f"late {id}")
         self.wall = SimWall(world.scheduler, world.rng.fork(f"wall {id}"))
         self.notes = SimNotes(world.rng.fork(f"notes {id}"))
@@ -240,7 +244,10 @@ class Host:
         )
         ports = (node, self._clock, self.new_timer(self.tell), self, self.disk, stack.top, self)
         restorer = self.new_restorer()
-        behaviour = RaftActor(*ports) if world.setting.boards else server_actor(*ports, restorer, self.is_late)
+        if world.setting.boards:
+            behaviour = RaftActor(*ports)
+        else:
+            behaviour = server_actor(*ports, restorer, self.is_late, slicer=self.new_slicer())
         actor = SimActor(
             behaviour,
             world.scheduler,
@@ -278,8 +285,18 @@ class Host:
         return self.timer
 
     def new_restorer(self) -> SimRestorer:
-        self._restorer = SimRestorer(self._world.scheduler, self._restore_duration_us, self.machine, self.tell)
+        slicer = SimSlicer(self._slices, self._work_duration_ms)
+        self._restorer = SimRestorer(self._world.scheduler, self._restore_duration_us, slicer, self.machine, self.tell)
         return self._restorer
+
+    def new_slicer(self) -> SimSlicer:
+        self.slicer = SimSlicer(self._slices, self._work_duration_ms)
+        return self.slicer
+
+    def abandon_work(self) -> None:
+        """Abandon the restore or the sliced work of a node that no longer runs."""
+        self._restorer.close()
+        self.slicer.close()
 
     def run(self, actor: SimActor, stack: MachineStack) -> None:
         """Start a node that was built from this host's parts, and put it under the checks."""
@@ -349,7 +366,7 @@ class Host:
             self._world.coverage.crashed(self)
             self._world.leadership.forget(self.id)
             actor.kill()
-            self._restorer.close()
+            self.abandon_work()
             term = self.disk.term
             self._world.faults["lost-write"] += self.disk.crash(loses_power)
             if self.disk.term < term:
@@ -633,13 +650,23 @@ class Host:
         lasts_us = rng.long_tailed(1_000, self.node.config.election_timeout_ms * 1000)
         return lasts_us if rng.strikes("slow-restore", self._world.setting.slow_restores) else 0
 
+    def _work_duration_ms(self) -> int | None:
+        if self.machine.typed is None:
+            return None
+        rng = self._slices
+        if rng.strikes("long-work", self._world.setting.long_work):
+            return rng.between(1, 3 * self.node.config.election_timeout_ms)
+        return rng.long_tailed(0, SHORT_WORK_MS) if rng.strikes("slices", self._world.setting.sliced_work) else None
+
     def _snapshot(self, content: Sequence[bytes]) -> Iterable[bytes]:
         """Return a snapshot's content, possibly after a delay, or inject a failure now or partway through reading."""
         rng = self._snapshots
         lasts_us = self.snapshot_us
         if lasts_us is None and rng.strikes("long-snapshot", self._world.setting.long_snapshots):
             lasts_us = rng.between(1_000, 2_000 * self.node.config.election_timeout_ms)
-        if lasts_us:
+        if lasts_us and self.machine.typed is not None:
+            self.slicer.linger(lasts_us // 1000)
+        elif lasts_us:
             self.pause(lasts_us)
             self._clock.ahead_us = lasts_us
         setting = self._world.setting
@@ -653,7 +680,7 @@ class Host:
     def node_failed(self, error: Exception) -> None:
         self.actor = None
         self.changes += 1
-        self._restorer.close()
+        self.abandon_work()
         self._world.leadership.forget(self.id)
         if self._world.trace is not None and isinstance(error, QuorateError):
             self._world.trace.turn_ended(self)  # the batch did not finish, but has changed the node

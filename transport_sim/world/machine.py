@@ -21,6 +21,7 @@ from quorate.transport_sim.hash_seeds.replay import Journal, digest
 from .agreement import OF_VERSION, Agreement, Answer, MachineVersions
 from .checker_state import InvariantError
 from .command_text import text_of
+from .slicer import at_once
 from .stopwatch import APPLY, COMPARISON, SNAPSHOT, TIME, Stopwatch
 from .typed import TypedHooks
 
@@ -345,7 +346,7 @@ class SnapshotMachine(Machine):
         """Apply a command, and check that doing so does not change an earlier snapshot."""
         answer = super().apply(command)
         late, self._read_late = self._read_late, None
-        if late is not None and digest(self._contents(late)) != self._was:
+        if late is not None and digest(at_once(self._contents, late)) != self._was:
             raise self._broken(
                 "returned a snapshot that changed when the next command was applied; copy the state before a generator "
                 "yields it"
@@ -366,9 +367,17 @@ class SnapshotMachine(Machine):
         contents = self._inner_snapshot()
         self.gave_provisional = self.typed is not None and not self.typed.release.is_certain
         self._agree(contents)
+        head += self._moments_as_bytes()
+        if self.typed is not None:
+            self._check_sliced_capture(contents)
         self._was = self._measure(COMPARISON, digest, contents)
-        self._read_late = iter(self._snapshot_of_inner())
-        return [*head, *self._moments_as_bytes(), contents]
+        self._read_late = iter(at_once(self._snapshot_of_inner))
+        return [*head, contents]
+
+    def _check_sliced_capture(self, expected: bytes) -> None:
+        """Capture the state as a real member does, with pauses; the result must be the state at the beginning."""
+        if at_once(self._contents, self._snapshot_of_inner()) != expected:
+            raise InvariantError("N11", f"the snapshot that {self._owner} has captured in slices mixes two states")
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         reader = Reader(chunks)
@@ -408,12 +417,12 @@ class SnapshotMachine(Machine):
         if self.typed is not None:
             if self.typed.schema.is_lacking or not self.typed.release.is_certain:
                 return
-            contents, fields = self._measure(SNAPSHOT, self.typed.by_field)
+            contents, fields = self._measure(SNAPSHOT, at_once, self.typed.by_field)
         state: bytes = self._measure(COMPARISON, digest, contents)
         self._agreement.reached(self._owner, self._position, len(self.commands), state, restored, fields)
 
     def _inner_snapshot(self) -> bytes:
-        return self._contents(self._snapshot_of_inner())
+        return at_once(lambda: self._contents(self._snapshot_of_inner()))
 
     def _snapshot_of_inner(self) -> Iterable[bytes]:
         try:

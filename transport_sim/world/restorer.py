@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from typing import Any
 
 from quorate.actors.storage.transfers import StoredContent
@@ -10,6 +11,7 @@ from quorate.raft.driver.restoring import MachineRestored
 
 from .machine import Machine
 from .scheduler import Scheduler
+from .slicer import SimSlicer
 
 PARTS = 5
 """Approximate number of chunks in which a snapshot is read."""
@@ -26,15 +28,22 @@ class SimRestorer:
 
     Args:
         lasts_us: returns how long a restore takes; 0 restores synchronously.
+        slicer: slices the decoding that follows, unless the restore is synchronous.
         machine: the innermost machine, which is marked as being restored.
         tell: posts to the node's mailbox.
     """
 
     def __init__(
-        self, scheduler: Scheduler, lasts_us: Callable[[], int], machine: Machine, tell: Callable[[object], None]
+        self,
+        scheduler: Scheduler,
+        lasts_us: Callable[[], int],
+        slicer: SimSlicer,
+        machine: Machine,
+        tell: Callable[[object], None],
     ) -> None:
         self._scheduler = scheduler
         self._lasts_us = lasts_us
+        self._slicer = slicer
         self._innermost = machine
         self._tell = tell
         self._is_closed = False
@@ -52,6 +61,7 @@ class SimRestorer:
     def close(self) -> None:
         """Cancel a restore, because the node is down."""
         self._is_closed = True
+        self._slicer.close()
 
     def _take(self, machine: Any, chunks: Iterator[bytes], taken: Sequence[bytes], pause_us: int) -> None:
         if self._is_closed:
@@ -60,10 +70,18 @@ class SimRestorer:
         if chunk is not None:
             self._scheduler.after(pause_us, self._take, machine, chunks, [*taken, chunk], pause_us)
             return
+        self._decode(self._slicer.steps(partial(machine.restore, taken)))
+
+    def _decode(self, steps: Iterator[None]) -> None:
+        if self._is_closed:
+            return
         self._innermost.is_restoring = False
         try:
-            machine.restore(taken)
+            next(steps)
+        except StopIteration:
+            self._tell(MachineRestored())
         except Exception as error:
             self._tell(MachineRestored(error))
-            return
-        self._tell(MachineRestored())
+        else:
+            self._innermost.is_restoring = True
+            self._scheduler.after(1000 * self._slicer.rest_ms(), self._decode, steps)
