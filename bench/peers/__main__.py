@@ -28,9 +28,10 @@ from quorate.raft.errors import RaftError
 from . import embedded, etcd, floor, gateways, jobs, pysyncobj, quorate, report
 from .comparison import Show, Speeds, in_turns
 from .system import VALUE_BYTES, Footprint, Growth, Load, System, home
+from .typed import run as typed
 
 DEFAULT_PARTS = ("writes", "reads", "unsynced", "failover", "idle", "embedded", "gateway")
-PARTS = (*DEFAULT_PARTS, "growth", "jobs")
+PARTS = (*DEFAULT_PARTS, "growth", "jobs", "typed")
 FAILED, INTERRUPTED = 1, 130
 QUORATE, ETCD, PYSYNCOBJ = "Quorate", "etcd", "PySyncObj"
 MEMBER, LOCAL, CLIENT = "Member", "member.local", "Client"
@@ -168,6 +169,14 @@ def _beside_best(name: str, speeds: Speeds) -> Speeds:
               help="Number of worker threads for jobs; one measurement for each number.")  # fmt: skip
 @click.option("--case", "cases", type=click.Choice(jobs.CASES), multiple=True, default=jobs.DEFAULT_CASES,
               help="Measure only this case of jobs; repeatable.  [default: all but follower]")  # fmt: skip
+@click.option("--records", type=click.IntRange(typed.MIN_RECORDS, 100_000_000), multiple=True, metavar="N",
+              help="Run typed only with this many dataclasses; repeatable.")  # fmt: skip
+@click.option("--models", type=click.IntRange(typed.MIN_RECORDS, 100_000_000), multiple=True, metavar="N",
+              help="Run typed only with this many pydantic models; repeatable.")  # fmt: skip
+@click.option("--phase", "phases", type=click.Choice(typed.PHASES), multiple=True, default=typed.PHASES,
+              help="Run only this phase of typed, and those that it needs; repeatable.")  # fmt: skip
+@click.option("--explain", is_flag=True,
+              help="For typed, show the stack of each phase's longest stall, errors, and warnings.")  # fmt: skip
 @click.option("--dir", "folder", type=PathType(exists=True, file_okay=False), metavar="DIR",
               help="Directory for all data; its disk is measured.  "
                    "[default: the directory for temporary files]")  # fmt: skip
@@ -181,6 +190,10 @@ def main(
     keys: int,
     workers: list[int],
     cases: tuple[str, ...],
+    records: tuple[int, ...],
+    models: tuple[int, ...],
+    phases: tuple[str, ...],
+    explain: bool,
     folder: Path | None,
     as_json: bool,
 ) -> None:
@@ -199,6 +212,7 @@ def main(
       gateway   synced puts over 64 HTTP connections, compared with etcd's JSON gateway
       growth    a million new keys, compared with etcd; minutes for each round, so only when named
       jobs      the work queue, compared with Dramatiq on one Redis, and its idle costs; minutes, so only when named
+      typed     a typed machine with up to a million records: stalls, pauses and memory; minutes, so only when named
 
     \b
     Exit codes:
@@ -214,12 +228,15 @@ def main(
     try:
         with home() as programs, console.status("starting") as status:
             sections = []
-            if set(parts) != {"jobs"}:
+            if not parts or set(parts) - {"jobs", "typed"}:
                 peers = Peers(_client(programs, console), rounds, status.update)
                 sections.append(_measure(peers, parts or DEFAULT_PARTS, outstanding, seconds, keys))
             if "jobs" in parts:
                 _report_if_missing("Dramatiq", jobs, console)
                 sections.append(jobs.measure(cases, workers, rounds, seconds, status.update))
+            if "typed" in parts:
+                sizes = typed.sizes_of(records, models)
+                sections.append(typed.measure(sizes, phases, rounds, status.update, explains=explain))
             for name, found, lines in chain(*sections):
                 answer[name] = found
                 if not as_json:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
@@ -56,38 +57,51 @@ class Hosts:
 
     def ask(self, host: Host, request: list[Any], timeout_s: float) -> Any:
         """Return a host's answer; raise `BenchmarkFailed` if it has none, or reports an error."""
-        assert host.stdin is not None
-        assert host.stdout is not None
-        failed = BenchmarkFailed(f"a member of {self._name} has failed")
-        try:
-            host.stdin.write(json.dumps(request).encode() + b"\n")
-            host.stdin.flush()
-        except BrokenPipeError:
-            raise failed from None
-        wait_read(host.stdout.fileno(), timeout_s, BenchmarkFailed(f"a member of {self._name} does not respond"))
-        if not (line := host.stdout.readline()):
-            raise failed
-        answer = json.loads(line)
-        if "error" in answer:
-            raise BenchmarkFailed(f"{self._name} has failed: {answer['error']}")
-        return answer
+        send(host, request)
+        return receive(self._name, host, timeout_s)
+
+
+def send(host: Host, request: list[Any]) -> None:
+    assert host.stdin is not None
+    with suppress(BrokenPipeError):  # `receive` reports it
+        host.stdin.write(json.dumps(request).encode() + b"\n")
+        host.stdin.flush()
+
+
+def receive(name: str, host: Host, timeout_s: float) -> Any:
+    """Return the answer to the request that was sent last; see `Hosts.ask`."""
+    assert host.stdout is not None
+    wait_read(host.stdout.fileno(), timeout_s, BenchmarkFailed(f"a member of {name} does not respond"))
+    if not (line := host.stdout.readline()):
+        raise BenchmarkFailed(f"a member of {name} has failed")
+    answer = json.loads(line)
+    if "error" in answer:
+        raise BenchmarkFailed(f"{name} has failed: {answer['error']}")
+    return answer
+
+
+@contextmanager
+def launch(module: str, settings: Any, log: Path | None, **environment: str) -> Iterator[Host]:
+    """Run one host for the duration of the `with` block. Without a `log`, it shares our standard error."""
+    with nullcontext() if log is None else open(log, "ab") as errors:
+        host = subprocess.Popen(
+            [sys.executable, "-m", module, json.dumps(settings)],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=errors,
+            env=os.environ | environment,
+            start_new_session=True,
+        )
+    try:
+        yield host
+    finally:
+        host.kill()
+        host.communicate()
 
 
 @contextmanager
 def start(name: str, module: str, settings: list[Any], folder: Path) -> Iterator[Hosts]:
     """Run `module` once with each of the `settings`, for the duration of the `with` block. Logs go to `folder`."""
-    processes: list[Host] = []
-    try:
-        for number, each in enumerate(settings):
-            command = [sys.executable, "-m", module, json.dumps(each)]
-            with open(folder / f"member-{number}.log", "wb") as log:
-                processes.append(
-                    subprocess.Popen(
-                        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, start_new_session=True
-                    )
-                )
-        yield Hosts(name, processes)
-    finally:
-        for host in processes:
-            host.kill()
-            host.communicate()
+    with ExitStack() as stack:
+        launches = [launch(module, each, folder / f"member-{number}.log") for number, each in enumerate(settings)]
+        yield Hosts(name, [stack.enter_context(each) for each in launches])
