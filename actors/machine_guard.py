@@ -21,6 +21,7 @@ from quorate.raft.machines.session_commands import (
     HEADER_BYTES,
     PLAIN,
     STORE_KINDS,
+    WHOLE_STATE_KINDS,
     MalformedCommand,
     decode,
     numbers_in,
@@ -53,6 +54,8 @@ class MachineGuard(MachineWrapper):
         self._node = node
         self._can = Capabilities(machine)
         self._sessions = sessions
+        # The node keeps running while a typed machine works on its whole state. `LoopWatch` reports a slow slice.
+        self._is_sliced = sessions.typed is not None
         self._reported: dict[str, tuple[float, int]] = {}  # by kind: when last logged, and the count since
         if isinstance(sessions, SnapshotSessionMachine):
             self.snapshot = partial(self._snapshot, sessions)
@@ -75,7 +78,7 @@ class MachineGuard(MachineWrapper):
                 self.receipt = receipt(self._node, entry)
             raise
         lasted_s = time.perf_counter() - began_s
-        if lasted_s > SLOW_COMMAND_S:
+        if lasted_s > SLOW_COMMAND_S and not (self._is_sliced and entry.data[:1] in WHOLE_STATE_KINDS):
             kind = f"apply {self._named(entry)}".rstrip(" ,")
             report = partial(self._report, kind, lasted_s, f", at entry {entry.index}")
             if_code_was_slow(lasted_s, SLOW_COMMAND_S, report)
@@ -85,7 +88,7 @@ class MachineGuard(MachineWrapper):
         began_s = time.perf_counter()
         content = sessions.snapshot()
         lasted_s = time.perf_counter() - began_s
-        if lasted_s > SLOW_SNAPSHOT_S:
+        if lasted_s > SLOW_SNAPSHOT_S and not self._is_sliced:
             if_code_was_slow(lasted_s, SLOW_SNAPSHOT_S, partial(self._report, "snapshot", lasted_s, ""))
         return content
 

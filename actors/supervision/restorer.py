@@ -13,6 +13,7 @@ from typing import Any
 import gevent
 
 from quorate.actors.runtime import slices
+from quorate.actors.runtime.collector import COLLECTOR
 from quorate.raft.driver.restoring import MachineRestored
 
 from .state_lock import StateLock
@@ -37,7 +38,7 @@ class GeventRestorer:
         if size_bytes is not None and size_bytes <= SMALL_BYTES and self._lock.begin_change():
             self._restore_and_unlock(machine, chunks)
             return True
-        self._greenlet = gevent.spawn(self._restore, machine, chunks)
+        self._greenlet = gevent.spawn(self._restore, machine, chunks, size_bytes or 0)
         return False
 
     def close(self) -> None:
@@ -46,11 +47,12 @@ class GeventRestorer:
         if self._greenlet is not None:
             self._greenlet.kill(block=False)
 
-    def _restore(self, machine: Any, chunks: Iterable[bytes]) -> None:
+    def _restore(self, machine: Any, chunks: Iterable[bytes], size_bytes: int) -> None:
         try:
             while not self._lock.begin_change():
                 gevent.sleep(PAUSE_S)
-            with closing(slices.steps(partial(self._restore_and_unlock, machine, _pausing(chunks)))) as steps:
+            steps = slices.steps(partial(self._restore_and_unlock, machine, _pausing(chunks)))
+            with COLLECTOR.restoring(size_bytes), closing(steps):
                 for _ in steps:
                     gevent.sleep(PAUSE_S)
                     if self._is_closed:

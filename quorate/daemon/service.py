@@ -11,6 +11,7 @@ from gevent.event import Event
 
 from quorate.actors.log import logger
 from quorate.actors.logging.process_log import ProcessLog
+from quorate.actors.runtime.collector import COLLECTOR
 from quorate.actors.runtime.loop import run
 from quorate.actors.storage.ownership import DirectoryInTheWay
 from quorate.actors.storage.policy import ALWAYS
@@ -66,7 +67,8 @@ class Service:
         signals.prepare()
         member = self._started()
         try:
-            return self._served(member)
+            with COLLECTOR.watching(lambda: [member.node.machine, member.node.store]):
+                return self._served(member)
         except BaseException:
             member.write_crash_dump()
             raise

@@ -20,6 +20,7 @@ from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import AlreadyRunning
 from quorate.actors.log import logger
 from quorate.actors.runtime import background
+from quorate.actors.runtime.collector import COLLECTOR, States
 from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.loop import Event, Stop, run
 from quorate.actors.runtime.native_threads import new_lock
@@ -86,15 +87,17 @@ class ProcessPorts:
         rendezvous: opens the place where the processes of a data directory meet.
         at_exit: the functions to call when the interpreter exits.
         dialer: returns the means by which a guest reaches members; None if it has only the rendezvous.
+        watch_states: keeps large states out of garbage collections while its context lasts.
     """
 
     of_member: Callable[[Settings], Ports]
     rendezvous: Callable[[Path], OwnRendezvous]
     at_exit: list[Callable[[], object]]
     dialer: Callable[[Settings], Dialer] | None = None
+    watch_states: Callable[[States], AbstractContextManager[object]] = nullcontext
 
 
-THIS_PROCESS = ProcessPorts(system_ports, _system_rendezvous, background.at_exit, _system_dialer)
+THIS_PROCESS = ProcessPorts(system_ports, _system_rendezvous, background.at_exit, _system_dialer, COLLECTOR.watching)
 
 
 class Lifecycle:
@@ -431,7 +434,7 @@ class Lifecycle:
     async def _run(self, process: Process, rendezvous: OwnRendezvous, has_ended: Event) -> None:
         self._ports.at_exit.append(self._exit)
         try:
-            with self._published():
+            with self._published(), self._ports.watch_states(partial(_states, process)):
                 await process.run()
         finally:
             has_ended.set()  # its waiters run only after the rest of this block, even if that raises
@@ -473,6 +476,12 @@ class Lifecycle:
         if process.owner is not None:
             process.owner.check()
         return process.why_not_ready()
+
+
+def _states(process: Process) -> list[object]:
+    """Return the state machine and the store that this process has in memory, if any."""
+    replica = process.attachment.readable if process.owner is None else process.owner.node
+    return [] if replica is None else [replica.machine, replica.store]
 
 
 def _expect_guests(process: Process) -> None:
