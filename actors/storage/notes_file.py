@@ -8,13 +8,17 @@ import struct
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 from quorate.actors.log import logger
-from quorate.actors.runtime import forks
+from quorate.actors.runtime import forks, slices
+from quorate.actors.runtime.native_threads import NativeEvent, start_thread
 from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.disk import perform
 
 FILE = "results"
 DIVERGED = "diverged.backup"
+DISK_POLL_S = 0.001
 
 
 def holds_notes(file: Path) -> bool:
@@ -59,10 +63,12 @@ class NotesFile:
                 os.ftruncate(self._file, self._size)
 
     def keep_state(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> str:
-        """Write a diverged state as a backup, which `quorate state` can show."""
+        """Write a diverged state as a backup, which `quorate state` can show. This pauses while the disk works."""
         from .backup_file import write_backup  # most members never need it
 
-        return str(write_backup(self._path.with_name(DIVERGED), snapshot, chunks, force=True).file)
+        file = self._path.with_name(DIVERGED)
+        write_backup(file, snapshot, chunks, force=True, carry_out=_perform_in_thread)
+        return str(file)
 
     def _write(self, data: bytes, offset: int) -> None:
         try:
@@ -87,3 +93,25 @@ class ReadOnlyNotes(NotesFile):
 
     def _write(self, data: bytes, offset: int) -> None:
         pass
+
+
+def _perform_in_thread(disk: Any, operations: list[Any]) -> None:
+    is_done = NativeEvent()
+    errors: list[Exception] = []
+
+    def run() -> None:
+        try:
+            perform(disk, operations)
+        except Exception as error:
+            errors.append(error)
+        finally:
+            is_done.set()
+
+    start_thread(run)
+    try:
+        while not is_done.wait(DISK_POLL_S):
+            slices.pause()
+    finally:
+        is_done.wait(-1)  # a caller that is abandoned closes the file next
+    if errors:
+        raise errors[0]

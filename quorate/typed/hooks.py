@@ -11,6 +11,7 @@ from dataclasses import fields, is_dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
+from quorate.actors.runtime.disposal import dispose
 from quorate.actors.runtime.slices import holding
 from quorate.raft.errors import EntryTooLarge
 from quorate.raft.features import RELEASE_LEVEL
@@ -153,11 +154,13 @@ class Hooks:
 
     def fields_table(self) -> bytes:
         """Return the table of the fields as they are now; empty if the state cannot be read."""
+        fields: dict[str, int] = {}
         try:
-            layout, fields = self.layout, self.by_field()[1]
+            for _ in by_field(self._canonical(), fields):
+                pass
         except WrongState:
             return b""
-        return fields_table(layout, fields)
+        return fields_table(self.layout, fields)
 
     def state_difference(self, table: bytes) -> str:
         """Name the fields in which the state differs from a table; "" if none does, or it cannot be read."""
@@ -185,6 +188,15 @@ class Hooks:
         fields = {name: getattr(self._machine, name) for name in copy._typed.attributes}
         vars(copy).update(deepcopy(fields))
         return copy
+
+    def keep_dropped_data(self) -> None:
+        """Spare a copy the pass over its state that discards dropped fields. Its class cannot see them anyway."""
+        self._replica.keeps_dropped_data = True
+
+    def discard(self) -> None:
+        """Free the state of a copy. A machine is part of a cycle, which the garbage collector may take long to find."""
+        fields = vars(self._machine)
+        dispose([fields.pop(name, None) for name in self._machine._typed.attributes])
 
     @contextmanager
     def probing(self) -> Iterator[Probe]:

@@ -91,6 +91,7 @@ class Replica:
         self.wall = WallTime()
         self.skipped = ""
         self.has_history = False
+        self.keeps_dropped_data = False  # see `Hooks.keep_dropped_data`
         self.made_by: int | None = None
         self.is_first = False
         self.level = FEATURE_LEVEL
@@ -277,7 +278,7 @@ class Replica:
         is_first_schema = before.schema is None and after.schema is not None
         if before.shape is None:
             self._follow_schema(machine, after, is_first_schema)
-        elif after.shape != before.shape:
+        elif after.shape != before.shape and not self.keeps_dropped_data:
             self._reshape(machine, after)
         self.schema = after
         for method, index in self._foreign_calls.items():  # an adoption protects the earlier writes too

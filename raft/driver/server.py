@@ -176,6 +176,7 @@ class TypedActor(SharingActor):
         machine = ports[-2]
         sessions = machine.sessions
         self.work = snapshots.work = machine.work = SlicedWork(node, slicer or Slicer())
+        machine.migration.work = self.work
         snapshots.is_allowed = machine.allows_snapshot
         self._wall_clock = WallClock(node, machine.wall, sessions.typed.uses_clock)
         if hasattr(sessions, "store_only"):
@@ -263,6 +264,7 @@ class TypedActor(SharingActor):
     def abandon(self, reason: str) -> None:
         """Fail all pending requests when the node stops."""
         self.work.cancel()
+        self._machine.migration.close()
         super().abandon(reason)
 
     def _settle(self, first: int, answers: "list[object]") -> None:
@@ -313,12 +315,12 @@ class TypedActor(SharingActor):
 
     def on_drained(self) -> None:
         """End the batch."""
-        if self._reads.parked:
-            self._reads.resume()  # before any entry makes the state provisional again
         work = self.work
         try:
             if work.is_busy and self._now is not None and work.due_ms <= self.node.pass_time(self._now):
                 self._advance_work()
+            if self._reads.parked:
+                self._reads.resume()  # before any entry makes the state provisional again
             super().on_drained()
         except StateDiffers:
             self._machine.forget()

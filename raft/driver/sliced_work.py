@@ -27,7 +27,7 @@ class SlicedWork:
         self.is_busy = False
         self.due_ms = 0
         self._node = node
-        self._slicer = slicer
+        self.slicer = slicer
         self._steps: "Generator[None, None, None] | None" = None
         self._lock = None
 
@@ -39,7 +39,7 @@ class SlicedWork:
         """
         assert not self.is_busy
         self.is_busy = self._node.log.is_paused = True
-        self._steps = self._slicer.steps(work)
+        self._steps = self.slicer.steps(work)
         self._lock = lock
         self.advance()
 
@@ -74,7 +74,7 @@ class SlicedWork:
             self._end()
         else:
             self._steps = steps
-            self.due_ms = self._node.now + self._slicer.rest_ms()
+            self.due_ms = self._node.now + self.slicer.rest_ms()
 
     def _end(self) -> None:
         self.is_busy = self._node.log.is_paused = False

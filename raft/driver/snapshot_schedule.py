@@ -112,7 +112,8 @@ class SnapshotScheduler:
             self.is_busy = False
             self._lasted_ms = max(self._clock.now_ms() - began_ms, self._lasted_ms // 2)
             self._expected_ms = 0
-        if self._node.snapshots.installing is None:  # a newer one may have arrived between two slices
+        # Between two slices, a newer one may have arrived, or the state have turned out to be wrong.
+        if self._node.snapshots.installing is None and self.is_allowed(False):
             self.save(snapshot, content)
             self._began_ms = began_ms
 

@@ -15,8 +15,7 @@ if TYPE_CHECKING:
     from ..node import Node
 
 NOT_YET = 0  # in place of a chunk's index, while the source takes its snapshot
-MAX_SILENCE = 2  # of the source, in election timeouts; it grows with each failure, since a large snapshot blocks it
-MAX_SILENCE_STEPS = 8
+MAX_SILENCE = 2  # of the source, in election timeouts
 
 
 class StateRequest(Message):
@@ -92,7 +91,8 @@ class StateSource:
             # A goal beyond the log would hold back the snapshots that others wait for.
             self._waiting[request.sender] = request
             self._scheduler.hurry(request.index)
-            if node.log.applied_index >= request.index:
+            log = node.log
+            if (log.applied_index if log.is_held else log.appliable_index) >= request.index:
                 node.outbox.send_in_term(request.sender, StateChunk(node.id, node.term, NOT_YET, 0, 0, b"", False))
 
     def on_saved(self, now: int) -> None:
@@ -126,7 +126,6 @@ class _Download:
         self.chunks: "list[bytes]" = []
         self.size_bytes = 0
         self.is_for_disk = False
-        self.was_answered = False
         self.is_complete = False
         self.is_saving = False
         self.heard_ms = now
@@ -148,7 +147,6 @@ class StateFetch:
         self.stored = 0
         self.completed = 0
         self.failed = 0
-        self._steps = 1
         self._node = node
         self._scheduler = scheduler
         self._restore = restore
@@ -192,8 +190,7 @@ class StateFetch:
             self._store(download)
         elif download.is_saving:
             download.due_ms = now + self._node.config.election_timeout_ms
-        elif now - download.heard_ms > self._max_silence_ms():
-            self._steps = min(2 * self._steps, MAX_SILENCE_STEPS) if download.was_answered else self._steps
+        elif now - download.heard_ms > MAX_SILENCE * self._node.config.election_timeout_ms:
             self.failed += 1
             self._end()
         elif now >= download.due_ms:
@@ -209,16 +206,12 @@ class StateFetch:
             download.fingerprint = chunk.fingerprint
         if chunk.index == NOT_YET:
             download.heard_ms = now
-            download.was_answered = True
         elif (chunk.index, chunk.fingerprint) == (download.index, download.fingerprint):
             download.heard_ms = now
             download.chunks.append(chunk.data)
             download.size_bytes += len(chunk.data)
             download.is_complete = chunk.last
             self._ask(download, now)
-
-    def _max_silence_ms(self) -> int:
-        return MAX_SILENCE * (self._steps * self._node.config.election_timeout_ms + self._scheduler.stall_ms)
 
     def _ask(self, download: _Download, now: int) -> None:
         node = self._node

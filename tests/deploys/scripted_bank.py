@@ -1,9 +1,11 @@
 """The steps of a scripted deploy of the bank."""
 
 from contextlib import contextmanager
+from itertools import repeat
 
 from quorate.actors.client.deadline import Deadline
 from quorate.transport_sim.workloads.ledger import Ledger
+from quorate.transport_sim.world.slicer import SimSlicer
 from tests.deploys.bank import BANK, compiled
 from tests.workers.scripts import result, scripted
 
@@ -64,3 +66,8 @@ class Bank:
 def new_bank(members):
     with scripted(members, machine=compiled(BANK)) as service:
         yield Bank(service)
+
+
+def slow_down(monkeypatch, rest_ms):
+    """Have work on a state rest at each of its pauses, as if the state were large."""
+    monkeypatch.setattr(SimSlicer, "_draw_rests", lambda _: repeat(rest_ms))

@@ -7,10 +7,10 @@ import pytest
 
 from quorate import QuorateError
 from quorate.raft.machines.session_commands import plain
-from quorate.typed.safety.migration import RETRY_PAUSE, STEP_MS, Migration
+from quorate.typed.safety.migration import RETRY_PAUSE, Migration
 from tests.deploys.bank import BANK as PLAIN_BANK
 from tests.deploys.bank import compiled
-from tests.deploys.scripted_bank import new_bank
+from tests.deploys.scripted_bank import new_bank, slow_down
 
 pytestmark = pytest.mark.contract("T4", "M15")
 
@@ -160,12 +160,13 @@ def test_copy_that_takes_many_steps_gets_the_commands_since_it_began(almost_depl
     answers = []
 
     def in_steps(migration, clock, commands, now):
-        answers.append(allows(migration, SimpleNamespace(now_ms=count(now, STEP_MS + 1).__next__), commands, now))
+        answers.append(allows(migration, clock, commands, now))
         if len(answers) == 1:
             deposit_nothing(bank, migration._node, now)
         return answers[-1]
 
     monkeypatch.setattr(Migration, "allows", in_steps)
+    slow_down(monkeypatch, 10)
     bank.start(FRAGILE, "n3")
     bank.service.expect("T4", lambda: not errors)
 

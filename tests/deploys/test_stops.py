@@ -86,16 +86,15 @@ def test_steady_writes_cause_few_snapshots(cluster, pause_ms, snapshots):
     assert len(seen) - 1 == snapshots
 
 
-def test_slow_idle_snapshots_are_left_to_the_followers(cluster):
-    stall_ms = cluster.election_timeout_ms // 3
+def test_slow_idle_snapshots_cost_no_leadership(cluster):
+    stall_ms = 2 * cluster.election_timeout_ms
     for id in IDS:
         cluster.slow_snapshots(id, stall_ms)
     term = cluster.node("n1").term
     write(cluster)
     cluster.run(2_000)  # the members learn how slow a snapshot is
     index = write(cluster)
-    cluster.run_until(lambda: min(covered(cluster)[1:]) >= index, 100 * stall_ms)
-    assert covered(cluster)[0] < index
+    cluster.run_until(lambda: min(covered(cluster)) >= index, 200 * stall_ms)
     assert cluster.node("n1").leads(term)
 
 

@@ -9,6 +9,7 @@ digest or a transfer makes it *certain* again. Read in this order:
     reports.py     what the replicas tell the leader, and what it tells them
     switching.py   the leader's part: when to switch, to which code, and from whose state
     rollout.py     every replica's part: reporting, fetching a state, and readiness
+    fitness.py     whether a release can take the state over
     evidence.py    the checksums against which a provisional replica checks its results
     healing.py     a holder that has diverged from the majority
 

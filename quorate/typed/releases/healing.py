@@ -26,6 +26,7 @@ class Healing:
 
     Attributes:
         count: how often it has done so.
+        owes_copy: whether `keep_copy` must run before the state is replaced.
     """
 
     def __init__(
@@ -33,6 +34,7 @@ class Healing:
     ) -> None:
         assert sessions.typed is not None
         self.count = 0
+        self.owes_copy = False
         self._node = node
         self._sessions = sessions
         self._typed = sessions.typed
@@ -47,24 +49,30 @@ class Healing:
             return False
         self._healed_ms.append(now)
         self.count += 1
+        self.owes_copy = self._notes is not None
         self._typed.release.diverge(index, where)
         self._forget_notes()
         logger.error(
-            "{} has diverged from the majority as of entry {}, in {}, and takes the majority's state; {}. Make the "
+            "{} has diverged from the majority as of entry {}, in {}, and takes the majority's state. Make the "
             "machine deterministic, or check this host: see Healed replica in docs/runbook.md",
             self._typed.name,
             index,
             where,
-            self._keep_copy(),
         )
         return True
 
-    def _keep_copy(self) -> str:
-        if self._notes is None:
-            return "it has no directory in which to keep its own"
+    def keep_copy(self) -> None:
+        """Write the diverged state to a file, for the user to examine. This pauses."""
+        assert self._notes is not None
+        name = self._typed.name
         entry = self._typed.checksums.entry
         snapshot = Snapshot(entry.index, entry.term, entry.stamp_ms, self._node.configuration)
+        self.owes_copy = False
+        if self._typed.release.is_certain:
+            return  # the leader's snapshot has replaced it already
         try:
-            return f"its own is in {self._notes.keep_state(snapshot, self._sessions.snapshot())}"
+            file = self._notes.keep_state(snapshot, self._sessions.snapshot())
         except Exception as error:  # a full disk, or a state that cannot be saved
-            return f"its own could not be kept: {error}"
+            logger.warning("the diverged state of {} could not be kept: {}", name, error)
+        else:
+            logger.warning("the diverged state of {} is in {}", name, file)

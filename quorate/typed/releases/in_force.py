@@ -46,7 +46,7 @@ class Contradiction(NamedTuple):
 
 
 class Digest:
-    """The tables of a state at a `Mark`. The state is captured at once, and read between other work.
+    """The tables of a state at a `Mark`. Creating it captures the state, which is then read between other work.
 
     Unlike a comparison of holders, this reads a real snapshot: an edit may change only a time zone or what is shared.
 
@@ -222,15 +222,20 @@ class ReleaseInForce:
         """Return the digest for a `Mark`, if this replica has begun one."""
         return self.digest if self.digest is not None and self.digest.mark_index == mark_index else None
 
+    def _is_judged_by(self, seal: Seal) -> bool:
+        """Holders that differ are judged by a majority, not by one of them."""
+        return bool(seal.replayed_by) or not (self.is_certain or self.is_contradicted)
+
     def _seal(self, state: State, seal: Seal, index: int) -> None:
-        if not seal.replayed_by and (self.is_certain or self.contradiction is not None):
-            return  # holders that differ are judged by a majority, not by one of them
         digest = self.digest_at(seal.mark_index)
-        if digest is None and seal.is_fence:
-            digest = self.digest = Digest(state, seal.mark_index)
-        if digest is None:
+        if not self._is_judged_by(seal) or (digest is None and not seal.is_fence):
             return
+        self.digest = None  # nobody else may read it during a pause, nor find it if this entry is abandoned
+        digest = digest or Digest(state, seal.mark_index)
         own = digest.finish()
+        self.digest = digest
+        if not self._is_judged_by(seal):
+            return  # a result has contradicted the state during a pause
         if seal.state:
             agrees = (own, digest.results) == (seal.state, seal.results)
         else:

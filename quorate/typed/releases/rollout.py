@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from quorate.actors.errors import SchemaDiffers
@@ -16,6 +17,7 @@ from quorate.raft.members.releases import PLAN, REPORT, RESULTS, ReleaseNote
 from . import reports
 from .entries import Seal, backwards
 from .evidence import Evidence, latest
+from .fitness import Fitness
 from .in_force import Digest, ReleaseInForce
 from .reports import LIFETIME, NO_PLAN, SENDS_PER_TIMEOUT, AtFence, Plan, Report
 from .switching import MARK_MS, Switching
@@ -23,11 +25,13 @@ from .switching import MARK_MS, Switching
 if TYPE_CHECKING:
     from quorate.raft.changes import Change
     from quorate.raft.driver.certain_reads import CertainReads
+    from quorate.raft.driver.sliced_work import SlicedWork
     from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
     from quorate.raft.members.state_transfer import StateFetch
     from quorate.raft.node import Node
 
     from ..safety.migration import Migration
+    from .healing import Healing
 
 MIXED_WARNING_MS = 15 * 60_000
 FETCH_PAUSE = 10  # between two transfers that nobody waits for, in multiples of the time that the last one took
@@ -40,7 +44,9 @@ class Guard(Protocol):
     label: str | None
     oversize: str
     evidence: Evidence
+    healing: Healing
     migration: Migration
+    work: SlicedWork
 
     @property
     def typed(self) -> Any: ...
@@ -95,8 +101,7 @@ class Rollout:
         self._due_ms: int | None = 0  # of the next periodic step; None outside a rollout
         self._described_term = 0
         self._is_leaving = False
-        self._has_fitted = False  # whether the class has been checked against a certain state
-        self._objection = ""  # why it could not take over at its last check
+        self._fitness = Fitness(guard.typed, guard.migration)
         self._fetch_ms: int = node.now - MARK_MS  # when the last transfer began, and then when it ended
         self._fetch_took_ms = 0
         self._mixed_ms: int | None = None
@@ -157,6 +162,8 @@ class Rollout:
             return f"the switch of code waits for {plan.waits_for}"
         if not release.is_foreign:
             return "it waits for the state of the code in force"
+        if self._fitness.is_unchecked:
+            return "it is checking that its release can take the state over"
         if self._guard.migration.is_untried:
             return "it waits for a state on which to try migrate"
         is_known = any((id, code) == (self._node.id, release.own_code) for id, code, _ in plan.others)
@@ -270,8 +277,8 @@ class Rollout:
         has_news = self._sent != self._addressed_report() or (switching is not None and switching.has_work())
         if has_news or self._is_digesting():
             return now
-        fetch_ms = self._fetch_deadline(now)
-        return self._due_ms if fetch_ms is None else min(self._due_ms, fetch_ms)
+        deadlines = self._due_ms, self._fetch_deadline(now), self._work_deadline(now)
+        return min(each for each in deadlines if each is not None)
 
     def settle(self, now: int) -> None:
         """Take the steps that are due.
@@ -292,8 +299,8 @@ class Rollout:
                 if not release.is_described(self._guard.label or ""):
                     node.propose(self._own_switch(), now)
                 self._described_term = node.term
+        self._work_on_state()
         self._replace_state(now)
-        self._advance_digest()
         if is_due or self._sent != self._addressed_report() or node.leading is not None:
             self._exchange(now)
         self._log_progress(now)
@@ -334,7 +341,7 @@ class Rollout:
         if self._node.snapshots.restoring is not None or not release.code:
             return report
         report = report._replace(
-            is_offered=self._guard.may_report_class(),
+            is_offered=self._guard.may_report_class() and not self._fitness.is_unchecked,
             is_certain=release.is_certain,
             is_lost=release.is_lost,
             wants_mark=not release.is_certain or bool(self._reads.parked),
@@ -346,19 +353,20 @@ class Rollout:
             return report
         digest = release.digest_at(plan.fence_index)
         is_sealed = release.is_certain and 0 < plan.seal_index <= applied_index
+        is_checked = not release.is_foreign or self._fitness.seal_index == plan.seal_index
         covered = self._scheduler.covered
         return report._replace(
             fence_index=plan.fence_index,
             has_digest=not plan.seal_index and digest is not None and digest.state is not None,
-            takes_over=is_sealed and report.is_offered and plan.target == release.own_code,
+            takes_over=report.is_offered and is_checked and bool(self._seal_to_take()),
             # A class that cannot read the state is never certain, but keeps what it has fetched.
             is_saved=(is_sealed and covered >= plan.fence_index) or 0 < plan.seal_index <= covered,
         )
 
     def _detailed(self, report: Report) -> Report:
-        report = report._replace(objection=self._objection)
+        report = report._replace(objection=self._fitness.objection)
         if report.takes_over:
-            return report if self._objection else report._replace(switch=self._own_switch())
+            return report if report.objection else report._replace(switch=self._own_switch())
         if not report.has_digest:
             return report
         release = self._release
@@ -380,13 +388,11 @@ class Rollout:
 
     def _exchange(self, now: int) -> None:
         """Report to the leader, or lead."""
-        had_taken_over = self._sent is not None and self._sent[2].takes_over
         self._sent = _, leader, report = self._addressed_report()
         if report.is_offered and self._release.is_foreign and self._guard.oversize:
             raise SchemaDiffers(self._typed.name, [self._guard.oversize])  # no entry could put it in force
-        if report.is_offered:
-            self._check_fit(report.takes_over and not had_taken_over)
-        if report.fence_index and report.is_certain:
+        # The others wait for the seal, and so for the digest, before they can save the state.
+        if report.fence_index and report.is_certain and not (self._lacks_digest() or self._is_digesting()):
             self._scheduler.hurry(report.fence_index)
         if leader is None or not (self._release.code or self._plan != NO_PLAN):
             return
@@ -396,29 +402,6 @@ class Rollout:
             self._lead(switching, now)
         elif not self._release.is_authoritative or self._plan != NO_PLAN:
             self._send(leader, REPORT, reports.encode(self._detailed(report)))
-
-    def _check_fit(self, is_at_seal: bool) -> None:
-        """Check that this class can take the state: as early as possible, and again when it is about to."""
-        release = self._release
-        migration = self._guard.migration
-        if is_at_seal or not release.is_foreign:
-            self._objection = ""
-        if release.is_certain and (is_at_seal or not self._has_fitted):
-            self._has_fitted = True
-            if release.is_foreign:
-                self._object(self._typed.objection())
-        if release.is_foreign and not self._objection and (is_at_seal or migration.is_untried):
-            self._object(migration.problem())
-
-    def _object(self, problem: str) -> None:
-        """Refuse this release for a problem. A member that has been ready stays: a deploy counts on its vote."""
-        if not problem:
-            return
-        error = SchemaDiffers(self._typed.name, [problem])
-        if not self._release.was_ready:
-            raise error
-        logger.error("this member keeps voting, but its release cannot take over: {}", error)
-        self._objection = str(error)
 
     def _lead(self, switching: Switching, now: int) -> None:
         node = self._node
@@ -430,7 +413,41 @@ class Rollout:
             for member in other_replicas(node):
                 self._send(member, PLAN, reports.encode(plan))
 
-    # Digests and transfers
+    # Work on the whole state
+
+    def _next_work(self) -> Callable[[], None] | None:
+        """Return what is due of the work for which applying must wait."""
+        if self._node.snapshots.restoring is not None:
+            return None
+        if self._guard.healing.owes_copy:
+            return self._guard.healing.keep_copy
+        if self._release.is_foreign and self._guard.may_report_class():
+            seal_index = self._seal_to_take()
+            if self._fitness.is_unchecked or seal_index not in (0, self._fitness.seal_index):
+                return partial(self._fitness.check, seal_index)
+        return self._begin_digest if self._lacks_digest() else None
+
+    def _work_deadline(self, now: int) -> int | None:
+        if self._next_work() is None:
+            return None
+        work = self._guard.work
+        # Other work may end with its next slice, and the entry after it may make the state provisional.
+        return max(now, work.due_ms) if work.is_busy else now
+
+    def _work_on_state(self) -> None:
+        release = self._release
+        if release.code and not release.is_foreign and self._guard.may_report_class():
+            self._fitness.waive()
+        if not self._guard.work.is_busy and (work := self._next_work()) is not None:
+            self._guard.work.begin(work)
+        if release.digest is not None:
+            release.digest.advance()
+
+    def _seal_to_take(self) -> int:
+        """Return the index of a seal whose state this replica has, and its code is to take over; else 0."""
+        plan = self._current_plan()
+        has_state = self._release.is_certain and plan.seal_index <= self._node.log.applied_index
+        return plan.seal_index if has_state and plan.target == self._release.own_code else 0
 
     def _is_unchecked(self) -> bool:
         return not self._release.is_certain and self._release.contradiction is None
@@ -456,14 +473,12 @@ class Rollout:
 
     def _is_digesting(self) -> bool:
         digest = self._release.digest
-        return self._lacks_digest() or (digest is not None and digest.state is None)
+        return digest is not None and digest.state is None
 
-    def _advance_digest(self) -> None:
-        release = self._release
-        if self._lacks_digest():
-            release.digest = Digest(self._typed, self._plan.fence_index)
-        if release.digest is not None:
-            release.digest.advance()
+    def _begin_digest(self) -> None:
+        self._release.digest = Digest(self._typed, self._plan.fence_index)
+
+    # Transfers
 
     def _sources(self) -> list[str]:
         return [each for each in self._current_plan().sources if each != self._node.id]
@@ -494,6 +509,8 @@ class Rollout:
         plan = self._current_plan()
         if not self._sources() or self._is_leaving or self._scheduler.is_busy or node.transfer is not None:
             return None
+        if self._guard.work.is_busy:
+            return None  # an entry may be half applied, and the restore would abandon a check
         if node.log.applied_index < plan.fence_index:
             return None  # an earlier state would be of no use
         if self._is_fetch_harmful():

@@ -29,13 +29,13 @@ if TYPE_CHECKING:
 # In election timeouts:
 ABSENT_GRACE = 1  # how long a leader without a holder waits for a replica that it does not hear
 REPLAYING_GRACE = 10  # likewise, for one that it hears, and for all if the other code is known to disagree
-FENCE_TIMEOUT = 3  # doubles after each fence that has timed out, so that a large state passes in the end
+FENCE_TIMEOUT = 3  # doubles after each fence that has timed out, so that a slow replica passes in the end
 MAX_FENCE_STEP = 20  # the most that it grows by at once
 FORCED_PAUSE = 60  # before the majority's code is tried again, after none of its holders could lead
 
 LAST_CALL_HEARTBEATS = 2  # for which a fence waits for every replica, even if its grace period is over
 MAX_TRANSFERS = 3  # of the leadership, before a leader that is no holder takes the state over itself
-FENCE_STALLS = 20  # saving, sending and restoring a state take several times as long as capturing it
+FENCE_PASSES = 20  # saving, sending, restoring and checking a state take several times as long as one pass over it
 MARK_MS = 1000
 MARK_PAUSE = 20  # between two marks, in multiples of the time that the last one took
 FENCE_PAUSE = 4  # likewise, after a fence that has timed out
@@ -45,13 +45,21 @@ Reports = dict[str, Report]
 
 @dataclass
 class Fence:
-    """A switch in progress, and the indexes of its entries. Its timeout counts from `since_ms`."""
+    """A switch in progress, and the indexes of its entries.
+
+    Attributes:
+        since_ms: from when its timeout counts.
+        committed_ms: when the leader saw that its mark is committed.
+        digest_ms: how long the leader's digest has taken since then. The timeout grows with it.
+    """
 
     mark_index: int
     began_ms: int
     since_ms: int
     seal_index: int = 0
     switch_index: int = 0
+    committed_ms: int | None = None
+    digest_ms: int = 0
 
 
 class Switching:
@@ -59,7 +67,7 @@ class Switching:
 
     Args:
         diverged: returns the members that have failed their last comparison.
-        stall_ms: for how long a snapshot blocks this member.
+        stall_ms: how long this member takes to capture its state.
         inherited: the last leader's plan, if it was in the middle of a switch.
 
     Attributes:
@@ -91,15 +99,15 @@ class Switching:
         self._served_ms: int = leader.node.now  # when this leader was last fit to answer commands, or was elected
         self._transfers = 0
         self._has_fenced = False
-        self._fence_timeout_ms = FENCE_TIMEOUT * self._timeout_ms + FENCE_STALLS * stall_ms
-        self._lifetime_ms = LIFETIME * (self._timeout_ms + stall_ms)  # of a report
+        self._fence_timeout_ms = FENCE_TIMEOUT * self._timeout_ms
+        self._stall_ms = stall_ms
         self._is_resuming = bool(inherited.target)  # until the first step
         self._is_unreadable = False  # whether the last seal was of a state that cannot be saved
         self._retry_ms = 0  # no switch begins before this, unless it must
         self._mark_index = 0  # of the mark that is yet to be sealed
         self._mark_ms = 0  # when that was logged, or else when the next is due
         self._refusal = ""
-        for id, code, label in inherited.others:  # a replica that is saving a large state reports late
+        for id, code, label in inherited.others:  # or the first step would lift the fence, for lack of reports
             self.receive(id, Report(code, label, is_leaving=False), leader.node.now)
 
     def receive(self, member: str, report: Report, now: int) -> None:
@@ -184,7 +192,7 @@ class Switching:
 
     def _forget_absent(self, now: int) -> None:
         replicas = [self._node.id, *other_replicas(self._node)]
-        since_ms = now - self._lifetime_ms
+        since_ms = now - LIFETIME * self._timeout_ms
         current = [id for id in replicas if id in self.reports and self._reported_ms[id] >= since_ms]
         self.reports = {id: self.reports[id] for id in current}
 
@@ -270,7 +278,9 @@ class Switching:
                 self._has_fenced = True
             return "the replicas to reach its fence"
         fenced = {id: each for id, each in self.reports.items() if each.fence_index == fence.mark_index}
-        is_late = now - fence.since_ms > self._fence_timeout_ms
+        self._time_digest(fence, now)
+        timeout_ms = self._fence_timeout_ms + FENCE_PASSES * max(fence.digest_ms, self._stall_ms)
+        is_late = now - fence.since_ms > timeout_ms
         if fence.seal_index:
             waits_for = self._confirm(fence, fenced, target, is_late, now)
         else:
@@ -280,14 +290,22 @@ class Switching:
                 "the switch of {} has timed out, waiting for {}; it is tried again", self._machine, waits_for
             )
             self.fence = None
-            self._retry_ms = now + FENCE_PAUSE * self._fence_timeout_ms
+            self._retry_ms = now + FENCE_PAUSE * timeout_ms
             self._fence_timeout_ms += min(self._fence_timeout_ms, MAX_FENCE_STEP * self._timeout_ms)
         return waits_for
+
+    def _time_digest(self, fence: Fence, now: int) -> None:
+        """Learn what a pass over the state costs, at its present size and under the present load."""
+        if fence.seal_index or self._own.has_digest or self._node.log.appliable_index < fence.mark_index:
+            return
+        if fence.committed_ms is None:
+            fence.committed_ms = now
+        fence.digest_ms = now - fence.committed_ms
 
     def _standing_mark(self) -> int:
         """Return a mark that no command has followed, or 0.
 
-        Reusing it keeps the digests and snapshots that were made for it, which may have cost the last leader its term.
+        Reusing it keeps the digests and snapshots that were made for it.
         """
         for index, entry in backwards(self._node.log):
             if not isinstance(entry, Seal):

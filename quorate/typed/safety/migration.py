@@ -6,18 +6,21 @@ arrives later may still break it, so it tries again at the switch, and the leade
 The leader's copy first applies the rest of its log: if the new entry is ever committed, so are those, and the copy has
 met the very state that every replica will. Writes need no fence, and a failure leaves nothing in the log that the
 previous release, or a corrected one, would have to replay.
+
+The copies are made and freed in slices. `migrate` itself cannot pause, because it leaves the state half changed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Generator, Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from quorate.actors.errors import SchemaDiffers
 from quorate.actors.log import logger
 from quorate.actors.logging.stack import raised_at, users_calls
+from quorate.actors.runtime import slices
 from quorate.actors.text import text_of
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
@@ -28,11 +31,12 @@ from .replica_copy import ReplicaCopy
 
 if TYPE_CHECKING:
     from quorate.raft.driver.ports import Clock
+    from quorate.raft.driver.sliced_work import SlicedWork
     from quorate.raft.node import Node
 
 RETRY_PAUSE = 10  # election timeouts after a failed trial; a command may have corrected the data by then
 RETRY_RATIO = 20  # a trial slows the leader down, so it waits this many times as long on top of that
-STEP_MS = 20  # of copying, between other work
+SAVE_MS = 50  # for which the leader tries to save the migrated copy; the earlier trials have saved all of it
 
 NEVER_RUNS = "migrate never runs, because the class is at version 1; set version = 2 to convert the state"
 
@@ -49,6 +53,7 @@ def migration_problem(copy: SessionMachine) -> str:
             typed.change_schema(typed.schema.adoption([]))
         version.in_force = version.newest
         version.tell()
+        _try_to_save(copy)
 
     return _problem_of(migrate, copy) if _is_ahead(copy) else ""
 
@@ -59,14 +64,16 @@ def _is_ahead(sessions: SessionMachine) -> bool:
     return sessions.version.in_force < sessions.version.newest and sessions.typed.migrates
 
 
-def _problem_of(migrate: Callable[[], None], copy: SessionMachine, is_late: Callable[[], bool] = lambda: False) -> str:
+def _try_to_save(copy: SessionMachine) -> None:
     assert copy.typed is not None
+    for _ in copy.typed.trial():
+        pass
+
+
+def _problem_of(migrate: Callable[[], None], copy: SessionMachine) -> str:
     call = f"migrate from version {copy.version.in_force}"
     try:
         migrate()
-        for _ in copy.typed.trial():
-            if is_late():
-                break  # the trials at the start of the rollout have saved all of it
     except WrongState as error:
         return f"{call} leaves a state that cannot be saved: {str(error).rsplit(';', 1)[0]}; correct migrate"
     except Exception as error:
@@ -81,7 +88,6 @@ class _Trial:
     """A leader's copy, and when a poll first and last called for it."""
 
     copy: ReplicaCopy
-    clock: Clock
     term: int
     began_ms: int
     asked_ms: int
@@ -92,9 +98,16 @@ class Migration:
 
     Args:
         make_spare: returns a replica that has applied nothing, and that reads the log as `sessions` does.
+
+    Attributes:
+        work: the actor's, which it sets.
+        is_worth_repeating: whether writes should wait for another `problem`; not after a slow one that found none.
     """
 
+    work: SlicedWork
+
     def __init__(self, node: Node, sessions: SessionMachine, make_spare: Callable[[], SnapshotSessionMachine]) -> None:
+        self.is_worth_repeating = True
         self._node = node
         self._sessions = sessions
         self._make_spare = make_spare
@@ -102,6 +115,8 @@ class Migration:
         self._is_tried = False
         self._timeout_ms: int = node.config.election_timeout_ms
         self._trial: _Trial | None = None
+        self._steps: Generator[None, None, None] | None = None  # work on the leader's copy, beside applying
+        self._step_ms = 0  # when the next of them is due
         self._problem = ""  # of the last trial as leader
         self._retry_ms: int | None = None
         self._has_stalled = False
@@ -132,14 +147,27 @@ class Migration:
         self._is_checked = True
 
     def problem(self) -> str:
-        """Try `migrate` on a copy of the state, unless that is known to be wrong; return why it fails, or ""."""
+        """Try `migrate` on a copy of the state, unless that is known to be wrong; return why it fails, or "".
+
+        This and `check` must run in `work`.
+        """
         assert self._sessions.typed is not None
-        if not self._needs_trial() or self._sessions.typed.release.is_lost:
+        release = self._sessions.typed.release
+        if not self._needs_trial() or release.is_lost:
             return ""
-        self._is_tried = True
+        began_ms = self._node.now
         copy = self._copy()
-        copy.advance()
-        return migration_problem(copy.replica) if _is_usable(copy) else ""
+        try:
+            copy.capture()
+            copy.catch_up()
+            problem = migration_problem(copy.replica) if _is_usable(copy) else ""
+        finally:
+            copy.discard()
+        if problem and self._sessions.typed.release.is_lost:
+            return ""  # the state was contradicted during a pause
+        self._is_tried = True
+        self.is_worth_repeating = bool(problem) or self._node.now - began_ms < self._timeout_ms
+        return problem
 
     def _needs_trial(self) -> bool:
         typed = self._sessions.typed
@@ -164,14 +192,11 @@ class Migration:
             # The last trial has cost the leadership. If leaders kept trying, none would last.
             logger.warning("migrate runs without a last trial, because that blocks the leader for too long")
             return True
-        trial = self._trial = self._trial or _Trial(self._copy(), clock, self._node.term, now, now)
-        trial.asked_ms = now
-        self.settle(now)
-        if trial.copy.has_work:
+        trial = self._ready_trial(now)
+        if trial is None:
             return None
-        self._trial = None
-        with self._timed(clock):
-            problem = self._rehearse(trial, commands, now) if _is_usable(trial.copy) else ""
+        problem = self._rehearse(trial.copy, clock, commands, now) if _is_usable(trial.copy) else ""
+        self._end_trial()
         if not problem:
             self._problem = ""
             self._allowed = self._node.term, self._node.log.last_index + len(commands)
@@ -183,35 +208,60 @@ class Migration:
             logger.error("{} stays at version {}, and nothing was lost: {}", version.name, version.in_force, problem)
         return False
 
-    def _rehearse(self, trial: _Trial, commands: Sequence[bytes], now: int) -> str:
+    def _ready_trial(self, now: int) -> _Trial | None:
+        """Begin or continue the leader's trial, and return it if its copy has caught up."""
+        if self._trial is None:
+            if self.work.is_busy or self._steps is not None:
+                return None
+            self._trial = _Trial(self._copy(), self._node.term, now, now)
+            self.work.begin(self._trial.copy.capture)
+        self._trial.asked_ms = now
+        self.settle(now)
+        return None if self.work.is_busy or self._steps is not None else self._trial
+
+    def _rehearse(self, copy: ReplicaCopy, clock: Clock, commands: Sequence[bytes], now: int) -> str:
+        """Apply the rest of the log and the commands. A pause would let other entries come in between."""
         node = self._node
-        copy = trial.copy
         assert node.leading is not None
         stamp_ms = node.leading.log_time_ms(now)
+        began_ms = clock.now_ms()
+
+        def begin_slice() -> Callable[[], bool]:
+            until_ms = clock.now_ms() + SAVE_MS
+            return lambda: clock.now_ms() > until_ms
 
         def migrate() -> None:
+            assert copy.replica.typed is not None
             copy.collect(node.log.last_index)
-            copy.advance()
+            copy.catch_up()
+            copy.replica.typed.keep_dropped_data()
             for index, command in enumerate(commands, node.log.last_index + 1):
                 copy.replica.apply(Entry(index, node.term, COMMAND, command, stamp_ms))
+            with closing(slices.steps(lambda: _try_to_save(copy.replica), begin_slice)) as steps:
+                next(steps, None)
 
-        return _problem_of(migrate, copy.replica, self._budget(trial.clock, self._timeout_ms // 4))
+        problem = _problem_of(migrate, copy.replica)
+        has_followers = len(node.configuration.members) > 1
+        self._has_stalled |= has_followers and clock.now_ms() - began_ms > self._timeout_ms // 2
+        return problem
+
+    def _end_trial(self) -> None:
+        if self._steps is not None:
+            self._steps.close()
+        if self._trial is not None:
+            self._steps = self.work.slicer.steps(self._trial.copy.discard)
+            self._trial = None
+
+    def close(self) -> None:
+        """Free the leader's copy at once, because the node stops."""
+        trial = self._trial
+        self._end_trial()
+        if trial is not None:
+            trial.copy.discard()
 
     def _copy(self) -> ReplicaCopy:
         assert isinstance(self._sessions, SnapshotSessionMachine)
         return ReplicaCopy(self._sessions, self._make_spare(), self._node.log)
-
-    def _budget(self, clock: Clock, duration_ms: int) -> Callable[[], bool]:
-        """Return a function that says whether the time is up. A lone member has no leadership to lose."""
-        until_ms = clock.now_ms() + duration_ms
-        return lambda: len(self._node.configuration.members) > 1 and clock.now_ms() > until_ms
-
-    @contextmanager
-    def _timed(self, clock: Clock) -> Iterator[None]:
-        is_late = self._budget(clock, self._timeout_ms // 2)
-        yield
-        if is_late():
-            self._has_stalled = True
 
     # As a duty
 
@@ -219,13 +269,24 @@ class Migration:
         """Return when to continue the leader's copy."""
         if self._trial is not None:
             self._follow(now)
-        return now if self._trial is not None and self._trial.copy.has_work else None
+        if self._steps is not None:
+            return max(now, self._step_ms)
+        return now if self._trial is not None and self._trial.copy.is_behind else None
 
     def settle(self, now: int) -> None:
-        """Take a step of the leader's copy."""
-        if self._trial is not None:
-            with self._timed(self._trial.clock):
-                self._trial.copy.advance(self._budget(self._trial.clock, STEP_MS))
+        """Work on the leader's copy for one slice."""
+        if self._steps is None:
+            if self._trial is None or not self._trial.copy.is_behind:
+                return
+            self._steps = self.work.slicer.steps(self._trial.copy.catch_up)
+        elif now < self._step_ms:
+            return
+        try:
+            next(self._steps)
+        except StopIteration:
+            self._steps = None
+        else:
+            self._step_ms = now + self.work.slicer.rest_ms()
 
     def _follow(self, now: int) -> None:
         """Pass the applied entries on to the copy, or drop it if no poll is going to need it."""
@@ -237,8 +298,7 @@ class Migration:
         if may_decide and now - trial.asked_ms <= 2 * MAX_PAUSE * self._timeout_ms:
             trial.copy.collect(self._node.log.applied_index)
         else:
-            trial.copy.close()
-            self._trial = None
+            self._end_trial()
 
 
 def _is_usable(copy: ReplicaCopy) -> bool:

@@ -121,7 +121,7 @@ class ReplayCheck(MachineWrapper):
         self.evidence = Evidence(typed.release)
         self.evidence.add_recorded((index, *self._expected[index]) for index in sorted(self._expected)[-MAX_KEPT:])
         self.rollout: Rollout | None = None
-        self._healing = Healing(node, cast("SnapshotSessionMachine", sessions), notes, self._forget_outcomes)
+        self.healing = Healing(node, cast("SnapshotSessionMachine", sessions), notes, self._forget_outcomes)
         # After a power failure the notes may go further than the log, and the leader sends those entries again.
         lost = ((term, index) for index, term in self._noted() if index > self._stored_index and term <= node.term)
         self._last_lost = max(lost, default=None)
@@ -141,7 +141,8 @@ class ReplayCheck(MachineWrapper):
         make_blank = make_spare or (lambda: with_sessions(typed.blank(), sessions.limits))
         self.migration = Migration(node, sessions, partial(self._spare, make_blank, schemas))
         self._second: SecondReplay | None = None
-        if self._expected:
+        newest = node.snapshots.newest
+        if max(self._expected, default=0) > (0 if newest is None else newest.index):
             make_spare = make_spare or partial(with_sessions, typed.initial_copy(), sessions.limits)
             self._second = SecondReplay(partial(self._spare, make_spare, schemas))
         self.is_replaying = True
@@ -152,7 +153,7 @@ class ReplayCheck(MachineWrapper):
     def begin_rollouts(self, *parts: Any) -> Rollout:
         """Take part in switches of code, with the actor's parts that `Rollout` names. Offline tools do not."""
         self.rollout = Rollout(self._node, self, *parts)
-        self._checksums.heal = self._healing.begin
+        self._checksums.heal = self.healing.begin
         return self.rollout
 
     def _level_at(self, index: int) -> int:
@@ -299,7 +300,9 @@ class ReplayCheck(MachineWrapper):
         second = self._second
         self._second = None
         if second is not None and second.has_run:
-            self._contradict(index, self.typed.state_difference(second.fields_table()))
+            table = second.fields_table()
+            second.discard()
+            self._contradict(index, self.typed.state_difference(table))
 
     def _contradict(self, index: int, what: str) -> None:
         if not what:
@@ -366,7 +369,7 @@ class ReplayCheck(MachineWrapper):
         """Return what `NodeView.release` shows."""
         if self.rollout is None or not self._release.code:
             return None
-        return self.rollout.status() | {"heals": self._healing.count}
+        return self.rollout.status() | {"heals": self.healing.count}
 
     def why_not_ready(self) -> str:
         """Return why the machine keeps this member from being ready, or ""."""
@@ -490,16 +493,8 @@ class ReplayCheck(MachineWrapper):
     def deadline(self, now: int) -> int | None:
         """Return when to write the notes, or to save the state on trial, which shows early if a snapshot would fail."""
         node = self._node
-        if self.is_replaying and self.is_verified():
-            if self._release.contradiction is not None and not self._release.code:  # the first switch was truncated
-                raise ReplayDiffers(self.typed.name, *self._release.contradiction)
-            self.migration.check()
-            self.is_replaying, self._expected = False, {}
-            self._second = None
-            self._release_results()
-            vars(self)["apply"] = self._apply
-            self._trial_ms = now if node.features.is_held else None
-            self.sessions.state.wants_snapshot |= bool(self._contradicted)
+        if self.is_replaying and self.is_verified() and not self.work.is_busy:
+            self.work.begin(self._end_replay)
         if self._flush_ms is None and self._unwritten:
             self._flush_ms = now + FLUSH_MS
         if self.is_replaying:
@@ -514,6 +509,20 @@ class ReplayCheck(MachineWrapper):
         if self._trial_ms is None or self.work.is_busy:
             return self._flush_ms
         return min(self._trial_ms, self._flush_ms or self._trial_ms)
+
+    def _end_replay(self) -> None:
+        if self._release.contradiction is not None and not self._release.code:  # the first switch was truncated
+            raise ReplayDiffers(self.typed.name, *self._release.contradiction)
+        self.migration.check()
+        if self._second is not None:
+            self._second.discard()
+        self.is_replaying = False
+        self._expected = {}
+        self._second = None
+        self._release_results()
+        vars(self)["apply"] = self._apply
+        self._trial_ms = self._node.now if self._node.features.is_held else None
+        self.sessions.state.wants_snapshot |= bool(self._contradicted)
 
     def settle(self, now: int) -> None:
         """Write the notes, or encode the next piece of the trial."""

@@ -1,12 +1,12 @@
-"""A disposable copy of a running replica. It is made in steps, because a leader must keep sending heartbeats."""
+"""A disposable copy of a running replica. Its methods pause; see `actors/runtime/slices.py`."""
 
 from __future__ import annotations
 
+import math
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable
 
-from greenlet import getcurrent, greenlet
-
+from quorate.actors.runtime.slices import pause
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.log import Log
 from quorate.raft.machines.sessions import SnapshotSessionMachine
@@ -15,7 +15,7 @@ from .second_replay import isolate
 
 
 class ReplicaCopy:
-    """Restores a snapshot of `original` into `replica`, which then follows the log. Call `advance` at once.
+    """Gives `replica` the state of `original`, and has it follow the log.
 
     Attributes:
         error: why the state could not be copied, if so.
@@ -28,14 +28,21 @@ class ReplicaCopy:
         self._original = original
         self._log = log
         self._index: int = log.applied_index
+        self._chunks: Iterable[bytes] | None = None  # from the capture until the restore
         self._entries: deque[Entry] = deque()
-        self._is_late: Callable[[], bool] = lambda: False
-        self._restoring = greenlet(self._restore)  # `restore` pulls its chunks, so only this can suspend it
+        self._least_behind = math.inf  # in entries
 
     @property
-    def has_work(self) -> bool:
-        """Whether the copy is behind the entries that it has collected."""
-        return self.error is None and (not self._restoring.dead or bool(self._entries))
+    def is_behind(self) -> bool:
+        """Whether `catch_up` has work to begin."""
+        return self._chunks is not None or bool(self._entries)
+
+    def capture(self) -> None:
+        """Capture the state. The original must apply nothing from this object's creation until this returns."""
+        try:
+            self._chunks = self._original.snapshot()
+        except Exception as error:
+            self.error = error
 
     def collect(self, last_index: int) -> None:
         """Queue the entries up to an index, before the log is compacted."""
@@ -43,30 +50,28 @@ class ReplicaCopy:
         self._entries += [each for each in entries if each.kind == COMMAND]
         self._index = last_index
 
-    def advance(self, is_late: Callable[[], bool] = lambda: False) -> None:
-        """Work until the time is up. Once the state is restored, keep up with the log whatever the load."""
-        if not self._restoring.dead:
-            self._is_late = is_late
-            self._restoring.parent = getcurrent()
-            self._restoring.switch()
-        while self._restoring.dead and self.has_work:
+    def catch_up(self) -> None:
+        """Restore the captured state, and apply the queued entries. The original may change meanwhile."""
+        self._restore()
+        if self.error is not None:
+            self._entries.clear()
+        while self._entries:
             self.replica.apply(self._entries.popleft())
+            if len(self._entries) < self._least_behind:  # each slice must gain on the original, whatever the load
+                self._least_behind = len(self._entries)
+                pause()
 
-    def close(self) -> None:
-        """Abandon the restore. A suspended greenlet is never collected."""
-        if self._restoring:
-            self._restoring.parent = getcurrent()
-            self._restoring.throw()
+    def discard(self) -> None:
+        """Free the copy's state."""
+        assert self.replica.typed is not None
+        self._chunks = None
+        self.replica.typed.discard()
 
     def _restore(self) -> None:
-        try:
-            self.replica.restore(self._paced(self._original.snapshot()))
-        except Exception as error:
-            self.error = error
-
-    def _paced(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
-        for chunk in chunks:
-            if self._is_late():
-                assert self._restoring.parent is not None
-                self._restoring.parent.switch()
-            yield chunk
+        chunks = self._chunks
+        self._chunks = None
+        if chunks is not None:
+            try:
+                self.replica.restore(chunks)
+            except Exception as error:
+                self.error = error

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
+from quorate.actors.runtime.slices import pause
 from quorate.raft.entries import Entry
 from quorate.raft.machines.protocols import TypedMachine
 from quorate.raft.machines.sessions import SnapshotSessionMachine
@@ -41,7 +42,7 @@ class SecondReplay:
 
     def record_snapshot(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
         """Pass on the snapshot that the first replica restores, and start again from it."""
-        self._spare = None
+        self.discard()
         self._snapshot = []
         self._entries = []
         for chunk in chunks:
@@ -68,11 +69,19 @@ class SecondReplay:
         """Return the checksums of the fields after all recorded entries."""
         return _typed(self._catch_up()).fields_table()
 
+    def discard(self) -> None:
+        """Free the spare replica, if there is one."""
+        spare = self._spare
+        self._spare = None
+        if spare is not None:
+            _typed(spare).discard()
+
     def _catch_up(self) -> SnapshotSessionMachine:
         if self._spare is None:
             self._spare = self._start()
         for entry in self._entries:
             self._spare.apply(entry)
+            pause()
         self._entries.clear()
         return self._spare
 
