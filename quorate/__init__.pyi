@@ -143,6 +143,7 @@ from quorate.typed.errors import CommandFailed as CommandFailed
 from quorate.typed.errors import InvalidMachine as InvalidMachine
 from quorate.typed.errors import NeedsVersion as NeedsVersion
 from quorate.typed.errors import Refused as Refused
+from quorate.typed.errors import StateTooLarge as StateTooLarge
 from quorate.typed.errors import UnknownCommand as UnknownCommand
 from quorate.typed.errors import WrongArgument as WrongArgument
 from quorate.typed.errors import WrongState as WrongState

@@ -32,7 +32,7 @@ _EXPORTS = {
     "quorate.queues.errors": "JobLost QueueEmpty QueueFull",
     "quorate.recipes.errors": "AlreadyHeld NotHeld PlaceLost",
     "quorate.typed.errors": (
-        "CommandFailed InvalidMachine NeedsVersion Refused UnknownCommand WrongArgument WrongState"
+        "CommandFailed InvalidMachine NeedsVersion Refused StateTooLarge UnknownCommand WrongArgument WrongState"
     ),
     "quorate.raft.errors": (
         "ChangeInProgress ChangeRefused CommittedEntryConflict EntryTooLarge FatalError InvalidChange InvalidCommand "

@@ -51,6 +51,7 @@ _OF_CLUSTER = {
     sessions.OPEN: "open session",
     sessions.CLOSE: "close session",
     sessions.TOKENS: "tokens",
+    sessions.QUOTA: "set quota",
 }
 
 

@@ -9,7 +9,8 @@ from quorate.actors.client.deadline import Deadline
 from quorate.actors.runtime.loop import run
 from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
 from quorate.raft.errors import ProposalRefused
-from quorate.raft.machines import revocations
+from quorate.raft.features import RELEASE_LEVEL
+from quorate.raft.machines import machine_quota, revocations
 from quorate.raft.machines.session_table import APPLIED
 
 from .store import operations
@@ -132,6 +133,18 @@ class ClusterAdmin:
         """
         run(self._async.set_quota(quota, timeout))
 
+    def set_machine_quota(self, quota: int | None, timeout: float = 5.0) -> None:
+        """Set the quota of a typed machine's state in bytes, or remove it with None. `status` reports it in "sizes".
+
+        A quota below the state's size deletes nothing: commands raise `StateTooLarge` until the state fits again.
+
+        Raises:
+            OutOfBounds: the quota is neither None nor a positive integer.
+            ProposalRefused: the cluster has no typed machine, or did not reach feature level 7 in time.
+            Unavailable, OutcomeUnknown: the cluster did not respond in time. The call is safe to repeat.
+        """
+        run(self._async.set_machine_quota(quota, timeout))
+
     def set_eviction_budget(self, budget: int | None, timeout: float = 5.0) -> None:
         """Set how many bytes the keys under `quorate/evictable/` may take before the store evicts some.
 
@@ -246,6 +259,14 @@ class AsyncClusterAdmin:
         calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
         await operations.set_quota(calls, quota, timeout)
 
+    async def set_machine_quota(self, quota: int | None, timeout: float = 5.0) -> None:
+        """Set the quota of a typed machine's state in bytes, or remove it with None."""
+        too_low = (
+            f"this quota needs a typed machine and feature level {RELEASE_LEVEL}; upgrade all members, and run none "
+            "with --feature-level. The store has a quota of its own"
+        )
+        await self._administer(machine_quota.set_quota(quota), machine_quota.UNSUPPORTED, too_low, timeout)
+
     async def set_eviction_budget(self, budget: int | None, timeout: float = 5.0) -> None:
         """Set how many bytes the evictable keys may take, or return to the default with None."""
         calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
@@ -289,20 +310,24 @@ class AsyncClusterAdmin:
         return self._dispatcher.here().core.links.member_id(member)
 
     async def _manage_tokens(self, command: bytes, timeout: float) -> bytes:
-        """Commit a token command. A cluster that has just started may need a moment to raise its feature level."""
+        too_low = (
+            f"revoking tokens needs feature level {revocations.REVOCATION_LEVEL}; start all members, with "
+            "version 0.2 or later and without --feature-level"
+        )
+        return await self._administer(command, revocations.LEVEL_TOO_LOW, too_low, timeout)
+
+    async def _administer(self, command: bytes, unsupported: str, too_low: str, timeout: float) -> bytes:
+        """Commit an entry. A cluster that has just started replies `unsupported` until it has raised its level."""
         deadline, pause_s = Deadline(timeout), operations.LEVEL_PAUSE_S
         while True:
             reply = await self._dispatcher.call(lambda core, left: core.administer(command, left), deadline.left_s)
             if reply.outcome == APPLIED:
                 assert type(reply.value) is bytes, reply
                 return reply.value
-            if reply.value != revocations.LEVEL_TOO_LOW:
+            if reply.value != unsupported:
                 raise ProposalRefused(str(reply.value))
             if deadline.left_s < 4 * pause_s:  # another attempt might not finish in time
-                raise ProposalRefused(
-                    f"revoking tokens needs feature level {revocations.REVOCATION_LEVEL}; start all members, with "
-                    "version 0.2 or later and without --feature-level"
-                )
+                raise ProposalRefused(too_low)
             await self._dispatcher.caller_loop.sleep(pause_s)
 
     async def _ask_each(

@@ -59,6 +59,7 @@ class Mark(NamedTuple):
     is_command: bool
     since: int
     was: str | None = None
+    frees: bool = False
 
 
 @overload
@@ -67,11 +68,11 @@ def command(method: Callable[Concatenate[Any, P], R], /) -> Command[P, R]: ...
 
 @overload
 def command(
-    *, since: int = 1, was: str | None = None
+    *, since: int = 1, was: str | None = None, frees: bool = False
 ) -> Callable[[Callable[Concatenate[Any, P], R]], Command[P, R]]: ...
 
 
-def command(method: Any = None, /, *, since: int = 1, was: str | None = None) -> Any:
+def command(method: Any = None, /, *, since: int = 1, was: str | None = None, frees: bool = False) -> Any:
     """Mark a method of a `Machine` as a command, which every member applies in the same order.
 
     Annotate every argument and the result. The method may change the machine's fields. It must be deterministic: use
@@ -82,8 +83,9 @@ def command(method: Any = None, /, *, since: int = 1, was: str | None = None) ->
     Args:
         since: the machine version that added the command.
         was: the command's first name, if you have renamed it. The log and JSON callers keep using that name.
+        frees: whether the command deletes data. Only such commands run while the state is beyond its quota.
     """
-    return _marked(method, Mark(True, since, was and checked_name(was)))
+    return _marked(method, Mark(True, since, was and checked_name(was), frees))
 
 
 @overload

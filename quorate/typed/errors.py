@@ -35,6 +35,10 @@ class Refused(NoEffect):
     """
 
 
+class StateTooLarge(Refused):
+    """The machine's state is beyond its quota. Queries, and commands marked `frees=True`, still work."""
+
+
 class NeedsVersion(Refused):
     """A call uses an addition, or a machine version, that is not in force yet.
 

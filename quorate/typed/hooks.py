@@ -22,6 +22,8 @@ from .determinism import Probe
 from .encoding import LEVEL, Unacceptable
 from .errors import WrongState
 from .packing import pack, pack_state, unpack_request, unpacker
+from .quota import size
+from .quota.meter import Meter
 from .releases import entries
 from .replica import HELPERS, Replica, Replicated, name_in
 from .safety.bytecode import mentions, noted_fingerprint
@@ -44,6 +46,7 @@ class Hooks:
     """The value of a machine's `__quorate__` attribute. It implements `raft.machines.protocols.TypedMachine`."""
 
     replay_check = ReplayCheck  # `build_stack` lies in a lower layer, and cannot import it
+    meter = Meter  # nor can the actor
 
     def __init__(self, machine: Replicated) -> None:
         self._machine = machine
@@ -51,6 +54,7 @@ class Hooks:
         self.name = machine.name
         self.checksums = machine._inside.checksums
         self.release = machine._inside.release
+        self.quota = machine._inside.quota
         self._fields: dict[str, int] = {}  # the checksums of the last `comparable`
 
     @property
@@ -84,6 +88,24 @@ class Hooks:
         """See `Replica.change_schema`."""
         with holding(self._machine._typed.defaultdicts.lock):
             return self._replica.change_schema(self._machine, payload)
+
+    def change_quota(self, payload: bytes) -> None:
+        """Apply a `QUOTA` entry."""
+        self.quota.apply(payload)
+
+    def estimate_size(self) -> size.Estimate:
+        """See `size.estimate`."""
+        own = self._machine._typed
+        with own.defaultdicts.lock:
+            size_bytes, is_complete = size.estimate(map(vars(self._machine).get, own.attributes), own.records)
+        return size.Estimate(size_bytes + size.ALARM_BYTES * len(self._replica.alarms), is_complete)
+
+    def count_size(self) -> int:
+        """See `size.count`."""
+        own = self._machine._typed
+        with holding(own.defaultdicts.lock):
+            size_bytes = size.count(map(vars(self._machine).get, own.attributes), own.records)
+        return size_bytes + size.ALARM_BYTES * len(self._replica.alarms)
 
     def offer(self) -> bytes:
         """Return this class's schema and the users of its fields, for the `SWITCH` entry that puts it in force."""

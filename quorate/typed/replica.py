@@ -15,7 +15,7 @@ from typing import Any, ClassVar, NamedTuple, Protocol
 
 from quorate.actors.errors import SchemaDiffers
 from quorate.actors.log import logger
-from quorate.raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
+from quorate.raft.features import FEATURE_LEVEL, RELEASE_LEVEL, SCHEMA_LEVEL
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import KeyValue
 
@@ -28,6 +28,7 @@ from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit, 
 from .errors import Refused, WrongState
 from .failures import Failures, stops_member
 from .packing import Refusal, pack, pack_refusal, unpack, unpacker
+from .quota.in_force import QuotaInForce
 from .records import Field, Named, initial
 from .references import Rows, Survey
 from .releases.in_force import ReleaseInForce
@@ -89,6 +90,7 @@ class Replica:
         self.release = ReleaseInForce(specification)
         self.checksums = Checksums(specification.machine.name, self.release)
         self.wall = WallTime()
+        self.quota = QuotaInForce()
         self.skipped = ""
         self.has_history = False
         self.keeps_dropped_data = False  # see `Hooks.keep_dropped_data`
@@ -192,6 +194,8 @@ class Replica:
             try:
                 if known.are_commands:
                     self.checksums.command = declared.stored_name
+                    if self.quota.full_bytes and self.level >= RELEASE_LEVEL:
+                        self.quota.admit(machine.name, declared.mark.frees)
                 if declared.name in self.watchdog.done or not known.are_commands:
                     result = declared.call(machine, *arguments)
                 else:
@@ -416,6 +420,8 @@ class Replica:
         fields = specification.fields.values()
         if is_exact and self.release.code:
             heading["release"] = self.release.saved()
+        if is_exact and self.quota.limit_bytes:
+            heading["quota"] = self.quota.saved()
         if is_exact and self.wall.saved():
             heading["wall"] = self.wall.saved()
         if is_exact and self.schema.generation:
@@ -466,6 +472,7 @@ class Replica:
         self.wall.now_ms = found.now_ms
         self.has_history = True
         self.wall.restore(heading.get("wall"))
+        self.quota.restore(heading.get("quota"))
         self.release.restore(heading.get("release"))
         self.checksums.restore(heading.get("checksums"))
         self._warn(machine)

@@ -25,6 +25,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from .requests import Propose
 
+NEVER_MS = 1 << 62
 MAX_HELD = 10_000  # requests that wait for a switch of code; the clients of any more try again
 
 
@@ -161,6 +162,7 @@ class TypedActor(SharingActor):
         "_wall_clock",
         "idle_snapshots",
         "last_snapshot",
+        "meter",
         "work",
     )
 
@@ -176,6 +178,7 @@ class TypedActor(SharingActor):
         machine = ports[-2]
         sessions = machine.sessions
         self.work = snapshots.work = machine.work = SlicedWork(node, slicer or Slicer())
+        self.meter = sessions.typed.meter(node, self.work, sessions.typed)
         machine.migration.work = self.work
         snapshots.is_allowed = machine.allows_snapshot
         self._wall_clock = WallClock(node, machine.wall, sessions.typed.uses_clock)
@@ -316,9 +319,12 @@ class TypedActor(SharingActor):
     def on_drained(self) -> None:
         """End the batch."""
         work = self.work
+        meter = self.meter
         try:
             if work.is_busy and self._now is not None and work.due_ms <= self.node.pass_time(self._now):
                 self._advance_work()
+            elif self._now is not None and meter.due_ms <= self._now:
+                self._measure(self._now)
             if self._reads.parked:
                 self._reads.resume()  # before any entry makes the state provisional again
             super().on_drained()
@@ -329,6 +335,14 @@ class TypedActor(SharingActor):
             self._wake()
         elif work.is_busy:
             self._wake_by(work.due_ms)
+        elif meter.settled_index != self.node.log.applied_index and meter.due_ms < (self.deadline or NEVER_MS):
+            self._wake_by(meter.due_ms)
+
+    def _measure(self, now: int) -> None:
+        if self._machine.is_replaying or self.last_snapshot.is_stopping:
+            self.meter.due_ms = now + self.node.config.heartbeat_interval_ms
+        elif not self.work.is_busy:
+            self.meter.settle(self.node.pass_time(now))
 
     def _advance_work(self) -> None:
         applied_index = self.node.log.applied_index

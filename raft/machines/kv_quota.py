@@ -44,13 +44,18 @@ def set_quota(quota_bytes: "int | None", is_default: bool = False) -> bytes:
     Raises:
         OutOfBounds: the quota is neither None nor a positive integer.
     """
+    return PREFIX + bytes([is_default]) + checked_quota(quota_bytes).to_bytes(8, "big")
+
+
+def checked_quota(quota_bytes: "int | None") -> int:
+    """Return a quota as the log has it, or raise `OutOfBounds`."""
     if quota_bytes is None:
-        quota_bytes = UNLIMITED
-    elif type(quota_bytes) is not int or not 0 < quota_bytes < UNLIMITED:
+        return UNLIMITED
+    if type(quota_bytes) is not int or not 0 < quota_bytes < UNLIMITED:
         raise OutOfBounds(
             "quota", repr(quota_bytes), "a positive number of bytes below 2**63 - 1, or None for no quota"
         )
-    return PREFIX + bytes([is_default]) + quota_bytes.to_bytes(8, "big")
+    return quota_bytes
 
 
 def decode(data: bytes) -> "tuple[int, bool]":

@@ -18,6 +18,7 @@
 - `SCHEMA`, `CLOCK`, `CHECK`, `VERDICT`: proposed by the leader for a typed machine; see `schema_changes.py`,
   `wall_clock.py` and `checksum_comparison.py` in `raft/members`. For any other machine they are invalid.
 - `RELEASE`: likewise, from feature level 7 on; see `quorate.typed.releases.entries`.
+- `QUOTA`: limits a typed machine's state, from feature level 7 on; see `machine_quota.py`.
 
 Releases at feature level 1 treat `LIMITS`, `CLOSE` and `OPEN` as invalid, so none is proposed below `CLOSING_LEVEL`.
 The same holds for `MACHINE`, `COMPARE` and `EXPECT` below `MACHINE_LEVEL`, and for the store's kinds below
@@ -48,6 +49,7 @@ CLOCK = 14
 CHECK = 15
 VERDICT = 16
 RELEASE = 17
+QUOTA = 18
 TYPED_KINDS = (b"\x0d", b"\x0e", b"\x0f", b"\x10")
 # `COMPARE`, `SCHEMA`, `VERDICT` and `RELEASE`, for which a typed machine may read or convert its whole state.
 WHOLE_STATE_KINDS = (b"\x08", b"\x0d", b"\x10", b"\x11")

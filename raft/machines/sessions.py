@@ -28,6 +28,7 @@ from .session_commands import (
     MACHINE_LEVEL,
     OPEN,
     PLAIN,
+    QUOTA,
     REGISTER,
     RELEASE,
     SCHEMA,
@@ -329,6 +330,9 @@ class SessionMachine:
             return self.revocations.apply(entry.data[1:])
         if self.typed is not None and entry.data[:1] in TYPED_KINDS:
             return self._apply_to_typed(entry.data[0], entry.data[1:], entry.index)
+        if self.typed is not None and entry.data[:1] == bytes([QUOTA]) and self._level_at(entry.index) >= RELEASE_LEVEL:
+            self.typed.change_quota(entry.data[1:])
+            return Reply(APPLIED, b"")
         table = self._table
         has_version = False
         try:

@@ -7,7 +7,7 @@ from quorate.actors.errors import Unavailable
 from quorate.raft.config import Config
 from quorate.raft.driver.requests import Propose
 from quorate.raft.errors import ProposalRefused
-from quorate.raft.machines.session_commands import set_limits
+from quorate.raft.machines.session_commands import release_command, set_limits
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.transport_zmq.refusal import HANDSHAKE, MALFORMED, Refusal
 from quorate.transport_zmq.server.translation import farewell
@@ -102,18 +102,20 @@ def test_session_limit_error_names_the_cause_and_the_remedy(tmp_path, closing, l
     assert "majority" not in str(caught.value)
 
 
-def test_clients_cannot_set_limits(tmp_path, closing):
+@pytest.mark.parametrize(
+    "entry", [set_limits(SessionLimits(sessions=1).encode()), release_command(b"")], ids=["limits", "release"]
+)
+def test_clients_cannot_propose_the_entries_of_members(tmp_path, closing, entry):
     nodes = served(closing, tmp_path, 2)
     client = closing(Client(endpoints_of(nodes)))
     client.put("k", "0")
     told = []
-    limits = set_limits(SessionLimits(sessions=1).encode())
 
-    client._core.links.start([Propose(limits, lambda error, reply: told.append(error))])
+    client._core.links.start([Propose(entry, lambda error, reply: told.append(error))])
 
     until(lambda: told)
     assert isinstance(told[0], ProposalRefused)
-    assert "only members may set" in str(told[0])
+    assert "only members may" in str(told[0])
 
 
 @pytest.mark.parametrize("session", [0, -1, 1 << 63])

@@ -14,6 +14,7 @@ from quorate import (
     LocalCluster,
     OutcomeUnknown,
     OutOfBounds,
+    ProposalRefused,
     StoreFull,
     StoreUsage,
     Unavailable,
@@ -290,3 +291,8 @@ def test_quota_below_level_5_is_not_retried_after_a_pause_that_used_up_the_timeo
     with pytest.raises(CommandRefused, match="needs feature level 5"):
         run(operations.set_quota(calls, 1000, 1.1))
     assert len(attempts) == 1
+
+
+def test_cluster_without_a_typed_machine_refuses_a_machine_quota():
+    with LocalCluster(1) as cluster, pytest.raises(ProposalRefused, match="needs a typed machine"):
+        cluster.cluster.set_machine_quota(2**30)

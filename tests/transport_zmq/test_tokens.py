@@ -107,6 +107,8 @@ def test_asyncio_client_and_its_background_client_use_the_token(node, tmp_path):
 def test_members_enforce_the_role_of_a_token(node, closing):
     with pytest.raises(Unauthorized, match="the token web lacks the admin role"):
         closing(Client(node.port.address, token=token())).cluster.set_quota(None, T)
+    with pytest.raises(Unauthorized, match="the token web lacks the admin role"):
+        closing(Client(node.port.address, token=token())).cluster.set_machine_quota(None, T)
     closing(Client(node.port.address, token=token("ann", "admin"))).cluster.set_quota(None, T)
 
 

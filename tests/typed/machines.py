@@ -52,3 +52,22 @@ class Process(Machine):
     def note(self) -> None:
         self.id = os.getpid()
         raise RuntimeError("so that the members compare at once")
+
+
+class Archive(Machine):
+    """Grows by any number of bytes."""
+
+    files: list[bytes]
+
+    @command
+    def add(self, size: int) -> None:
+        if size:
+            self.files.append(bytes(size))
+
+    @command(frees=True)
+    def clear(self) -> None:
+        self.files.clear()
+
+    @query
+    def count(self) -> int:
+        return len(self.files)

@@ -23,6 +23,7 @@ from quorate.raft.machines.session_commands import (
     MACHINE,
     OPEN,
     PLAIN,
+    QUOTA,
     REGISTER,
     RELEASE,
     SCHEMA,
@@ -122,6 +123,8 @@ class SessionModel:
         has_schema = typed is not None and feature_level >= SCHEMA_LEVEL
         if typed is not None and has_schema and kind == SCHEMA:
             typed.change("change_schema", entry.data[1:])
+        if typed is not None and kind == QUOTA and feature_level >= RELEASE_LEVEL:
+            typed.change("change_quota", entry.data[1:])
         if kind == TOKENS and feature_level >= REVOCATION_LEVEL and _TOKEN_NAME.fullmatch(entry.data[2:]):
             if entry.data[1:2] == REVOKE:
                 self._revoked |= {entry.data[2:].decode()}

@@ -12,7 +12,7 @@ from quorate.raft.changes import LEARNER, Change
 from quorate.raft.driver.blocking_queries import WaitFor
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from quorate.raft.errors import InvalidChange, ProposalRefused, RaftError, ReadFailed
-from quorate.raft.machines import kv_quota, result_codec, revocations
+from quorate.raft.machines import kv_quota, machine_quota, result_codec, revocations
 from quorate.raft.machines.session_commands import (
     CLOSING_LEVEL,
     FIRST_CHOSEN,
@@ -28,6 +28,7 @@ from quorate.raft.machines.session_commands import (
     open_as,
     plain,
     register,
+    release_command,
     set_limits,
     set_machine,
 )
@@ -73,7 +74,7 @@ BATCHABLE_COMMAND = re.compile(
 _PLAIN = plain(b"")  # the prefix of a command without a session
 _SESSIONLESS = _PLAIN, plain(StoreBytes())
 _LIMITS = set_limits(b"")
-_OF_MEMBERS = set_machine(b""), compare(), expect_state(0, 0)[:1], *TYPED_KINDS
+_OF_MEMBERS = set_machine(b""), compare(), expect_state(0, 0)[:1], release_command(b""), *TYPED_KINDS
 _REGISTER = register()
 
 
@@ -127,10 +128,12 @@ def adds_learner(request: Request, member: str) -> bool:
 
 
 def sets_quota(request: Request) -> bool:
-    """Whether a request proposes the command that sets the store's quota, in a session or outside one."""
+    """Whether a request proposes a command that sets a quota: the machine's, or the store's in any form."""
     command = request.argument
     if request.kind != PROPOSE or type(command) is not bytes:
         return False
+    if command.startswith(machine_quota.PREFIX):
+        return True
     return command.startswith(kv_quota.PREFIX, 1 if command[:1] in _SESSIONLESS else HEADER_BYTES)
 
 

@@ -85,6 +85,7 @@ def _codes_of(cls: Any) -> _Codes:
     entries = graph.members.keys() - for_queries
     entries |= {*commands, *own.attributes, *implicit, *dir(_library_base(cls))}
     roots = [own.extraction.schema.unlabelled(), cls._stops_on_error, *map(_signature, commands.values())]
+    roots += [("frees", name) for name, each in commands.items() if each.mark.frees]
     roots += _types(kind for _, kind in own.alarm_arguments.values())
     return _codes.setdefault(cls, _Codes(graph.walk(roots, entries).fingerprint, queries))
 

@@ -1,0 +1,148 @@
+"""Estimates the memory that a state takes, from its objects and their lengths.
+
+The size of a snapshot would be a poor measure: a million small numbers pack into a few megabytes, but each is an object
+to capture, restore and collect. The figures below are close to CPython's, and the same on every member.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections import defaultdict, deque
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Reversible
+from enum import Enum
+from itertools import chain, islice, repeat
+from typing import Any, NamedTuple
+
+from quorate.actors.runtime.slices import in_runs
+
+from ..records import Models, Record
+
+ALARM_BYTES = 400
+SAMPLE_ITEMS = 64  # of each field, at each depth
+MAX_SAMPLES = 200  # for one estimate
+
+# An object's own bytes, and those for each of its items or fields.
+_SIZED = {
+    str: (49, 1),
+    bytes: (33, 1),
+    dict: (160, 40),
+    list: (56, 8),
+    tuple: (40, 8),
+    deque: (760, 8),
+    set: (216, 40),
+    frozenset: (216, 40),
+}
+_DATACLASS = (56, 8)
+_MODEL = (440, 16)  # pydantic keeps a dict and a set for each
+_NUMBER_BYTES = 32
+_OTHER_BYTES = 80  # such as a datetime, a Decimal or a UUID
+
+_SCALARS = frozenset((type(None), bool, int, float, str, bytes))
+_ONE_OWNER = max(map(sys.getrefcount, [[]])) + 1  # the references to an item of a run that the state holds once
+
+
+class Estimate(NamedTuple):
+    """A size, and whether the samples have covered the whole state."""
+
+    size_bytes: int
+    is_complete: bool
+
+
+def count(fields: Iterable[Any], records: Mapping[type, Record]) -> int:
+    """Return the size of these values. This visits every object, and pauses; see `slices`."""
+    size_bytes = 0
+    shared: set[int] = set()
+    pending = [in_runs(fields)]
+    while pending:
+        run = next(pending[-1], None)
+        if run is None:
+            pending.pop()
+            continue
+        classes = set(map(type, run))
+        if not classes <= _SCALARS and max(map(sys.getrefcount, run)) > _ONE_OWNER:
+            run = _unseen(run, shared)
+        for cls, group in [(classes.pop(), run)] if len(classes) == 1 else _by_class(run):
+            size_bytes += _own_bytes(cls, group, records)
+            pick = _copies if cls is defaultdict else chain.from_iterable
+            pending += [in_runs(items) for items, _ in _contents(cls, group, records, pick)]
+    return size_bytes
+
+
+def estimate(fields: Iterable[Any], records: Mapping[type, Record]) -> Estimate:
+    """Extrapolate the size from the ends of each collection, in bounded time. Uneven data can make it far off."""
+    size_bytes = 0.0
+    is_complete = True
+    seen: set[int] = set()
+    pending = deque(([value], 1.0) for value in fields)  # samples, and how many objects each item stands for
+    for _ in range(MAX_SAMPLES):
+        if not pending:
+            break
+        sample, weight = pending.popleft()
+        for cls, group in _by_class(_unseen(sample, seen)):
+            size_bytes += weight * _own_bytes(cls, group, records)
+            for items, total in _contents(cls, group, records, _ends):
+                if picked := list(items):
+                    pending.append((picked, weight * total / len(picked)))
+                    is_complete &= len(picked) == total
+    return Estimate(int(size_bytes), is_complete and not pending)
+
+
+def _unseen(values: list[Any], seen: set[int]) -> list[Any]:
+    """Leave out the objects that were counted before. Scalars count each time, since a restore copies them."""
+    found = []
+    for value in values:
+        if type(value) in _SCALARS:
+            found.append(value)
+        elif id(value) not in seen:
+            seen.add(id(value))
+            found.append(value)
+    return found
+
+
+def _by_class(values: list[Any]) -> Iterator[tuple[type, list[Any]]]:
+    for cls in dict.fromkeys(map(type, values)):
+        yield cls, [value for value in values if type(value) is cls]
+
+
+def _own_bytes(cls: type, group: list[Any], records: Mapping[type, Record]) -> int:
+    """Return the size of some instances of a class, without the objects that they refer to."""
+    if cls in records:
+        own_bytes, field_bytes = _MODEL if isinstance(records[cls], Models) else _DATACLASS
+        return len(group) * (own_bytes + field_bytes * len(records[cls].all_fields))
+    if issubclass(cls, (type(None), bool, Enum)):
+        return 0
+    for base in cls.__mro__:
+        if base in _SIZED:
+            own_bytes, item_bytes = _SIZED[base]
+            return len(group) * own_bytes + item_bytes * sum(map(len, group))
+    return len(group) * (_NUMBER_BYTES if cls in (int, float) else _OTHER_BYTES)
+
+
+def _contents(
+    cls: type, group: list[Any], records: Mapping[type, Record], pick: Callable[[list[Any]], Iterable[Any]]
+) -> Iterator[tuple[Iterable[Any], int]]:
+    """Yield the values of each field, or the items that `pick` takes from collections, and how many there are."""
+    if cls in records:
+        for field in records[cls].all_fields:
+            yield map(getattr, group, repeat(field.attribute), repeat(None)), len(group)
+    elif issubclass(cls, (dict, list, tuple, deque, set, frozenset)):
+        total = sum(map(len, group))
+        yield pick(group), total
+        if issubclass(cls, dict):
+            yield pick(list(map(dict.values, group))), total
+
+
+def _copies(collections: list[Collection[Any]]) -> Iterator[Any]:
+    """Yield all items from copies, because a query may rearrange a defaultdict during a pause."""
+    return chain.from_iterable(map(list, collections))
+
+
+def _ends(collections: list[Collection[Any]]) -> Iterator[Any]:
+    """Yield the oldest and the newest items of each. A dict has no quick way to the others."""
+    share = max(1, SAMPLE_ITEMS // len(collections))
+    for each in collections:
+        if len(each) > share and isinstance(each, Reversible):
+            yield from islice(each, share // 2)
+            yield from islice(reversed(each), share - share // 2)
+        else:
+            yield from islice(each, share)
