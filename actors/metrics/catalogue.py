@@ -162,6 +162,10 @@ SECTIONS = {
             "Members whose state differed at the last consistency check (leader only).",
         ),
         Metric("machine_heals_total", COUNTER, "Times that the replica differed from a majority, and took its state."),
+        Metric("machine_size_bytes", GAUGE, "Estimated memory of a typed machine's state, which its quota limits."),
+        Metric("machine_quota_bytes", GAUGE, "Quota of a typed machine's state; 0 if it has none."),
+        Metric("machine_quota_usage_ratio", GAUGE, "Size of the state as a share of its quota; 0 if it has no quota."),
+        Metric("machine_full", GAUGE, "Whether commands are refused because the state is beyond its quota: 1 or 0."),
     ),
     "Releases of a typed machine": (
         Metric(
@@ -231,6 +235,9 @@ SECTIONS = {
         ),
         Metric("snapshot_installed_total", COUNTER, "Snapshots received from a leader and installed."),
         Metric("snapshot_refused_total", COUNTER, "Received snapshots that were corrupt or did not fit on the disk."),
+        Metric("snapshot_size_bytes", GAUGE, "Size of the newest snapshot; 0 if there is none."),
+        Metric("snapshot_last_pause_seconds", GAUGE, "How long commands waited for the member's last snapshot."),
+        Metric("snapshot_last_duration_seconds", GAUGE, "How long its last snapshot took, until it was durable."),
         Metric("snapshot_restoring", GAUGE, "Whether the state machine is being restored from a snapshot: 1 or 0."),
     ),
     "Storage": (

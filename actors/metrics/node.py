@@ -129,6 +129,10 @@ class Member(Protocol):
         """The state machine, if it is the key-value store."""
 
     @property
+    def sizes(self) -> dict[str, Any]:
+        """The size and quota of the state, and the cost of a snapshot."""
+
+    @property
     def diverged(self) -> tuple[str, ...]:
         """The members whose state machine has diverged; known only to the leader."""
 
@@ -253,6 +257,7 @@ class NodeMetrics:
         yield Sample("mailbox_messages", len(member.actor_inbox))
         if member.store is not None:
             yield from _of_store(member.store)
+        yield from _of_sizes(member.sizes)
         if release := member.release:
             yield from _of_release(release)
         if leads:
@@ -267,6 +272,18 @@ def _of_release(release: dict[str, Any]) -> Iterator[Sample]:
     yield Sample("release_mixed_seconds", release["mixed_s"])
     yield Sample("release_provisional", release["provisional"])
     yield Sample("release_switches", release["switches"])
+
+
+def _of_sizes(sizes: dict[str, Any]) -> Iterator[Sample]:
+    if machine := sizes.get("machine"):
+        yield Sample("machine_size_bytes", machine["bytes"])
+        yield Sample("machine_quota_bytes", machine["quota"] or 0)
+        yield Sample("machine_quota_usage_ratio", machine["bytes"] / machine["quota"] if machine["quota"] else 0)
+        yield Sample("machine_full", machine["full"])
+    if snapshot := sizes.get("snapshot"):
+        yield Sample("snapshot_size_bytes", snapshot["bytes"])
+        yield Sample("snapshot_last_pause_seconds", snapshot["pause_ms"] / 1000)
+        yield Sample("snapshot_last_duration_seconds", snapshot["duration_ms"] / 1000)
 
 
 def _of_store(store: KeyValue) -> Iterator[Sample]:

@@ -170,6 +170,19 @@ class NodeActor(GeventActor, NodeView):
         """The key-value store: the machine itself, or the one beside it. None for a witness or a wrapped store."""
         return self._stack.store
 
+    @property
+    def sizes(self) -> dict[str, Any]:
+        """The size and quota of a typed machine and of the store, and the cost of a snapshot, as far as it has them."""
+        sizes = {}
+        if isinstance(self._raft, TypedActor):
+            sizes["machine"] = self._raft.meter.status()
+        if self.store is not None:
+            sizes["store"] = {"bytes": self.store.used_bytes, "quota": self.store.quota_bytes}
+        last = self._raft.snapshots
+        if last is not None and self.has_state:
+            sizes["snapshot"] = {"bytes": last.size_bytes, "pause_ms": last.stall_ms, "duration_ms": last.duration_ms}
+        return sizes
+
     def skip_election_timeout(self) -> None:
         """Campaign in the next batch. This is for a sole voter, which has no leader to wait for."""
         self._node.role.deadline = self._clock.now_ms()

@@ -43,7 +43,7 @@ COMMANDS = {
     "member": "Show and change the members of a cluster.",
     "put": "Store VALUE under KEY.",
     "queue": "Show a work queue, and requeue its dead letters.",
-    "quota": "Show the size of the store, and set its quota.",
+    "quota": "Show the size of the state, and set its quotas.",
     "recover": "Create a new cluster from one survivor when a majority is lost.",
     "restore": "Create a new cluster from a backup.",
     "secret": "Create the secret that the members of a cluster share.",

@@ -40,6 +40,7 @@ from .membership.origin import Parts
 from .observers import Events, Records
 from .options import AUTO
 from .ports import Disk, Peers, Ports
+from .quota_watch import QuotaWatch
 from .server_sent_events import Streams
 from .settings import Settings
 from .state import State
@@ -176,6 +177,7 @@ def _build(
     resources.callback(addresses.close)
     node.signals.periodic.add(addresses.look)
     node.signals.periodic.add(DiskWatch(settings.data_dir, site.disk).look)
+    node.signals.periodic.add(QuotaWatch(lambda: node.sizes, ports.loop.now_s).look)
 
     forwarding = Forwarding(site.network, peers, clients, site.client_addresses, node)
     resources.callback(forwarding.close)

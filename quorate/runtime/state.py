@@ -122,6 +122,7 @@ class State:
             "snapshot_failure": self._snapshot_failure(),
             "diverged": list(self._actor.diverged),
             "release": self._actor.release,
+            "sizes": self._actor.sizes,
             "disk_bytes": _bytes_in(self._settings.data_dir),
             "refused_by": None if refused is None else refused.by,
             "sessions": self.sessions(),

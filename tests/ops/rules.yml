@@ -124,6 +124,22 @@ tests:
           - { labels: 'ALERTS{alertname="QuorateStoreFull", alertstate="firing", job="quorate", severity="critical"}', value: 1 }
       - { expr: ALERTS, eval_time: 41m, exp_samples: [] }
 
+  - name: a machine beyond its quota is only full once it refuses commands
+    interval: 1m
+    input_series:
+      - { series: 'quorate_machine_quota_usage_ratio{job="quorate", instance="a", node="n1"}', values: "1.1x19 0.5x10" }
+      - { series: 'quorate_machine_full{job="quorate", instance="a", node="n1"}', values: "0x14 1x4 0x10" }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 12m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateMachineNearlyFull", alertstate="firing", job="quorate", severity="warning"}', value: 1 }
+      - expr: ALERTS{alertstate="firing", severity="critical"}
+        eval_time: 18m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateMachineFull", alertstate="firing", job="quorate", severity="critical"}', value: 1 }
+      - { expr: ALERTS, eval_time: 22m, exp_samples: [] }
+
   - name: diverged replicas, at once and across a change of leader
     interval: 15s
     input_series:

@@ -6,16 +6,16 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from quorate import CommandFailed
+from quorate import Client, CommandFailed
 from tests.faults.conftest import in_namespaces
 from tests.ops.dashboard import FILE
 from tests.ops.prometheus import Prometheus, hastened, program, promtool
 from tests.ops.troubled import TroubledCluster
 from tests.support.daemon_cluster import trio
-from tests.support.daemons import quorate
+from tests.support.daemons import bootstrapper, quorate, ready
 from tests.support.rollout import Rollout
-from tests.support.waiting import until
-from tests.typed.machines import Process
+from tests.support.waiting import T, until
+from tests.typed.machines import Archive, Process
 
 __all__ = ["in_namespaces"]
 
@@ -24,6 +24,7 @@ CHOICE = {"$job": JOB, "$node": ".*", "$__rate_interval": "5m"}
 DIVERGED = "QuorateReplicasDiverged"
 HEALED = "QuorateReplicaHealed"
 STALLED = "QuorateRolloutStalled"
+MACHINE_FULL = {"QuorateMachineNearlyFull", "QuorateMachineFull"}
 ONLY_IN_TROUBLE = {"Error rate", "Refused frames and connections"}
 
 
@@ -107,7 +108,8 @@ def test_each_alert_fires_on_its_fault_and_resolves(watched):
         with cluster.frozen("n1"):
             fire(no_leader)
     end(flaps, no_leader, *at_risk)
-    assert {DIVERGED, HEALED, STALLED, *(name for name, _ in seen)} == {rule["name"] for rule in prometheus.rules()}
+    tested = {DIVERGED, HEALED, STALLED, *MACHINE_FULL, *(name for name, _ in seen)}
+    assert tested == {rule["name"] for rule in prometheus.rules()}
 
 
 def test_diverged_replicas_show_in_status_and_fire_their_alert(tmp_path):
@@ -149,3 +151,18 @@ def test_healed_replica_and_stalled_rollout_fire_their_alerts(tmp_path):
         assert promtool("check", "metrics", input=cluster.members["n3"].ask("/metrics")[1]) == ""
         cluster.deploy("n3", 1, "v1")
         until(lambda: (STALLED, None) not in prometheus.firing(), "does the rollback end it")
+
+
+def test_full_machine_fires_its_alerts(tmp_path):
+    program("prometheus")
+    with ExitStack() as stack:
+        daemon = bootstrapper(tmp_path, "--machine", "tests.typed.machines:Archive")
+        stack.callback(daemon.start().close)
+        client = stack.enter_context(Client(ready(daemon).client_address, machine=Archive))
+        prometheus = stack.enter_context(closing(Prometheus(tmp_path / "prometheus", JOB, [daemon.http])))
+
+        client.cluster.set_machine_quota(10_000, T)
+        Archive.on(client).add(20_000, timeout=T)
+        until(lambda: MACHINE_FULL.issubset(name for name, _ in prometheus.firing()), "do they fire")
+        Archive.on(client).clear(timeout=T)
+        until(lambda: MACHINE_FULL.isdisjoint(name for name, _ in prometheus.firing()), "do they end")

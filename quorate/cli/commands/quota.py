@@ -1,14 +1,14 @@
-"""`quorate quota`: show and set the limit on the size of the store."""
+"""`quorate quota`: show and set the limits on the size of the store and of a typed machine."""
 
 from __future__ import annotations
 
 from dataclasses import asdict
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from .asking import asks, tell
-from .sizes import format_size, parse_size
+from .sizes import format_size, format_usage, parse_size
 
 if TYPE_CHECKING:
     from quorate.client.client import Client
@@ -16,20 +16,23 @@ if TYPE_CHECKING:
 
 NONE = "none"
 DEFAULT = "default"
+STATUS_TIMEOUT_S = 2.0  # a member that is down must not delay the answer for long
 MIN_BYTES = 1024  # anything less is a forgotten unit, and would refuse every write
 
 
 @click.group("quota")
 def command() -> None:
-    """Show the size of the store, and set its quota.
+    """Show the size of the state, and set its quotas.
 
     A store that has reached its quota refuses writes that would grow it. Reads, deletes and lease renewals still work.
-    The quota is replicated: it applies to all members, and survives restarts.
+    A typed machine has a quota of its own, beyond which it runs only queries and the commands marked frees=True.
+    Each quota is replicated: it applies to all members, and survives restarts.
 
     \b
       quorate quota show
       quorate quota set 512MiB
       quorate quota set none
+      quorate quota set --machine 1GiB
       quorate quota set-eviction-budget 128MiB
 
     \b
@@ -48,17 +51,27 @@ def show(client: Client, timeout: float, as_json: bool) -> None:
     """Show the store's size, its quota, and its numbers of keys and leases.
 
     The size includes a fixed overhead for each key and each lease. It leaves out evictable keys: if there are any, they
-    are shown with their own budget. --json always has those figures.
+    are shown with their own budget. --json always has those figures. A typed machine gets a line of its own.
     """
     usage = client.usage(timeout)
+    machine = _machine_usage(client, timeout)
     if as_json:
-        tell(as_json, asdict(usage), "")
+        tell(as_json, asdict(usage) | ({"machine": machine} if machine else {}), "")
         return
     quota = NONE if usage.quota is None else f"{format_size(usage.quota)} ({usage.bytes / usage.quota:.0%} used)"
     click.echo(f"size:   {format_size(usage.bytes)}\nquota:  {quota}\nkeys:   {usage.keys}\nleases: {usage.leases}")
     if usage.eviction_budget is not None and (usage.evictable_bytes or usage.evictions):
         click.echo(f"evictable: {format_size(usage.evictable_bytes)} of {format_size(usage.eviction_budget)}")
         click.echo(f"evictions: {usage.evictions}")
+    if machine:
+        click.echo(f"machine: {format_usage(machine)}")
+
+
+def _machine_usage(client: Client, timeout: float) -> dict[str, Any] | None:
+    """Return a typed machine's size and quota, from the most advanced member that answers."""
+    nodes = [each.node for each in client.status(min(timeout, STATUS_TIMEOUT_S)) if each.node]
+    nodes.sort(key=lambda node: node.get("applied_index", 0), reverse=True)
+    return next((node["sizes"]["machine"] for node in nodes if "machine" in node.get("sizes", {})), None)
 
 
 def _quota(context: click.Context, parameter: click.Parameter, text: str) -> int | None:
@@ -80,8 +93,9 @@ def _size(text: str, alternative: str) -> int:
 
 @command.command("set")
 @click.argument("size", callback=_quota)
+@click.option("--machine", is_flag=True, help="Set the quota of the typed machine, not that of the store.")
 @asks
-def set_quota(client: Client, timeout: float, as_json: bool, size: int | None) -> None:
+def set_quota(client: Client, timeout: float, as_json: bool, size: int | None, machine: bool) -> None:
     """Set the quota to SIZE, or remove it with "none".
 
     SIZE is a number of bytes, or has a unit: KiB, MiB, GiB and TiB are powers of 1024; kB, MB, GB and TB are powers of
@@ -91,6 +105,11 @@ def set_quota(client: Client, timeout: float, as_json: bool, size: int | None) -
 
     If the cluster uses keys, this needs a key with the admin role.
     """
+    if machine:
+        client.cluster.set_machine_quota(size, timeout)
+        text = "the machine has no quota" if size is None else f"the machine's quota is {format_size(size)}"
+        tell(as_json, {"quota": size}, text)
+        return
     client.cluster.set_quota(size, timeout)
     tell(as_json, {"quota": size}, "the store has no quota" if size is None else f"the quota is {format_size(size)}")
 

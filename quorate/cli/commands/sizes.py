@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from decimal import Decimal
+from typing import Any
 
 _SIZE = re.compile(r"([0-9]{1,20}(?:\.[0-9]{1,20})?) ?(?:([kmgt])(i?))?b?", re.IGNORECASE | re.ASCII)
 
@@ -30,3 +31,12 @@ def format_size(size: float | None) -> str:
             return f"{size:.0f} {unit}" if unit == "B" else f"{size:.1f} {unit}"
         size /= 1024
     return f"{size:.1f} TiB"
+
+
+def format_usage(part: dict[str, Any]) -> str:
+    """Format the size and quota of the machine or the store, from the `sizes` in a member's status."""
+    size = format_size(part["bytes"])
+    if part["quota"] is None:
+        return f"{size}, no quota"
+    note = "" if part.get("enforced", True) else ", not enforced"
+    return f"{size} of {format_size(part['quota'])} ({part['bytes'] / part['quota']:.0%} used{note})"

@@ -15,13 +15,14 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
+from quorate.actors.sizes import quota_warnings
 from quorate.actors.text import one_line
 from quorate.cli.console import table_console
 from quorate.transport_zmq.errors import NotConnected
 from quorate.transport_zmq.sockets.address import is_board
 
 from .asking import NO, asks_servers_or_mesh, pause, uses_default_endpoints
-from .sizes import format_size
+from .sizes import format_size, format_usage
 
 if TYPE_CHECKING:
     from quorate.client.client import Client
@@ -53,9 +54,9 @@ def command(client: Client, timeout: float, as_json: bool, watch: bool, cluster:
       contact  time since the node was last known to be up to date
       disk     size of its data directory
 
-    Below the table are a typed machine's release in force and any rollout, schedules, and problems, including those
-    of members that were not asked, as far as the leader knows them. --watch with --json prints one object per second,
-    one per line.
+    Below the table are the state's size and quota, the cost of a snapshot, a typed machine's release in force and any
+    rollout, schedules, and problems, including those of members that were not asked, as far as the leader knows them.
+    --watch with --json prints one object per second, one per line.
 
     \b
       quorate status --endpoints db1:7201,db2:7201,db3:7201
@@ -141,11 +142,25 @@ def _report(found: list[EndpointStatus], cluster: bool) -> Group:
         ]
     newest = max(nodes, key=lambda node: (bool(node.get("schedules")), node.get("applied_index", 0)), default={})
     lines = [
+        *map(Text, _sizes((leading or newest).get("sizes", {}))),
         *map(Text, map(one_line, _rollout(nodes, leading))),
         *map(_schedule, newest.get("schedules", ())),
         *problems,
     ]
     return Group(table, *([""] if lines else []), *lines)
+
+
+def _sizes(sizes: dict[str, Any]) -> Iterator[str]:
+    """Yield lines on the size of the state, the cost of a snapshot, and any quota that is near."""
+    for name in ("machine", "store"):
+        if name in sizes and sizes[name]["bytes"]:
+            yield f"{name}: {format_usage(sizes[name])}"
+    last = sizes.get("snapshot")
+    if last and last["bytes"]:
+        cost = f", took {_ago(last['duration_ms'])}, paused commands for {_ago(last['pause_ms'])}"
+        yield f"last snapshot: {format_size(last['bytes'])}{cost if last['duration_ms'] else ''}"
+    for warning in quota_warnings(sizes):
+        yield warning.text
 
 
 def _rollout(nodes: list[dict[str, Any]], leading: dict[str, Any] | None) -> Iterator[str]:

@@ -101,6 +101,26 @@ groups:
           description: The store uses {{ $value | humanizePercentage }} of its quota. New keys, leases and locks that do not fit are refused.
           runbook_url: docs/runbook.md#store-full
 
+      - alert: QuorateMachineNearlyFull
+        expr: max by (job) (quorate_machine_quota_usage_ratio) > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The state machine of {{ $labels.job }} is nearly full"
+          description: Its state uses {{ $value | humanizePercentage }} of its quota.
+          runbook_url: docs/runbook.md#machine-full
+
+      - alert: QuorateMachineFull
+        expr: max by (job) (quorate_machine_full) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The state machine of {{ $labels.job }} is full"
+          description: Its state is beyond its quota, so it refuses all commands but those that delete data.
+          runbook_url: docs/runbook.md#machine-full
+
       - alert: QuorateReplicasDiverged
         # Only the leader reports it, and a new leader takes a minute to detect it.
         expr: max by (job) (max_over_time(quorate_machine_diverged_members[5m])) > 0
