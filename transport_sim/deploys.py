@@ -132,6 +132,7 @@ class Deploys:
 
         for _ in range(DETECTION_CHECKS):
             victim.machine.inner.cents += 100
+            victim.machine.captures.note_corruption()
             self._pay()
             if cluster.scheduler.run_until(cluster.scheduler.now_us + CHECK_MS * 1000, is_noticed):
                 return

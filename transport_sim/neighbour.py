@@ -28,7 +28,7 @@ from quorate.raft.snapshot import Snapshot
 from quorate.transport_sim.workloads.hostile_client import HostileClient
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.host import SnapshotError
+from quorate.transport_sim.world.machine import SnapshotError
 from quorate.transport_sim.world.rng import RandomSource
 
 from .cluster import Cluster

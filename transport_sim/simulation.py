@@ -24,6 +24,7 @@ from quorate.transport_sim.checks.session_tables import SessionTables
 from quorate.transport_sim.faults.fault_profile import draw_climate, draw_profile, focus_of
 from quorate.transport_sim.faults.idle_period import IdlePeriods
 from quorate.transport_sim.faults.injector import Injector
+from quorate.transport_sim.faults.interruptions import Interruptions
 from quorate.transport_sim.faults.kinds import KINDS, format_kinds
 from quorate.transport_sim.faults.lasting import Lasting
 from quorate.transport_sim.faults.lease_attack import LeaseAttack
@@ -307,6 +308,9 @@ class Simulation:
         if profile.lasting and not hosts[0].disk.forgets:
             self._lasting = Lasting(cluster, root.fork("lasting"), self._hold, profile.focus)
         self.deploys = Deploys(cluster, self._injector) if is_typed else None
+        self._interruptions: Interruptions | None = None
+        if is_typed and self._kinds == KINDS:
+            self._interruptions = Interruptions(cluster, self._injector, self.operator, self._read_at, self._propose_to)
         if application.waits_for_schema:
             Remedy(cluster)
         self.neighbour = None if user_test or is_typed else draw_neighbour(cluster, root, seconds)
@@ -635,7 +639,8 @@ class Simulation:
         self.operator.stop()
         if self.embedded is not None:
             self.embedded.is_stopped = True
-        for source in (self._idle_periods, self.neighbour, self._usurper, self._lasting, self.deploys, *self._upgrades):
+        sources = self._idle_periods, self.neighbour, self._usurper, self._lasting, self.deploys, self._interruptions
+        for source in (*sources, *self._upgrades):
             if source is not None:
                 source.stop()
         self._fall_silent(False)

@@ -351,6 +351,8 @@ class Releases(Workload):
         self.service.run(0)
         # No step of a calm stop runs into its timeout, unless it waits for a slow restore.
         share = 0.9 if self.service.plan.slow_restores else 0.4
+        if self.service.plan.long_work:
+            share = 1.1  # its last capture may outlast the timeout, which must then end the stop
         seconds = share * STOP_TIMEOUT_MS / 1000 if self._is_calm else 30
         self.service.expect("H2", lambda: [f"{each} has not stopped" for each in workers if each.is_alive], seconds)
 
@@ -373,13 +375,11 @@ class Releases(Workload):
     def _corrupt(self):
         """Change one replica's state behind its back. It must return to that of the majority, without stopping."""
         self.service.settle()
-        leader = self.service.cluster.leader()
-        if leader is not None and not leader.actor.behaviour.snapshots.is_short():
-            return  # after a slow restore, it compares no states unless results differ (M16)
         self._has_corrupted = True
         host = self._rng.pick(self._replicas).host
         self.service.log(f"the state of {host.id} is corrupted")
         host.machine.inner.junk = 1
+        host.machine.captures.note_corruption()
         self.service.expect("M16", lambda: host.machine.inner.junk and f"{host.id} has not healed")
         self.service.seen["replicas that heal"] += 1
 

@@ -372,7 +372,7 @@ class Scenario:
         self.host(id).failing_snapshots = probability
 
     def slow_snapshots(self, id: str, milliseconds: int) -> None:
-        """From now on, this member's snapshots take this long, and stall it meanwhile."""
+        """From now on, this member's snapshots take this long, and stall it unless its machine is typed."""
         self.host(id).snapshot_us = milliseconds * 1000
 
     def fill_disk(self, id: str) -> None:

@@ -132,8 +132,9 @@ class Coverage:
         if node.log.base_index == node.log.last_index > 0:
             self._reach("restart-from-snapshot-alone")
 
-    def crashed(self, host: Host) -> None:
+    def crashed(self, host: Host, is_clean: bool) -> None:
         """Observe a crash. Must be called just before the node goes down."""
+        self._reach_if_resting(host, "stop-between-slices" if is_clean else "crash-between-slices")
         leading = host.node.leading
         if leading is not None and leading.deadline is not None and self._is_quiet(leading.deadline, host):
             self._crashed_quiescent[host.node.term] = host
@@ -153,10 +154,19 @@ class Coverage:
         elif self._refused.get(host.id, (0, 0))[0] != host.node.term:
             self._refused[host.id] = (host.node.term, host.now_ms)
 
+    def installed(self, host: Host) -> None:
+        """Observe a durable write that installs a snapshot, which the node will restore in its next batch."""
+        self._reach_if_resting(host, "install-between-slices")
+
+    def _reach_if_resting(self, host: Host, name: str) -> None:
+        if host.slicer.is_resting:
+            self._reach(name)
+
     def _is_quiet(self, deadline: int, host: Host) -> bool:
         return deadline - host.node.now > self._timeout_ms
 
     def asked_to_read(self, host: Host, consistency: str) -> None:
+        self._reach_if_resting(host, "read-between-slices")
         leading = host.node.leading
         if leading is not None and consistency != STALE and host.node.configuration.joint:
             self._reach("read-when-joint")
@@ -198,6 +208,7 @@ class Coverage:
             self._reach("split-vote")
 
     def _campaign_won(self, host: Host, event: CampaignWon) -> None:
+        self._reach_if_resting(host, "elected-between-slices")
         self._leaders[event.term] = host.id
         term, refused_ms = self._refused.get(host.id, (-1, 0))
         if term == event.term - 1 and host.now_ms - refused_ms < self._timeout_ms // 2:
@@ -216,6 +227,7 @@ class Coverage:
                 self._reach("two-leaders")
 
     def _leadership_lost(self, host: Host, event: LeadershipLost) -> None:
+        self._reach_if_resting(host, "deposed-between-slices")
         name = _REASONS.get(event.reason)
         if name is not None:
             self._reach(name)
@@ -224,6 +236,7 @@ class Coverage:
 
     def _vote_answered(self, host: Host, event: VoteAnswered) -> None:
         if event.granted:
+            self._reach_if_resting(host, "vote-between-slices")
             return
         if event.reason == "leader is heard":
             self._reach("pre-vote-beside-leader")
@@ -282,6 +295,7 @@ class Coverage:
                 self._reach("session-closed")
         self._committed = event.index
         if leads:
+            self._reach_if_resting(host, "commit-between-slices")
             self._look_who_holds(host, event.index)
 
     def _configuration_committed(self, configuration: Configuration, term: int) -> None:

@@ -104,6 +104,9 @@ class Checker:
     def entries_up_to(self, index: int) -> list[Entry]:
         return self._chains.entries(self.committed[index])
 
+    def commands_up_to(self, index: int) -> list[bytes]:
+        return self._commands[: self._commands_at[index]]
+
     def has_heard_quorum(self, host: Host, since_ms: int) -> bool:
         """Whether a leader has heard from a quorum at or after a time on its clock, or has had a new quorum since."""
         state = self._states[host.id]
@@ -269,7 +272,7 @@ class Checker:
         self.installs += 1
         if base >= len(self.committed):
             raise InvariantError("S5", f"{host.id} installs a snapshot of entry {base}, which is not committed")
-        if host.has_machine and host.machine.commands != self._commands[: self._commands_at[base]]:
+        if host.has_machine and host.machine.commands != self.commands_up_to(base):
             raise InvariantError("N4", f"the snapshot of entry {base} restores a different state on {host.id}")
         state.chain = self.committed[: base + 1]
         state.entries = [None] * base

@@ -24,6 +24,8 @@ def check_final_states(application: Application, hosts: Iterable[Host]) -> None:
     """Raise `InvariantError` if hosts that applied the same commands have diverged, or `at_end` is violated."""
     if application.reference is not None:
         application.reference.compare()
+        if not application.of_users:  # the second process replays a user's machine
+            application.reference.check_snapshots()
     for host in hosts:
         if host.is_witness or not application.examples:
             continue

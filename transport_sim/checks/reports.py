@@ -3,6 +3,7 @@
 from typing import Any
 
 from quorate.raft import errors
+from quorate.raft.driver.server import TypedActor
 from quorate.raft.entries import OVERHEAD_BYTES
 from quorate.raft.events import observer as events
 from quorate.raft.node import Node
@@ -91,6 +92,8 @@ class Reports:
         log_timer = host.actor and host.actor.behaviour._log_timer
         due.append(log_timer._deadline if log_timer else None)
         due.append(node.now if host.replay and host.replay.typed.checksums.unreported else None)
+        if host.actor and isinstance(behaviour := host.actor.behaviour, TypedActor) and behaviour.work.is_busy:
+            due.append(behaviour.work.due_ms)
         for peer in () if node.leading is None else node.leading.progress.values():
             if peer.sent_commit < node.log.applied_index and peer.state == "replicate" and peer.may_send(node.config):
                 due.append(node.now + node.config.commit_delay_ms)

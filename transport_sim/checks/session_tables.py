@@ -24,7 +24,7 @@ class SessionTables:
         index = host.node.log.applied_index
         if self._checked.get(host.id) == (host.starts, index) or host.sessions is None or not host.has_machine:
             return
-        if host.slicer.is_resting:
+        if host.node.log.is_paused:
             return  # the next entry may have expired sessions already
         if host.machine.is_provisional:
             return  # its replies may have other sizes

@@ -51,6 +51,16 @@ SITUATIONS = {
     "restart-from-snapshot-alone": "a node restarted from a snapshot without entries after it (N5)",
     "append-during-install": "an append arrived during the installation of a snapshot (N3)",
     "snapshot-during-change": "a snapshot was taken while a configuration was joint or not committed (N4)",
+    # Sliced work on a typed machine
+    "crash-between-slices": "a node crashed between two slices (N11)",
+    "stop-between-slices": "a node stopped cleanly between two slices (N11)",
+    "vote-between-slices": "a node granted its vote between two slices (N11)",
+    "elected-between-slices": "a node became the leader between two slices (N11)",
+    "deposed-between-slices": "a leader lost its leadership between two slices (N11)",
+    "commit-between-slices": "a leader committed entries between two slices (N11)",
+    "read-between-slices": "a read arrived between two slices (N11)",
+    "install-between-slices": "a leader's snapshot replaced the state between two slices (N11)",
+    "typed-backup-restored": "a backup that was asked for between two slices was restored and compared (N11)",
     # Membership
     "joint-change-inherited": "a leader left a joint configuration that another one had entered (M1)",
     "joint-change-truncated": "a joint configuration was truncated, which restored the previous one (M3)",

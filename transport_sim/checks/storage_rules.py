@@ -26,6 +26,8 @@ class StorageRules:
         self._begun = host.disk.snapshots_begun
         self._is_saving = self._is_long = False
         self._is_capturing = False  # whether a snapshot has begun, but the storage does not have it yet
+        self._may_drop = False  # whether the node has had a reason to drop that capture
+        self._saving_index: int | None = None  # the applied index when it began; None for a fetched one
         self._failure: Exception | None = None
         self._aborted: Exception | None = None  # in this batch
         self._failures = self._done = 0
@@ -36,11 +38,12 @@ class StorageRules:
 
     def reported(self, message: object) -> None:
         """Check a node that has handled one of `REPORTS`."""
-        self._is_long = not self._scheduler.is_unobtrusive()
+        self._is_long = self._blocks_node()
         if isinstance(message, SnapshotAborted):
             self._aborted = message.error
         elif isinstance(message, SnapshotSaved) and message.snapshot is not None:
             self._is_saving, self._failure, self._failures, self._retry_ms = False, None, 0, (0, 0)
+            self._require(self._saving_index in (None, message.snapshot.index), "N4", "mislabels its snapshot")
             self._covered = max(self._covered, message.snapshot.index)
             compactable = min(self._applied, self._covered - self._node.config.snapshot_tail_entries)
             is_compacted = self._node.log.base_index >= compactable
@@ -82,7 +85,8 @@ class StorageRules:
         if has_begun:
             self._check_not_early(multiple)
             self._begun, self._is_saving = self._host.disk.snapshots_begun, True
-            self._is_long = not scheduler.is_unobtrusive()
+            self._is_long = self._blocks_node()
+            self._saving_index = self._applied
             self._saved_bytes, self._log_bytes = self._log_bytes, 0
             if has_failed:
                 self._failed(scheduler.failure)
@@ -93,24 +97,26 @@ class StorageRules:
 
     def _follow_capture(self) -> None:
         """Account for the end of a capture that has taken several slices."""
-        if self._node.log.base_index > self._applied:  # an install has cancelled it
-            self._is_saving = False
-        elif self._scheduler.failure is not self._failure:
+        is_outdated = self._node.snapshots.installing is not None or self._host.snapshot_index >= self._applied
+        self._may_drop |= is_outdated or not self._is_allowed()
+        has_moved_on = self._may_drop and self._node.log.applied_index > self._applied  # perhaps to another capture
+        if self._scheduler.failure is not self._failure:
             self._failed(self._scheduler.failure)
         elif self._host.disk.snapshots_begun != self._begun:
             self._begun += 1
-        elif self._scheduler.is_busy:
+        elif self._scheduler.is_busy and (is_outdated or not has_moved_on):
             return
         else:
-            self._require(self._node.snapshots.installing, "N1", "drops the snapshot that it was capturing")
+            self._require(self._may_drop, "N1", "drops the snapshot that it was capturing")
             self._is_saving = False
-        self._is_capturing = False
+        self._is_capturing = self._may_drop = False
 
     def _follow_fetch(self, fetch: StateFetch) -> None:
         """Account for another member's snapshot, which the node stores, and then skips to."""
         if fetch.stored > self._fetches_stored:
             self._require(not self._is_saving, "N8", "stores a fetched snapshot during another one")
             self._fetches_stored = fetch.stored
+            self._saving_index = None
             self._begun += 1
             self._is_saving = True
         if fetch.completed > self._fetches_completed:
@@ -150,6 +156,10 @@ class StorageRules:
             return
         is_possible = self._is_allowed() and node.log.configurations.at(self._applied).members
         self._require(not is_possible or node.snapshots.installing, "N1", "does not take the snapshot that is due")
+
+    def _blocks_node(self) -> bool:
+        """Whether a snapshot may wait for a slot or a transfer. That of a typed machine never does (N11)."""
+        return self._host.replay is None and not self._scheduler.is_short()
 
     def _is_allowed(self) -> bool:
         return self._host.replay is None or self._host.replay.allows_snapshot(False)

@@ -43,6 +43,7 @@ class Injector(FaultSource):
         super().__init__(cluster, rng)
         self._ids = [host.id for host in cluster.hosts]
         self._profile = profile
+        self._target: Host | None = None  # see `strike`
         self._replacement = replacement
         self._rolling = RollingRestart(cluster)
         self._refusals = Refusals(cluster, rng.fork(" refusals"))
@@ -133,6 +134,13 @@ class Injector(FaultSource):
         if self.is_active:
             self._switch_off(host, duration_us or self._duration())
 
+    def strike(self, host: Host) -> None:
+        """Inject one of the run's faults now, on this host if it needs a victim."""
+        if self._actions:
+            self._target = host
+            self._rng.pick(self._actions)()
+            self._target = None
+
     def role_changed(self, host: Host, role: str) -> None:
         """Possibly inject a fault when a node has become candidate or leader."""
         may_hit = role in ("candidate", "leader") and self.is_active
@@ -171,6 +179,8 @@ class Injector(FaultSource):
 
     def _victim(self) -> Host:
         """Return a random host, with a bias towards the leader."""
+        if self._target is not None:
+            return self._target
         leader = self._cluster.leader()
         if leader is not None and self._rng.happens(0.4):
             return leader

@@ -29,6 +29,8 @@ from .workload import Workload
 
 SETTLE_SHARE = 0.2  # of the steps, before which the service recovers
 MAX_RACE_S = 0.005  # between putting work in flight and the step that disturbs it
+AIMED_SHARE = 0.3  # of the steps in a run with sliced work
+AIMED_REST_MS = 50
 POLL_S = 0.05
 STORY_LINES = 60
 
@@ -120,11 +122,23 @@ class Service(Environment, ExitStack):
         if rng.happens(settle_share) or self.plan.is_gentle:
             self.settle()
         self.pause()
+        self._await_rest(rng.fork(" slices"))
         for workload in self.workloads:
             workload.before_step()
         self.run(MAX_RACE_S * rng.unit())
         if step is not None and step.kind in self.plan.kinds and rng.strikes(step.take.__name__.strip("_")):
             step.take()
+
+    def _await_rest(self, rng: RandomSource) -> None:
+        """Let some steps begin while a member is between two slices, which is too brief for chance."""
+        hosts = [host for host in self.cluster.hosts if host.replay is not None]
+        if not (hosts and self.plan.sliced_work and rng.strikes("worst-moment", AIMED_SHARE)):
+            return
+        until_us = self.scheduler.now_us + 2 * self.cluster.timeout_us
+        self.scheduler.run_until(until_us, lambda: any(host.slicer.is_resting for host in hosts))
+        for host in hosts:
+            if host.slicer.is_resting:
+                host.slicer.prolong(rng.between(1, AIMED_REST_MS))
 
     def _finish(self) -> None:
         self.step_rng = self.cluster.rng.fork("end")

@@ -16,6 +16,7 @@ from quorate.typed.safety.schema import FIELDS
 from .requests import SimClient
 
 CLEARING_MS = 300
+TILLS = 3
 MAX_CLOCK_ERROR_S = MAX_SKEW_MS / 1000 + 1
 
 Receipt = tuple[int, datetime, UUID, int]  # begins with the balance, and ends with the fee
@@ -35,14 +36,23 @@ class DatedPayment(Payment):
     at: datetime | None = None
 
 
+@dataclass
+class Till:
+    """A record that commands change in place, so that a capture must copy it."""
+
+    payments: int = 0
+
+
 class _Bank(Machine):
     name = "Bank"
     payments: int
     points: int
+    tills: dict[int, Till]
     uncleared: set[UUID]
 
     def receipt(self, balance: int) -> Receipt:
         self.payments += 1
+        self.tills.setdefault(self.payments % TILLS, Till()).payments += 1
         self.points += self.reward()
         self.uncleared.add(id := self.uuid())
         self.alarm(int(CLEARING_MS * self.random()), self.clear, id)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from operator import attrgetter
@@ -35,7 +35,7 @@ from .application import Application
 from .checker_state import InvariantError
 from .cluster_setting import REAL, Setting
 from .disk import DamagedStorage, SimDisk
-from .machine import Machine, Query, SnapshotMachine
+from .machine import Machine, Query, SnapshotError, SnapshotMachine, failing_snapshot
 from .membership import Membership
 from .network import Network
 from .places import initial_address
@@ -55,14 +55,9 @@ Reply = Callable[[Exception | None, object], None]
 """A callback that receives a request's error (or None) and its result."""
 
 TURN_DELAY_US = 5_000  # maximum delay of a busy actor before a batch
-SHORT_WORK_MS = 5  # the usual duration of sliced work
 WITNESS_DISKS = 0.3  # fraction of new disks formatted as witnesses, regardless of the member's previous role
 COMPARE_ENTRIES = 50  # entries between state comparisons
 UPGRADE_US = 500_000  # time until an outdated release is replaced
-
-
-class SnapshotError(Exception):
-    """An injected snapshot failure."""
 
 
 @dataclass(slots=True)
@@ -161,7 +156,7 @@ class Host:
         self._restores = world.rng.fork(f"restores {id}")
         self._snapshots = world.rng.fork(f"snapshots {id}")
         self._slices = world.rng.fork(f"slices {id}")
-        self.slicer = SimSlicer(self._slices, self._work_duration_ms)
+        self.slicer = SimSlicer(self._slices, world.setting)
         self._lateness = world.rng.fork(f"late {id}")
         self.wall = SimWall(world.scheduler, world.rng.fork(f"wall {id}"))
         self.notes = SimNotes(world.rng.fork(f"notes {id}"))
@@ -285,12 +280,12 @@ class Host:
         return self.timer
 
     def new_restorer(self) -> SimRestorer:
-        slicer = SimSlicer(self._slices, self._work_duration_ms)
+        slicer = SimSlicer(self._slices, self._world.setting)
         self._restorer = SimRestorer(self._world.scheduler, self._restore_duration_us, slicer, self.machine, self.tell)
         return self._restorer
 
     def new_slicer(self) -> SimSlicer:
-        self.slicer = SimSlicer(self._slices, self._work_duration_ms)
+        self.slicer = SimSlicer(self._slices, self._world.setting)
         return self.slicer
 
     def abandon_work(self) -> None:
@@ -363,7 +358,7 @@ class Host:
             self.changes += 1
             if self._world.trace is not None:
                 self._world.trace.record("crash", node=self.id)
-            self._world.coverage.crashed(self)
+            self._world.coverage.crashed(self, is_clean)
             self._world.leadership.forget(self.id)
             actor.kill()
             self.abandon_work()
@@ -591,7 +586,9 @@ class Host:
         snapshots = None if self.actor is None else self.actor.behaviour.snapshots
         if type(event) is ConfigurationChanged:
             self._world.leadership.observe(event)
-        elif type(event) is TransferBegun and snapshots is not None and not snapshots.is_unobtrusive():
+        elif (
+            type(event) is TransferBegun and snapshots is not None and self.replay is None and not snapshots.is_short()
+        ):
             self.changes += 1  # the node may transfer leadership before its next snapshot (contract N9)
         elif type(event) is TransferBegun and self.replay and not self.replay.typed.release.is_authoritative:
             self.changes += 1  # only a holder with the right state may lead (contract P2)
@@ -606,6 +603,8 @@ class Host:
         if self._world.trace is not None:
             self._world.trace.written(self, write)
         self._world.checker.disk_changed(self, write)
+        if write.install is not None:
+            self._world.coverage.installed(self)
 
     def _disk_cut(self, index: int) -> None:
         if self._world.trace is not None:
@@ -650,14 +649,6 @@ class Host:
         lasts_us = rng.long_tailed(1_000, self.node.config.election_timeout_ms * 1000)
         return lasts_us if rng.strikes("slow-restore", self._world.setting.slow_restores) else 0
 
-    def _work_duration_ms(self) -> int | None:
-        if self.machine.typed is None:
-            return None
-        rng = self._slices
-        if rng.strikes("long-work", self._world.setting.long_work):
-            return rng.between(1, 3 * self.node.config.election_timeout_ms)
-        return rng.long_tailed(0, SHORT_WORK_MS) if rng.strikes("slices", self._world.setting.sliced_work) else None
-
     def _snapshot(self, content: Sequence[bytes]) -> Iterable[bytes]:
         """Return a snapshot's content, possibly after a delay, or inject a failure now or partway through reading."""
         rng = self._snapshots
@@ -675,7 +666,7 @@ class Host:
             return content
         if rng.happens(0.5):
             raise SnapshotError
-        return _failing_snapshot(content, rng.between(0, len(content)))
+        return failing_snapshot(content, rng.between(0, len(content)))
 
     def node_failed(self, error: Exception) -> None:
         self.actor = None
@@ -734,11 +725,6 @@ class Host:
             self.start()
 
 
-def _failing_snapshot(content: Sequence[bytes], after: int) -> Iterator[bytes]:
-    yield from content[:after]
-    raise SnapshotError
-
-
 class Program(Protocol):
     """The processes on a host, which `assemble` its member when they see fit."""
 
@@ -787,7 +773,8 @@ class Coverage(Protocol):
     """Counts rare situations."""
 
     def started(self, host: Host) -> None: ...
-    def crashed(self, host: Host) -> None: ...
+    def crashed(self, host: Host, is_clean: bool) -> None: ...
+    def installed(self, host: Host) -> None: ...
     def received(self, host: Host, message: Message) -> None: ...
     def reported_down(self, host: Host, member: str) -> None: ...
     def asked_to_read(self, host: Host, consistency: str) -> None: ...

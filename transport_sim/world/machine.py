@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import chain
 from typing import Any
 
 from quorate.actors.errors import SchemaDiffers
@@ -19,9 +20,9 @@ from quorate.raft.machines.snapshot_reader import Reader
 from quorate.transport_sim.hash_seeds.replay import Journal, digest
 
 from .agreement import OF_VERSION, Agreement, Answer, MachineVersions
+from .captures import Captures, at_once
 from .checker_state import InvariantError
 from .command_text import text_of
-from .slicer import at_once
 from .stopwatch import APPLY, COMPARISON, SNAPSHOT, TIME, Stopwatch
 from .typed import TypedHooks
 
@@ -99,6 +100,7 @@ class Machine:
         self.is_restoring = False
         self.in_force = 0
         self.typed: TypedHooks | None = None
+        self.captures = Captures(owner)
         self.has_first_code = True
         self.gave_provisional = False
         self.side: RecordingStore | None = None
@@ -291,6 +293,16 @@ class Watcher:
             self._poll.check_waiting()
 
 
+class SnapshotError(Exception):
+    """An injected snapshot failure."""
+
+
+def failing_snapshot(content: Sequence[bytes], after: int) -> Iterator[bytes]:
+    """Yield this many chunks, and then fail."""
+    yield from content[:after]
+    raise SnapshotError
+
+
 class SnapshotMachine(Machine):
     """A `Machine` that supports snapshots. It is used unless the inner machine does not support them.
 
@@ -311,7 +323,12 @@ class SnapshotMachine(Machine):
     def use_hooks(self, follows_levels: Callable[[], bool]) -> None:
         """Expose the hooks of the inner typed machine; see `TypedHooks`."""
         self.typed = self.__quorate__ = TypedHooks(
-            self.inner.__quorate__, lambda: self.commands, follows_levels, self._record, self.change_release
+            self.inner.__quorate__,
+            lambda: self.commands,
+            follows_levels,
+            self._record,
+            self.change_release,
+            self.captures,
         )
 
     def change_release(self, entry: tuple[bytes, int]) -> bool:
@@ -345,8 +362,12 @@ class SnapshotMachine(Machine):
     def apply(self, command: bytes) -> int | Answer:
         """Apply a command, and check that doing so does not change an earlier snapshot."""
         answer = super().apply(command)
+        if isinstance(answer, int):
+            return answer  # it has not reached the inner machine
         late, self._read_late = self._read_late, None
-        if late is not None and digest(at_once(self._contents, late)) != self._was:
+        if late is not None and self.typed is not None:
+            at_once(list, late)  # see `Captures.checked`
+        elif late is not None and digest(self._contents(late)) != self._was:
             raise self._broken(
                 "returned a snapshot that changed when the next command was applied; copy the state before a generator "
                 "yields it"
@@ -359,25 +380,30 @@ class SnapshotMachine(Machine):
 
     def _whole_snapshot(self) -> Sequence[bytes]:
         self.check_is_whole("is asked for a snapshot")
-        lines = b"".join([command + b"\n" for command in self.commands])
-        padding = ord(self._owner[-1]) % 3 if self._owner and self.inner is None else 0
-        head = [bytes([padding] * (1 + padding)), len(lines).to_bytes(_LENGTH_BYTES, "big"), lines]
         if self.inner is None:
-            return head
+            return self._head()
         contents = self._inner_snapshot()
         self.gave_provisional = self.typed is not None and not self.typed.release.is_certain
         self._agree(contents)
-        head += self._moments_as_bytes()
-        if self.typed is not None:
-            self._check_sliced_capture(contents)
-        self._was = self._measure(COMPARISON, digest, contents)
-        self._read_late = iter(at_once(self._snapshot_of_inner))
-        return [*head, contents]
+        whole = [*self._head(), contents]
+        if self.typed is None:
+            self._was = self._measure(COMPARISON, digest, contents)
+            self._read_late = iter(self._snapshot_of_inner())
+        else:
+            self._read_late = at_once(self.captures.checked, "snapshot", self.inner.snapshot, contents)
+            at_once(list, self.captures.checked("snapshot", self._capture, b"".join(whole)))
+        return whole
 
-    def _check_sliced_capture(self, expected: bytes) -> None:
-        """Capture the state as a real member does, with pauses; the result must be the state at the beginning."""
-        if at_once(self._contents, self._snapshot_of_inner()) != expected:
-            raise InvariantError("N11", f"the snapshot that {self._owner} has captured in slices mixes two states")
+    def _capture(self) -> Iterator[bytes]:
+        """Capture the inner machine, which may pause, and then the rest, in the order of the session layer."""
+        chunks = self.inner.snapshot()
+        return chain(self._head(), chunks)
+
+    def _head(self) -> list[bytes]:
+        lines = b"".join([command + b"\n" for command in self.commands])
+        padding = ord(self._owner[-1]) % 3 if self._owner and self.inner is None else 0
+        head = [bytes([padding] * (1 + padding)), len(lines).to_bytes(_LENGTH_BYTES, "big"), lines]
+        return head if self.inner is None else head + self._moments_as_bytes()
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         reader = Reader(chunks)
@@ -393,7 +419,10 @@ class SnapshotMachine(Machine):
             self.in_force = int.from_bytes(reader.take(_LENGTH_BYTES), "big")
         contents = b"".join(reader.rest())
         try:
-            self._measure(SNAPSHOT, self.inner.restore, _in_pieces(contents))
+            if self.typed is None:
+                self._measure(SNAPSHOT, self.inner.restore, _in_pieces(contents))
+            else:
+                self.inner.restore(_in_pieces(contents))  # the stopwatch would run on during its pauses
         except Exception as error:
             raise self._raised(error, f"raises {format_error(error)} when it restores a snapshot") from error
         self.is_changed = True

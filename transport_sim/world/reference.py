@@ -12,7 +12,7 @@ from operator import itemgetter
 from typing import Any
 
 from quorate.actors.errors import SchemaDiffers
-from quorate.transport_sim.hash_seeds.replay import RESTART, Journal, Restart, restarted
+from quorate.transport_sim.hash_seeds.replay import RESTART, Journal, Restart, digest, origins, outputs, restarted
 from quorate.typed.releases.entries import Seal, Switch, decode
 from quorate.typed.releases.in_force import Digest
 
@@ -91,6 +91,15 @@ class ReferenceMachine(SnapshotMachine):
         if isinstance(content, Seal | Switch):
             self.compare()
         return False
+
+    def check_snapshots(self) -> None:
+        """Replay the run, and compare each snapshot that a member has taken with this replica's state at its entry."""
+        steps = self._journal.steps
+        probes = self._journal.probes(self._agreement.states)
+        replayed = outputs(self._releases.makes, steps, probes)
+        for (number, is_state), output in zip(origins(steps, probes), replayed, strict=True):
+            if is_state and digest(output) != probes[number]:
+                raise InvariantError("N11", f"a snapshot differs from the state of {self._owner} after step {number}")
 
     def _hand_over(self, code: bytes, position: int) -> None:
         if code == self.typed.release.own_code:

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any
 
 from quorate.actors.storage.transfers import StoredContent
+from quorate.raft.driver.ports import Slicer
 from quorate.raft.driver.restoring import MachineRestored
 
 from .machine import Machine
@@ -28,7 +29,7 @@ class SimRestorer:
 
     Args:
         lasts_us: returns how long a restore takes; 0 restores synchronously.
-        slicer: slices the decoding that follows, unless the restore is synchronous.
+        slicer: slices a typed machine's decoding, which follows the last chunk, unless the restore is synchronous.
         machine: the innermost machine, which is marked as being restored.
         tell: posts to the node's mailbox.
     """
@@ -70,7 +71,8 @@ class SimRestorer:
         if chunk is not None:
             self._scheduler.after(pause_us, self._take, machine, chunks, [*taken, chunk], pause_us)
             return
-        self._decode(self._slicer.steps(partial(machine.restore, taken)))
+        slicer = Slicer() if self._innermost.typed is None else self._slicer
+        self._decode(slicer.steps(partial(machine.restore, taken)))
 
     def _decode(self, steps: Iterator[None]) -> None:
         if self._is_closed:

@@ -10,27 +10,18 @@ from collections.abc import Callable, Collection, Generator
 from contextlib import closing
 from contextvars import copy_context
 from functools import partial
-from typing import Any, TypeVar
-
-from greenlet import getcurrent, greenlet
+from typing import Any
 
 from quorate.actors.runtime import slices
 
+from .cluster_setting import Setting
 from .rng import RandomSource
 
-T = TypeVar("T")
-
+SHORT_WORK_MS = 5  # the usual sum of the rests
+LONG_WORK_TIMEOUTS = 3
 MAX_RESTS = 4  # in one piece of work; each costs a batch
 RUN_ITEMS = (1, 2, 3, 7, 20)
 END_SHARES = (1.0, 0.4, 0.15, 0.05)  # of the pauses, at which a slice ends; the small ones reach far into the work
-
-
-def at_once(call: Callable[..., T], *arguments: Any) -> T:
-    """Call a function without letting it pause, as a check must, also from within sliced work."""
-    if getcurrent().parent is None:
-        return call(*arguments)
-    result: T = greenlet(copy_context().run).switch(call, *arguments)
-    return result
 
 
 def draw_slicing(rng: RandomSource, kinds: Collection[str]) -> tuple[float, float]:
@@ -41,23 +32,24 @@ def draw_slicing(rng: RandomSource, kinds: Collection[str]) -> tuple[float, floa
 class SimSlicer:
     """Slices the work of one node, from its start until `close`.
 
-    Args:
-        lasts_ms: returns the most that the next piece of work may rest in all; None to run it at once.
-
     Attributes:
-        is_resting: whether work is suspended between two slices.
-        rests: how often that has happened.
+        rests: how often work has been suspended between two slices.
     """
 
-    def __init__(self, rng: RandomSource, lasts_ms: Callable[[], int | None]) -> None:
-        self.is_resting = False
+    def __init__(self, rng: RandomSource, setting: Setting) -> None:
         self.rests = 0
+        self._resting = 0  # work on a copy of the state may rest beside other work
         self._rng = rng
-        self._lasts_ms = lasts_ms
+        self._setting = setting
         self._unfinished: list[Any] = []  # generators
         self._rest_ms = 0
         self._linger_ms = 0
+        self._extra_ms = 0
         self._is_closed = False
+
+    @property
+    def is_resting(self) -> bool:
+        return self._resting > 0
 
     def steps(self, work: Callable[[], object]) -> Generator[None, None, None]:
         steps = self._steps(partial(copy_context().run, work))  # a greenlet would start without the virtual clock
@@ -73,6 +65,10 @@ class SimSlicer:
         slices.pause()
         self._linger_ms = 0
 
+    def prolong(self, milliseconds: int) -> None:
+        """Keep the resting work where it is for this much longer."""
+        self._extra_ms = milliseconds
+
     def close(self) -> None:
         """Abandon suspended work, which the garbage collector never would. Running work pauses no more."""
         self._is_closed = True
@@ -85,11 +81,16 @@ class SimSlicer:
         with closing(slices.steps(work, lambda: is_late, self._rng.pick(RUN_ITEMS))) as steps:
             for _ in steps:
                 self.rests += 1
-                self.is_resting = True
+                self._resting += 1
                 try:
                     yield
+                    while self._extra_ms:
+                        self._rest_ms = self._extra_ms
+                        self._extra_ms = 0
+                        yield
                 finally:
-                    self.is_resting = False
+                    self._extra_ms = 0
+                    self._resting -= 1
 
     def _is_late(self, rests: Generator[int | None, None, None]) -> bool:
         if self._is_closed:
@@ -101,8 +102,11 @@ class SimSlicer:
 
     def _draw_rests(self) -> Generator[int | None, None, None]:
         """Yield the rest at each pause of a piece of work, or None if the slice continues."""
-        lasts_ms = self._lasts_ms()
-        if lasts_ms is None:
+        if self._rng.strikes("long-work", self._setting.long_work):
+            lasts_ms = self._rng.between(1, LONG_WORK_TIMEOUTS * self._setting.config.election_timeout_ms)
+        elif self._rng.strikes("slices", self._setting.sliced_work):
+            lasts_ms = self._rng.long_tailed(0, SHORT_WORK_MS)
+        else:
             return
         count = self._rng.between(1, MAX_RESTS)
         end_share = self._rng.pick(END_SHARES)

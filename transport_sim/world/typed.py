@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from itertools import chain
 from typing import Any
 
 from quorate.raft.features import FEATURE_LEVEL
 
+from .captures import Captures, at_once
 from .rng import RandomSource
 from .scheduler import Scheduler
 
@@ -34,11 +36,13 @@ class TypedHooks:
         follows_levels: Callable[[], bool],
         record: Callable[[str, object], None],
         change_release: Callable[[tuple[bytes, int]], bool],
+        captures: Captures,
     ) -> None:
         self.change_release = change_release
         self._commands = commands
         self._follows_levels = follows_levels
         self._record = record
+        self._captures = captures
         self._changes = 0
         self._next_restore = 1
         self.wrap(inner)
@@ -79,8 +83,13 @@ class TypedHooks:
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
         """Return (layout, state) for comparing replicas. Without a schema, all versions must have the same layout."""
-        layout, chunks = self.inner.comparable()
-        return 0 if self.inner.schema.schema is None else layout, [*self._commands(), *chunks]
+        layout = 0 if self.inner.schema.schema is None else self.inner.layout
+        expected = b"".join([*self._commands(), at_once(self.inner.by_field)[0]])
+        return layout, self._captures.checked("digest", self._capture, expected)
+
+    def _capture(self) -> Iterable[bytes]:
+        _, chunks = self.inner.comparable()
+        return chain(list(self._commands()), chunks)
 
     def lost_by_restore(self) -> str:
         """Record a state change, and occasionally test a snapshot round trip; return the first difference, if any."""

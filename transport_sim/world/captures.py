@@ -1,0 +1,62 @@
+"""Checks by content that a typed machine's state, captured in slices, is that of one entry (contract N11)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextvars import copy_context
+from typing import Any, NoReturn, TypeVar
+
+from greenlet import getcurrent, greenlet
+
+from .checker_state import InvariantError
+
+T = TypeVar("T")
+
+
+def at_once(call: Callable[..., T], *arguments: Any) -> T:
+    """Call a function without letting it pause, as a check must, also from within sliced work."""
+    if getcurrent().parent is None:
+        return call(*arguments)
+    result: T = greenlet(copy_context().run).switch(call, *arguments)
+    return result
+
+
+class Captures:
+    """Compares each capture of one replica with a copy that was encoded at once, just before.
+
+    Attributes:
+        violation: the last one raised. The node takes it for a failed snapshot or digest, and goes on.
+    """
+
+    def __init__(self, owner: str) -> None:
+        self.violation: InvariantError | None = None
+        self._owner = owner
+        self._corruptions = 0
+
+    def note_corruption(self) -> None:
+        """Record that a fault has changed the state behind the node's back, which a capture in flight may show."""
+        self._corruptions += 1
+
+    def checked(self, what: str, capture: Callable[[], Iterable[bytes]], expected: bytes) -> Iterator[bytes]:
+        """Call `capture`, which may pause. Return its chunks, which are compared once they have all been read."""
+        corruptions = self._corruptions
+        try:
+            chunks = capture()
+        except Exception as error:
+            self._fail(what, f"its capture raises {error!r}")
+        return self._compared(what, chunks, expected) if corruptions == self._corruptions else iter(chunks)
+
+    def _compared(self, what: str, chunks: Iterable[bytes], expected: bytes) -> Iterator[bytes]:
+        content = bytearray()
+        try:
+            for chunk in chunks:
+                content += chunk
+                yield chunk
+        except Exception as error:
+            self._fail(what, f"its encoding raises {error!r}")
+        if content != expected:
+            self._fail(what, "its content differs from the state at its entry")
+
+    def _fail(self, what: str, evidence: str) -> NoReturn:
+        self.violation = InvariantError("N11", f"on {self._owner}, a {what} mixes two states: {evidence}")
+        raise self.violation
