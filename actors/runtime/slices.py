@@ -42,6 +42,14 @@ def pause() -> None:
                 lock.__enter__()
 
 
+def suspend() -> None:
+    """End the slice now, because the work must wait for its input. Only work under `steps` may call this."""
+    current = getcurrent()
+    assert type(current) is _Work
+    current.is_late = lambda: True
+    pause()
+
+
 @contextmanager
 def holding(lock: AbstractContextManager[object]) -> Iterator[None]:
     """Hold a lock, except during pauses."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorate.actors.debugging import insides
 from quorate.actors.errors import NodeStopped
+from quorate.actors.log import logger
 from quorate.actors.machine import Reader, store_beside
 from quorate.actors.machine_guard import MachineGuard
 from quorate.actors.machine_stack import MachineStack, Monitors, build_stack
@@ -26,7 +27,7 @@ from quorate.raft.driver.server import SharingActor, TypedActor, server_actor
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
-from quorate.raft.machines.sessions import SessionMachine
+from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
 from quorate.raft.members.tenure import Tenure, Tenures
 from quorate.raft.membership import Configuration
 from quorate.raft.node import Node
@@ -146,6 +147,7 @@ class NodeActor(GeventActor, NodeView):
         self._restorer = runner.restorer(self.actor_ref, self.state_lock)
         ports = (clock, self._timer, transport, storage, self._stack.top, observer, self._restorer)
         self._raft = server_actor(self._node, *ports, runner.lateness(self), self.state_lock, runner.slicer())
+        self._raft.shared.on_unreadable = partial(_log_unreadable, id)
         self.on_receive = self._raft.on_receive  # type: ignore[method-assign]
         self.actor_inbox.may_wait = partial(can_defer, self._node)
         self._tenures = Tenures(self._node)
@@ -182,6 +184,15 @@ class NodeActor(GeventActor, NodeView):
         if last is not None and self.has_state:
             sizes["snapshot"] = {"bytes": last.size_bytes, "pause_ms": last.stall_ms, "duration_ms": last.duration_ms}
         return sizes
+
+    def request_snapshot(self, min_index: int, reply: Callable[[Exception | None, Any], None]) -> None:
+        """Ask for a snapshot for another process's copy; see `SharedSnapshots.add_copy`."""
+        assert isinstance(self._sessions, SnapshotSessionMachine)
+        self._raft.shared.add_copy(min_index, self._sessions.snapshot, reply, self._clock.now_ms())
+        self._tick()
+
+    def withdraw_snapshot_request(self, reply: Callable[[Exception | None, Any], None]) -> None:
+        self._raft.shared.withdraw(reply)
 
     def skip_election_timeout(self) -> None:
         """Campaign in the next batch. This is for a sole voter, which has no leader to wait for."""
@@ -319,3 +330,7 @@ class NodeActor(GeventActor, NodeView):
         self._raft.abandon(reason)
         if self._metrics is not None:
             self._metrics.end()
+
+
+def _log_unreadable(node: str, error: Exception) -> None:
+    logger.error("node {} cannot read its snapshot, and sends its state from memory; check the disk: {}", node, error)

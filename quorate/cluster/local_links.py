@@ -31,10 +31,10 @@ from quorate.actors.runtime.guarded_loop import may_switch
 from quorate.actors.runtime.loop import run
 from quorate.actors.storage.backup_file import BackupFile, check_is_free, write_backup
 from quorate.actors.storage.worker import Worker
+from quorate.actors.supervision.prompt_backup import prompt_backup
 from quorate.actors.supervision.supervisor import Request, hand_over, leads_alone, take_last_snapshots
 from quorate.client.links import Links, Recipient
 from quorate.raft.changes import REMOVED, Change
-from quorate.raft.driver.requests import Backup
 from quorate.raft.errors import (
     InvalidChange,
     InvalidConfig,
@@ -230,7 +230,7 @@ class LocalLinks(Links):
         check_is_free(file, force)
         worker = Worker()
         try:
-            snapshot, chunks = await requester.read(Backup, deadline)
+            snapshot, chunks = await requester.read(prompt_backup, deadline)
             return write_backup(
                 file,
                 snapshot,

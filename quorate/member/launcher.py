@@ -42,6 +42,7 @@ class RealLauncher:
     def __init__(self, settings: Settings, ports: Ports, *, has_metrics: bool = False) -> None:
         self.loop = ports.loop
         self.clock = ports.clock
+        self.slicer = ports.copy_slicer
         self.runtime: MemberRuntime | None = None
         self._settings = settings
         self._ports = ports

@@ -19,7 +19,7 @@ from quorate.actors.runtime.loop import Loop, Stop
 from quorate.actors.storage.small_file import SmallFile
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.node_view import NodeView
-from quorate.actors.supervision.runner import Runner, Task
+from quorate.actors.supervision.runner import Runner, Slicer, Task
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
@@ -221,6 +221,7 @@ class Ports:
     """The environment of a member. It holds nothing open, so a member can be assembled from it again and again.
 
     Attributes:
+        copy_slicer: divides the work on the process's copy of the state, while another process runs the member.
         clock: the monotonic clock, by which the node times out.
         wall: the time of day, and the seeds of a typed machine's random numbers.
         random_bits: returns a number with that many random bits.
@@ -232,6 +233,7 @@ class Ports:
 
     loop: Loop
     runner: MemberRunner
+    copy_slicer: Slicer
     clock: Clock
     wall: Wall
     random_bits: Callable[[int], int]

@@ -14,6 +14,7 @@ from quorate.actors.address_book import AddressBook, Entry
 from quorate.actors.debugging.gil_watch import GilWatch
 from quorate.actors.debugging.loop_watch import LoopWatch
 from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.slices import TimedSlicer
 from quorate.actors.runtime.timers import MonotonicClock, SystemWall
 from quorate.actors.storage import address_file, first_limits
 from quorate.actors.storage.directory import DirectoryStorage
@@ -50,6 +51,7 @@ def system_ports(settings: Settings) -> Ports:
     return Ports(
         loop=GEVENT,
         runner=GeventRunner(),
+        copy_slicer=TimedSlicer(),
         clock=MonotonicClock(),
         wall=SystemWall(),
         random_bits=secrets.randbits,

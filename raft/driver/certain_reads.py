@@ -1,5 +1,6 @@
 """Keeps linearizable reads and backups away from a provisional state (contract T5)."""
 
+from ..errors import ReadFailed
 from ..members.releases import PROVISIONAL
 from .machine_reads import MachineReads, fail
 from .requests import Read, ReadAll
@@ -40,6 +41,12 @@ class CertainReads(MachineReads):
                 self.parked.append((due_ms, read))
             else:
                 fail(read, PROVISIONAL)
+
+    def capture(self):
+        """Return the content of a backup. Further entries may have been applied since it was ready."""
+        if not (self._typed.release.is_authoritative or self._can_serve()):
+            raise ReadFailed(PROVISIONAL)
+        return super().capture()
 
     def needs_this_release(self, read: object) -> bool:
         """Whether a read has a query that the code in force lacks, or has in another form."""

@@ -10,6 +10,8 @@ from .requests import Read, ReadAll
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from typing import Any
+
     from ..node import Node
     from ..snapshot import Snapshot
     from .requests import Backup
@@ -25,10 +27,12 @@ class MachineReads:
 
     Attributes:
         ready: reads and backups that may be served, in order.
+        shared: on a server, the `SharedSnapshots` that serves the backups.
     """
 
     def __init__(self, node: "Node", machine, is_late) -> None:
         self.ready = []  # type: ignore[var-annotated]
+        self.shared: "Any" = None
         self._node = node
         self._machine = machine
         self._is_late = is_late
@@ -77,7 +81,11 @@ class MachineReads:
             if isinstance(read, Read):
                 result = self._machine.read(read.query)
             else:
-                result = (self._described(), self._machine.snapshot())
+                described = self._described()
+                if self.shared is not None:
+                    self.shared.add_backup(read, self.capture)
+                    return
+                result = (described, self.capture())
         except Exception as error:
             # The state machine is unchanged. Stopping the node would let one bad query stop one member after another.
             read.reply(error, None)
@@ -85,6 +93,10 @@ class MachineReads:
         if now is not None:
             result = (result, self._node.staleness_ms(now))
         read.reply(None, result)
+
+    def capture(self):
+        """Return the content of a backup."""
+        return self._machine.snapshot()
 
     def abandon(self, reason: str) -> None:
         """Fail all reads that are ready, because the node stops."""

@@ -105,13 +105,15 @@ class Backup:
         reply: called once, as reply(error, result). The error is None, a `ReadFailed`, or an exception that the state
             machine raised. The result is a `Snapshot`, which describes the copy, and its content as an iterable of
             bytes, which later commands do not change.
+        announce: called with that `Snapshot` beforehand, if the state takes long to capture. Optional.
     """
 
-    __slots__ = ("reply",)
+    __slots__ = ("announce", "reply")
     consistency = LINEARIZABLE
 
-    def __init__(self, reply) -> None:
+    def __init__(self, reply, announce=None) -> None:
         self.reply = reply
+        self.announce = announce
 
 
 class TransferLeadership:

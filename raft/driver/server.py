@@ -16,9 +16,11 @@ from ..messages import Append
 from ..node import Node
 from .actor import RaftActor
 from .backlog import REVIEW_S, Backlog
+from .machine_reads import RESTORING
 from .ports import Slicer
 from .requests import Backup, ProposeAll
 from .restoring import Restoration
+from .shared_snapshots import SharedSnapshots
 from .snapshot_schedule import SnapshotScheduler
 
 TYPE_CHECKING = False
@@ -36,11 +38,12 @@ class SharingActor(RaftActor):
     backups and removals while its cluster yields (contract M19).
     """
 
-    __slots__ = ("_backlog",)  # see `TypedActor`
+    __slots__ = ("_backlog", "shared")  # see `TypedActor`
 
     def __init__(self, lock, *args, **features) -> None:
         super().__init__(*args, **features)
         self._backlog = Backlog(self.node, features["snapshots"], self._clock)
+        self.shared = self._reads.shared = SharedSnapshots(self.node, self._storage, features["snapshots"])
         self._lock = lock
         self._held: "list[Propose | ProposeAll]" = []  # until a new cluster has its feature level
 
@@ -82,6 +85,17 @@ class SharingActor(RaftActor):
         super().on_drained()
         if self._held and self.node.leading is None:
             self._release(self.node.now)
+        if self.shared.waiting:
+            due_ms = self.shared.advance(self.node.now)
+            if due_ms is not None:
+                self._wake_by(due_ms)
+
+    def _wake_by(self, due_ms: int) -> None:
+        if self.deadline is None or due_ms < self.deadline:
+            self.deadline = due_ms
+        if self._alarm is None or due_ms < self._alarm:
+            self._alarm = due_ms
+            self._timer.set(due_ms)
 
     def postpone_tick(self) -> bool:
         """Set a leader's timer again if it has fired for a deadline that has moved; return whether it did.
@@ -97,6 +111,7 @@ class SharingActor(RaftActor):
     def abandon(self, reason: str) -> None:
         """Fail all pending requests when the node stops."""
         super().abandon(reason)
+        self.shared.abandon(reason)
         held, self._held = self._held, []
         for proposal in held:
             proposal.settle(OutcomeUnknown(reason), None, 0, len(proposal.commands))
@@ -199,6 +214,7 @@ class TypedActor(SharingActor):
         duties.append(self.idle_snapshots)
         super().__init__(lock, node, *ports, snapshots=snapshots, duties=duties, **features)
         self._reads: CertainReads = reads
+        reads.shared = self.shared
 
     def hand_over_code(self) -> bool:
         """Announce that this member stops; return whether to wait, because it may be the last holder (contract T5)."""
@@ -262,6 +278,7 @@ class TypedActor(SharingActor):
 
     def _restore(self, snapshot) -> None:
         self.work.cancel()
+        self.shared.abandon(RESTORING)  # a backup may have been announced
         super()._restore(snapshot)
 
     def abandon(self, reason: str) -> None:
@@ -349,13 +366,6 @@ class TypedActor(SharingActor):
         self.work.advance()
         if self._blocking_queries is not None and self.node.log.applied_index != applied_index:
             self._blocking_queries.settle(True)
-
-    def _wake_by(self, due_ms: int) -> None:
-        if self.deadline is None or due_ms < self.deadline:
-            self.deadline = due_ms
-        if self._alarm is None or due_ms < self._alarm:
-            self._alarm = due_ms
-            self._timer.set(due_ms)
 
 
 def _may_raise(machine, clock):

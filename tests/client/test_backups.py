@@ -248,7 +248,7 @@ def test_unfetched_backups_expire_and_free_their_slots(monkeypatch):
     taking = backups.Backups("n1")
 
     def begin(connection):
-        taking.begin(connection, lambda error, result: told.append(error))(None, (made, [b"content"]))
+        taking.begin(connection, lambda error, result: told.append(error)).reply(None, (made, [b"content"]))
 
     made = Snapshot(1, 1, 0, Configuration(("n1",)))
     for number in range(backups.MAX_BACKUPS):

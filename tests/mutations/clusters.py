@@ -43,8 +43,8 @@ CLUSTERS = (
     in_core(
         "backup without sessions",
         "driver/machine_reads",
-        "result = (self._described(), self._machine.snapshot())",
-        "result = (self._described(), [bytes(8)] + list(self._machine._snapshots.snapshot()))",
+        "return self._machine.snapshot()",
+        "return [bytes(8)] + list(self._machine._snapshots.snapshot())",
     ),
     in_actors(
         "recover skips the first entry after the snapshot",

@@ -19,7 +19,19 @@ from quorate.transport_sim.world.checker_state import InvariantError
 from tests.workers.releases import Breaking, First, Retyped, Second, Third, rewriting
 
 TAKEOVER_STEPS = "lock", "listen", "connect", "welcome", "hello", "claim", "shut down", "release", "unlock"
-WORK_STEPS = "view", "calls", "results", "follow", "chunk", "snapshot", "restore", "entries", "jobs", "job"
+WORK_STEPS = (
+    "view",
+    "calls",
+    "results",
+    "follow",
+    "chunk",
+    "last_chunk",
+    "restore",
+    "restored",
+    "entries",
+    "jobs",
+    "job",
+)
 
 
 class Workers(Workload):

@@ -290,6 +290,7 @@ class Worker:
         self.jobs.stop_at_exit(0)  # cancelling the tasks runs their `finally`, which must not ask for a tenure
         if self.lifecycle.process is not None:
             self.process.core.close()
+            self.process.attachment.drop_copy()
         self.loop.close()
 
     def check_liveness(self) -> None:
@@ -469,6 +470,7 @@ class _WatchedLauncher:
     def __init__(self, worker: Worker, launcher: Launcher) -> None:
         self.loop = launcher.loop
         self.clock = launcher.clock
+        self.slicer = launcher.slicer
         self.new_state = launcher.new_state
         self._worker = worker
         self._launcher = launcher

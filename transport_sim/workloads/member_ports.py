@@ -116,6 +116,7 @@ class SimMachines:
         return Ports(
             loop=full_loop,
             runner=runner,
+            copy_slicer=host.new_copy_slicer(),
             clock=_Clock(host),
             wall=host.wall,
             random_bits=lambda bits: rng.between(0, (1 << bits) - 1),

@@ -288,6 +288,10 @@ class Host:
         self.slicer = SimSlicer(self._slices, self._world.setting)
         return self.slicer
 
+    def new_copy_slicer(self) -> SimSlicer:
+        """Return the slicer of a process's copy of the state, which outlives this host's nodes."""
+        return SimSlicer(self._slices, self._world.setting)
+
     def abandon_work(self) -> None:
         """Abandon the restore or the sliced work of a node that no longer runs."""
         self._restorer.close()

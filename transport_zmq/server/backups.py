@@ -15,6 +15,7 @@ import gevent
 
 from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.text import text_of
+from quorate.raft.driver.requests import Backup
 from quorate.raft.errors import ReadFailed
 from quorate.raft.storage.fingerprint import EMPTY, extended
 from quorate.transport_zmq.errors import NotAnswerable, PortOverloaded
@@ -50,12 +51,14 @@ class Backups:
     def __len__(self) -> int:
         return len(self._copies)
 
-    def begin(self, connection: ConnectionId, reply: Reply) -> Reply:
-        """Reserve a backup slot, dropping the connection's earlier backup; return the callback for the new one.
+    def begin(self, connection: ConnectionId, reply: Reply) -> Backup:
+        """Reserve a backup slot, dropping the connection's earlier backup; return the request for the node.
 
         Raises:
             PortOverloaded: other clients are taking too many backups.
         """
+        from quorate.actors.supervision.prompt_backup import prompt_backup  # most members never need it
+
         self._copies.pop(connection, None)
         if len(self._copies) >= MAX_BACKUPS:
             idlest = min(self._copies, key=lambda each: self._copies[each].used_s)
@@ -65,7 +68,7 @@ class Backups:
         copy = self._copies[connection] = _Copy()
         self._alarm.set()
 
-        def taken(error: Exception | None, result: Any) -> None:
+        def described(error: Exception | None, result: Any) -> None:
             if error is not None:
                 self._drop(connection, copy)
                 reply(error, None)
@@ -75,7 +78,7 @@ class Backups:
             numbers = snapshot.index, snapshot.term, snapshot.stamp_ms
             reply(None, (self._member, *numbers, snapshot.configuration.encode()))
 
-        return taken
+        return prompt_backup(described)
 
     def read(self, connection: ConnectionId, reply: Reply) -> None:
         """Send a client the next chunk of its backup."""
@@ -114,6 +117,10 @@ class Backups:
                 if time.monotonic() > until_s:
                     gevent.sleep(0)
                     until_s = time.monotonic() + TURN_S
+        except ReadFailed as failure:  # the node has stopped, or its state was replaced during the capture
+            self._drop(connection, copy)
+            reply(failure, None)
+            return
         except Exception as error:  # a state machine may raise anything
             self._drop(connection, copy)
             reply(NotAnswerable(f"{type(error).__name__}: {text_of(error)}"), None)

@@ -30,7 +30,7 @@ from quorate.actors.runtime.loop import run
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.text import text_of
 from quorate.actors.tracing.context import TraceContext
-from quorate.raft.driver.requests import Backup, ChangeMembership, Propose, ProposeAll, ReadAll, TransferLeadership
+from quorate.raft.driver.requests import ChangeMembership, Propose, ProposeAll, ReadAll, TransferLeadership
 from quorate.raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed, TermNotCommitted
 from quorate.raft.machines import result_codec
 from quorate.raft.machines.capabilities import Capabilities
@@ -555,9 +555,9 @@ class ClientPort:
         pending = Pending(caller, [number], True, self.translator.encoder(request), 0, now_s + grace_ms / 1000)
         reply = partial(self._on_reply, pending)
         if kind == BACKUP:
-            taken = self._backups.begin(caller.connection, reply)
+            backup = self._backups.begin(caller.connection, reply)
             self._admission.begin(pending)
-            self._put([Backup(taken)])
+            self._put([backup])
         else:
             self._admission.begin(pending)
             self._backups.read(caller.connection, reply)

@@ -24,7 +24,8 @@ from quorate.member.sharing.protocol import Message, Pipe, Receiver
 TICK_S = 1.0
 MAX_SILENT_TICKS = 3  # an owner reports at least once a second, and its host may hold the GIL for 1.5 s
 
-_FOR_OWNER = ("hello", "calls", "follow")  # so a guest can neither claim the member, nor run its jobs, nor remove it
+# A guest can neither claim the member, nor run its jobs, nor remove it.
+_FOR_OWNER = ("hello", "calls", "follow", "restored", "throttle")
 _ENDINGS = ("failure", "has_left", "is_removed", "yield_reason")
 _TIMES = ("at_ms", "current_ms")
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import closing
 from enum import Enum, auto
 from functools import partial
 from typing import Any
@@ -26,11 +27,10 @@ from quorate.transport_zmq.wire.client_answers import error_in
 from quorate.transport_zmq.wire.client_codec import Answer
 from quorate.transport_zmq.wire.limits import ClientLimits
 
-from .copies import NO_COPY, Copy
+from .copies import MAX_QUEUED_BYTES, NO_COPY, Copy, CopyInDoubt, Download
 from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Launcher, Message, Pipe, Receiver, View
 
-ADVANCE_S = 0.001  # until a copy tries again to apply entries, or continues its digest
-MAX_UNAPPLIED = 100_000  # entries that wait for a query to return
+REST_S = 0.001  # between two slices of work on the copy, for the loop and for the threads that read it
 
 _NO_COPY = (
     "member {}: local reads in this process now ask the process that runs the member, which is slower, because {}"
@@ -111,9 +111,11 @@ class Attachment(MemberConnections, Receiver):
 
         self._copying = Copying.UNWANTED
         self._copy: Copy | None = None
-        self._chunks: list[bytes] = []  # of the snapshot that is arriving
+        self._download: Download | None = None  # until it is restored
+        self._is_throttled = False  # see `Feed`
+        self._has_replay_failed = False  # whether the last copy has failed before it caught up
         self._stop_restoring: Stop | None = None
-        self._advance_alarm = Alarm(ADVANCE_S, self._advance, self._loop)
+        self._advance_alarm = Alarm(REST_S, self._advance, self._loop)
 
     def attach(self, pipe: Pipe, edition: Edition, joined_ms: int) -> None:
         """Use a new connection to an owner, which speaks first."""
@@ -133,7 +135,7 @@ class Attachment(MemberConnections, Receiver):
         if self.pipe is not None:
             self.pipe.close()
         self.pipe = None
-        self._chunks = []
+        self._is_throttled = False
         if self._copying is not Copying.UNWANTED:
             self._copying = Copying.WANTED  # the next owner knows nothing of this copy, and must be asked again
         self._cancel_restore()
@@ -281,6 +283,8 @@ class Attachment(MemberConnections, Receiver):
 
     def drop_copy(self) -> None:
         self.readable = None
+        if self._copy is not None:
+            self._copy.close()
         self._copy = None
         self._advance_alarm.cancel()
         self._cancel_restore()
@@ -290,45 +294,75 @@ class Attachment(MemberConnections, Receiver):
         self._publish()
 
     def on_entries(self, rows: Sequence[Sequence[Any]]) -> None:
-        if self._copy is not None:
-            self._copy.unapplied += rows
-            self._advance()
+        self._advance(rows)
 
-    def on_chunk(self, chunk: bytes) -> None:
+    def on_begin(
+        self, number: int, index: int, skipped: dict[int, int], owner_index: int, expected: Sequence[Any]
+    ) -> None:
+        """Begin to restore a snapshot, whose chunks follow; see `Download`."""
         self.drop_copy()  # it is behind, or the owner's state has been replaced
-        self._chunks.append(chunk)
-
-    def on_snapshot(self, chunk: bytes, index: int, skipped: dict[int, int]) -> None:
-        """Handle the last chunk of a snapshot."""
-        chunks = [*self._chunks, chunk]
-        self._chunks = []
         if self._copying is Copying.FOLLOWING:
-            self.drop_copy()
-            self._stop_restoring = self._loop.spawn(partial(self._restore, chunks, index, skipped))
+            self._download = Download(self._loop, index, skipped, owner_index, expected)
+            self._stop_restoring = self._loop.spawn(partial(self._restore, number, self._download))
+            self._throttle(0)
+
+    def on_chunk(self, chunk: bytes, *, is_last: bool = False) -> None:
+        if self._download is not None:
+            self._download.add(chunk, is_last=is_last)
+            self._throttle(self._download.queued_bytes)
+
+    def on_last_chunk(self, chunk: bytes) -> None:
+        self.on_chunk(chunk, is_last=True)
 
     def on_no_snapshot(self, problem: str) -> None:
         self._give_up(f"the state cannot be saved: {problem}")
 
-    async def _restore(self, chunks: list[bytes], index: int, skipped: dict[int, int]) -> None:
-        def new_copy() -> Copy:
-            machine, sessions = self._launcher.new_state()
-            return Copy(machine, sessions, chunks, index, skipped)
-
-        pipe = self.pipe
+    async def _restore(self, number: int, download: Download) -> None:
+        # A task that has been cancelled may still take one step, so check that the download is the current one.
         try:
-            # In a thread, since this loop must go on renewing the process's leases.
-            copy = await self._loop.in_thread(new_copy)
+            copy = await self._new_copy(download)
         except Exception as error:
-            self._stop_restoring = None  # or `_give_up` would cancel this very task
-            self._give_up(f"the state cannot be restored: {describe(error)}")
+            if self._download is download:
+                self._stop_restoring = None  # or this very task would be cancelled
+                self._retry_or_give_up(download.owner_index, f"the state cannot be restored: {describe(error)}")
+            return
+        if self._download is download:
+            self._download = None
+            self._copy = copy
+            self.tell("restored", number)
+            self._advance()
+
+    async def _new_copy(self, download: Download) -> Copy:
+        """Restore a snapshot. The user's own code runs in a thread, since this loop must go on renewing leases."""
+        slicer = self._launcher.slicer
+        machine, sessions = await self._loop.in_thread(self._launcher.new_state)
+        copy = Copy(machine, sessions, download, slicer)
+        restore = partial(copy.restore, iter(download))
+        if copy.restores_in_slices:
+            with closing(slicer.steps(restore)) as steps:
+                for _ in steps:
+                    self._throttle(download.queued_bytes)
+                    await self._loop.sleep(self._rest_s())
+                    await download.wait()
         else:
-            if self.pipe is pipe:  # otherwise the owner that sent the snapshot is gone, and the next one sends its own
-                self._copy = copy
-                self.tell("follow", index)
-                self._publish()
-        chunks.clear()
+            download.keep_all()
+            self._throttle(0)
+            await download.wait()
+            await self._loop.in_thread(restore)
+        return copy
+
+    def _rest_s(self) -> float:
+        return max(REST_S, self._launcher.slicer.rest_ms() / 1000)
+
+    def _throttle(self, queued_bytes: int) -> None:
+        """Have the owner pause the feed while much is queued here. The pipe stays open for results and reports."""
+        is_full = queued_bytes > (MAX_QUEUED_BYTES // 2 if self._is_throttled else MAX_QUEUED_BYTES)
+        if is_full != self._is_throttled and self._copying is Copying.FOLLOWING and self.pipe is not None:
+            self._is_throttled = is_full
+            self.pipe.send(("throttle", is_full))  # `tell` may drop it, and the feed would then never resume
 
     def _cancel_restore(self) -> None:
+        self._download = None
         stop = self._stop_restoring
         self._stop_restoring = None
         if stop is not None:
@@ -348,33 +382,50 @@ class Attachment(MemberConnections, Receiver):
             was_sent = self.tell("follow", last_index)
             if was_sent:  # otherwise the next report tries again
                 self._copying = Copying.FOLLOWING
-        self._advance(node.checksums)
+        self._advance(checksums=node.checksums)
 
-    def _advance(self, checksums: Sequence[Any] = ()) -> None:
+    def _advance(self, rows: Sequence[Sequence[Any]] = (), checksums: Sequence[Any] = ()) -> None:
         copy = self._copy
         if copy is not None:
             try:
-                has_work_left = copy.advance()
-                if has_work_left:
-                    self._advance_alarm.set()
-                if checksums and copy.is_authoritative:
-                    copy.verify(*checksums)
-                elif checksums and copy.index >= checksums[0]:
-                    self._follow_afresh()  # the owner has the state of the code in force, and this copy does not
+                if checksums:
+                    copy.expect(checksums)
+                has_work_left = copy.advance(rows)
+            except CopyInDoubt:
+                self._follow_afresh(copy.index)
             except Exception as error:
-                self._give_up(f"its copy of the state has diverged; make the machine deterministic: {describe(error)}")
-            if len(copy.unapplied) > MAX_UNAPPLIED:
-                self._give_up("a query on its copy of the state does not return")
+                reason = f"its copy of the state has diverged; make the machine deterministic: {describe(error)}"
+                if copy.is_replaying:
+                    self._retry_or_give_up(copy.owner_index, reason)
+                else:
+                    self._give_up(reason)
+            else:
+                if has_work_left:
+                    self._advance_alarm.set(self._rest_s())
+                if has_work_left or self._is_throttled:
+                    self._throttle(copy.queued_bytes)
+                if not copy.is_replaying:
+                    self._has_replay_failed = False
         self._publish()
 
-    def _follow_afresh(self) -> None:
+    def _retry_or_give_up(self, owner_index: int, reason: str) -> None:
+        """Try once with a newer snapshot: the cause may be a command that ran long before this process started."""
+        if self._has_replay_failed:
+            self._give_up(reason)
+        else:
+            self._has_replay_failed = True
+            self._follow_afresh(owner_index)
+
+    def _follow_afresh(self, min_index: int) -> None:
         self.drop_copy()
-        self.tell("follow", NO_COPY)
+        if self._copying is Copying.FOLLOWING:
+            self.tell("follow", NO_COPY, min_index)
+            self._throttle(0)
 
     def _give_up(self, reason: str) -> None:
         logger.error(_NO_COPY, self.member, reason)
         self._copying = Copying.GIVEN_UP
-        self._chunks = []
+        self._has_replay_failed = False
         self.drop_copy()
         self.tell("follow", None)
 
@@ -382,7 +433,7 @@ class Attachment(MemberConnections, Receiver):
         """Let local reads use the copy, unless it lacks a write that may have returned (contract H4)."""
         node = self.node
         copy = self._copy
-        is_current = copy is not None and copy.index >= node.applied_index
+        is_current = copy is not None and not copy.is_replaying and copy.index >= node.applied_index
         is_serving = not node.is_removed and not node.yield_reason
         self.readable = copy if is_current and is_serving else None
         node.signals.batch.fire()  # only now: a write that this lets return may be followed by a local read

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.runtime.alarm import Alarm
-from quorate.actors.runtime.gevent_actor import describe
 from quorate.member.leadership import BaseJobs
 from quorate.raft.errors import RaftError
 from quorate.raft.machines import kv_ranges
@@ -23,7 +22,7 @@ from quorate.transport_zmq.sockets.client_listener import FULL, GONE, SENT
 from quorate.transport_zmq.wire.calls import CALLS, Part
 from quorate.transport_zmq.wire.client_answers import of_error
 
-from .copies import Feed, checksums
+from .copies import Feed, checksums_of
 from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Message, Pipe, Receiver, Roster, View
 
 if TYPE_CHECKING:
@@ -312,7 +311,7 @@ class Owner:
             is_removed=node.is_removed,
             yield_reason=node.yield_reason,
             current_ms=node.current_ms if node.applied_index else None,
-            checksums=checksums(node.session_machine, node.applied_index) if runtime.actor else (),
+            checksums=checksums_of(node) if runtime.actor else (),
             tenure=() if tenure is None else (tenure.token, tenure.expires_ms, self.runner is candidate),
             granted=candidate.granted,
             term=node.term,
@@ -373,14 +372,24 @@ class AttachedProcess(Receiver):
         candidate.silent_s = 0.0
         self._owner.assign_jobs()
 
-    def on_follow(self, index: int | None) -> None:
-        """Feed the process's copy from this index on, or with None no longer."""
+    def on_follow(self, index: int | None, min_index: int = 0) -> None:
+        """Feed the process's copy from this index on, or with None no longer; see `Feed.follow`."""
         if index is None:
-            self._feed = None
+            self._end_feed()
         else:
-            self._feed = self._feed or Feed(self._node)
-            self._feed.follow(index)
+            self._feed = self._feed or Feed(self._node, self._flush_soon)
+            self._feed.follow(index, min_index)
         self._flush_soon()
+
+    def on_restored(self, number: int) -> None:
+        if self._feed is not None:
+            self._feed.on_restored(number)
+            self._flush_soon()
+
+    def on_throttle(self, is_throttled: bool) -> None:
+        if self._feed is not None:
+            self._feed.is_throttled = is_throttled
+            self._flush_soon()
 
     def on_calls(self, member: str, stream: int, frame: bytes) -> None:
         """Relay a frame of requests, unread: the session in it is the attached process's own."""
@@ -424,7 +433,7 @@ class AttachedProcess(Receiver):
         self._is_closed = True
         self._pipe.close()
         self._more.cancel()
-        self._feed = None  # its entries would otherwise wait for the garbage collector
+        self._end_feed()  # its entries would otherwise wait for the garbage collector
         self._node.signals.batch.discard(self._after_batch)
         for stream in self._streams.values():
             self._forwarding.relayed.pop(stream, None)
@@ -474,14 +483,15 @@ class AttachedProcess(Receiver):
         self._is_report_due = False
         return "view", changes
 
+    def _end_feed(self) -> None:
+        if self._feed is not None:
+            self._feed.cancel()
+            self._feed = None
+
     def _from_feed(self) -> list[Message]:
         if self._feed is None or self._owner.runtime.failure is not None:
             return []
-        try:
-            message = self._feed.next_message()
-        except Exception as error:  # from the user's `snapshot`
-            self._feed = None
-            message = "no_snapshot", describe(error)
+        message = self._feed.next_message()
         if message is None:
             return []
         is_up_to_date = False

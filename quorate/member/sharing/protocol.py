@@ -1,7 +1,8 @@
 """What an owner and an attached process say to each other, and the ports through which they do.
 
 A message is a list of msgpack values: its kind, then the arguments of the receiver's method `on_<kind>`. Two releases
-meet here during a reload, so unknown kinds and fields of `View` are ignored. Any other change needs a new `VERSION`.
+meet here during a reload, so unknown kinds and fields of `View` are ignored. Any other change needs a new `VERSION`,
+except in the messages of `copies.py`: a process keeps a copy only under an owner of its own release.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 if TYPE_CHECKING:
     from quorate.actors.ports import Clock
     from quorate.actors.runtime.loop import Loop
+    from quorate.actors.supervision.runner import Slicer
     from quorate.raft.machines.sessions import SessionMachine
     from quorate.runtime.member import MemberRuntime
 
@@ -68,7 +70,7 @@ class View:
         is_guest: whether the owner is a lone guest in dev mode.
         routes: for each member, its `call_route`, whether it is connected, and its address.
         current_ms: when the state was last known to be up to date.
-        checksums: see `Copy.verify`.
+        checksums: see `Copy.expect`.
         tenure: the token and the expiry time of the member's tenure, and whether the receiver may run jobs in it.
         granted: the last token with which the receiver was allowed to run jobs.
         leases_ticks, parents: see `Owner`.
@@ -223,6 +225,7 @@ class Launcher(Protocol):
 
     loop: Loop
     clock: Clock
+    slicer: Slicer
 
     def launch(self, on_down: Callable[[], object], may_accept_changes: bool, is_takeover: bool) -> MemberRuntime:
         """Start the member. Calls may be waiting for a takeover, so a sole voter then campaigns at once."""
