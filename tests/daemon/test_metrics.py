@@ -35,13 +35,14 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
     names = {name for name, *_ in found}
     known = {each.name + ("_count" if each.buckets else "") for each in METRICS.values()}
     assert known - names == {
+        *("machine_size_bytes", "machine_quota_bytes", "machine_quota_usage_ratio", "machine_full"),
         "machine_command_duration_seconds_count",
         "release_info",
         "release_other_code_members",
         "release_mixed_seconds",
         "release_provisional",
         "release_switches",
-    }, "the store does not time its commands, and has no releases"
+    }, "the store does not time its commands, and is no typed machine"
     assert found["client_requests_failed_total", "NoSpace"] == 0
     assert found["client_request_duration_seconds_count", "write"] >= 2, "the session and the put"
     assert found["queue_dead_jobs", "mail"] == 1

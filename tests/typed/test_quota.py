@@ -2,6 +2,7 @@
 
 import os
 from collections import Counter
+from unittest.mock import Mock
 
 import pytest
 
@@ -182,6 +183,18 @@ def test_data_that_no_sample_sees_is_counted(shop):
     shop.cluster.run_until(lambda: shop.machine("n1").__quorate__.quota.full_bytes, 2 * meter.MAX_REST_MS)
     shop.call("clear", 100, 1)
     assert not is_full(shop)
+
+
+def test_misleading_samples_cause_ever_fewer_counts(shop, monkeypatch):
+    shop.call("stock", 0, 300, 0)
+    shop.call("stock", 0, 1, QUOTA // 50)
+    counts = Mock(wraps=size.count)
+    monkeypatch.setattr(size, "count", counts)
+    for round in range(30):  # the same data moves into the sample, and out again
+        shop.call("stock", 0, 1, round % 2 * QUOTA // 2)
+        shop.call("stock", 150, 1, (1 - round % 2) * QUOTA // 2)
+        shop.cluster.run(2 * meter.CLOSE_ESTIMATE_MS)
+    assert counts.call_count < len(ALL) * 10
 
 
 def test_misleading_sample_refuses_nothing(shop):

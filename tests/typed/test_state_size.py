@@ -26,6 +26,7 @@ class Order:
 class User(BaseModel):
     name: str
     age: int
+    bio: str | None = None
 
 
 @dataclass
@@ -86,6 +87,18 @@ def test_shared_record_counts_once():
     assert hooks_of(orders=by_id, unpaid=list(by_id.values())).count_size() == alone_bytes + 8 * 500
 
 
+def test_values_that_contradict_their_annotations_do_not_stop_the_member():
+    broken = Order(None, "", [1])
+    del broken.note
+    hooks = hooks_of(unpaid=[broken, object()], orders=7)
+    assert hooks.estimate_size() == (hooks.count_size(), True)
+
+
+def test_optional_field_counts_where_it_is_set():
+    users = [User(name="ann", age=1), User(name="bob", age=2, bio="x" * 100_000)]
+    assert hooks_of(users=users).count_size() > 100_000
+
+
 def test_long_cycle_counts_once():
     first = last = Link(None)
     for _ in range(1999):
@@ -109,5 +122,5 @@ def test_work_between_pauses_does_not_grow_with_the_state(monkeypatch):
     hooks.estimate_size()
     for _ in slices.steps(hooks.count_size, lambda: partial(bool, True), run_items=100):
         visited.append(0)
-    assert sum(visited) > 30_000
+    assert sum(visited) > 10_000
     assert max(visited) < 1000

@@ -33,6 +33,7 @@ TOLERANCE = 0.03  # of the quota: a smaller difference between two sizes is no n
 # The pause after a count, in multiples of the time that it took.
 ROUTINE_REST = 100
 SHORT_REST = 3
+MIN_COUNT_MS = 50  # is assumed for a quicker one, so that small states are not counted all the time
 MAX_REST_MS = 120_000
 
 
@@ -139,7 +140,7 @@ class Meter:
         self._correction_bytes = size_bytes - estimated_bytes
         self._counted_index = node.log.applied_index
         self._counted_ms = node.now
-        self._took_ms = node.now - began_ms
+        self._took_ms = max(MIN_COUNT_MS, node.now - began_ms)
         self._quota.has_freed = False
         if size_bytes <= DEFAULT_BYTES and self._has_level:
             self._has_fitted = True

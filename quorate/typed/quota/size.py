@@ -9,13 +9,16 @@ from __future__ import annotations
 import sys
 from collections import defaultdict, deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Reversible
+from contextlib import suppress
 from enum import Enum
-from itertools import chain, islice, repeat
+from itertools import chain, filterfalse, islice, repeat
+from operator import attrgetter
 from typing import Any, NamedTuple
 
 from quorate.actors.runtime.slices import in_runs
 
-from ..records import Models, Record
+from ..records import Field, Models, Record
+from ..scalars import Plain
 
 ALARM_BYTES = 400
 SAMPLE_ITEMS = 64  # of each field, at each depth
@@ -105,10 +108,12 @@ def _by_class(values: list[Any]) -> Iterator[tuple[type, list[Any]]]:
 
 
 def _own_bytes(cls: type, group: list[Any], records: Mapping[type, Record]) -> int:
-    """Return the size of some instances of a class, without the objects that they refer to."""
+    """Return the size of some instances of a class, without their `_contents`."""
     if cls in records:
         own_bytes, field_bytes = _MODEL if isinstance(records[cls], Models) else _DATACLASS
-        return len(group) * (own_bytes + field_bytes * len(records[cls].all_fields))
+        fields = records[cls].all_fields
+        plain_bytes = sum([_plain_bytes(field, group) for field in fields if _is_plain(field)])
+        return len(group) * (own_bytes + field_bytes * len(fields)) + plain_bytes
     if issubclass(cls, (type(None), bool, Enum)):
         return 0
     for base in cls.__mro__:
@@ -118,12 +123,26 @@ def _own_bytes(cls: type, group: list[Any], records: Mapping[type, Record]) -> i
     return len(group) * (_NUMBER_BYTES if cls in (int, float) else _OTHER_BYTES)
 
 
+def _is_plain(field: Field) -> bool:
+    return type(field.kind) is Plain and len(field.kind.declared) == 1
+
+
+def _plain_bytes(field: Field, group: list[Any]) -> int:
+    """Return the size of a scalar field in some records. Trusting its annotation saves several passes."""
+    types = field.kind.types
+    if str in types or bytes in types:
+        own_bytes, _ = _SIZED[str if str in types else bytes]
+        with suppress(AttributeError, TypeError):  # a trial snapshot reports the wrong value
+            return len(group) * own_bytes + sum(map(len, map(attrgetter(field.attribute), group)))
+    return len(group) * _NUMBER_BYTES if int in types or float in types else 0
+
+
 def _contents(
     cls: type, group: list[Any], records: Mapping[type, Record], pick: Callable[[list[Any]], Iterable[Any]]
 ) -> Iterator[tuple[Iterable[Any], int]]:
     """Yield the values of each field, or the items that `pick` takes from collections, and how many there are."""
     if cls in records:
-        for field in records[cls].all_fields:
+        for field in filterfalse(_is_plain, records[cls].all_fields):
             yield map(getattr, group, repeat(field.attribute), repeat(None)), len(group)
     elif issubclass(cls, (dict, list, tuple, deque, set, frozenset)):
         total = sum(map(len, group))
@@ -137,12 +156,14 @@ def _copies(collections: list[Collection[Any]]) -> Iterator[Any]:
     return chain.from_iterable(map(list, collections))
 
 
-def _ends(collections: list[Collection[Any]]) -> Iterator[Any]:
-    """Yield the oldest and the newest items of each. A dict has no quick way to the others."""
+def _ends(collections: list[Collection[Any]]) -> list[Any]:
+    """Return the oldest and the newest items of each. A dict has no quick way to the others."""
     share = max(1, SAMPLE_ITEMS // len(collections))
+    items: list[Any] = []
     for each in collections:
         if len(each) > share and isinstance(each, Reversible):
-            yield from islice(each, share // 2)
-            yield from islice(reversed(each), share - share // 2)
+            items += islice(each, share // 2)
+            items += islice(reversed(each), share - share // 2)
         else:
-            yield from islice(each, share)
+            items += islice(each, share)
+    return items
