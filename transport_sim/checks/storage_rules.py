@@ -102,7 +102,7 @@ class StorageRules:
         has_moved_on = self._may_drop and self._node.log.applied_index > self._applied  # perhaps to another capture
         if self._scheduler.failure is not self._failure:
             self._failed(self._scheduler.failure)
-        elif self._host.disk.snapshots_begun != self._begun:
+        elif self._host.disk.snapshots_begun != self._begun and self._host.disk.saving_index == self._applied:
             self._begun += 1
         elif self._scheduler.is_busy and (is_outdated or not has_moved_on):
             return

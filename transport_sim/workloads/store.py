@@ -220,6 +220,14 @@ class CheckedStore:
         self.encode_result = self._store.encode_result
         self.decode_result = self._store.decode_result
 
+    @property
+    def used_bytes(self) -> int:
+        return self._store.used_bytes
+
+    @property
+    def quota_bytes(self) -> int:
+        return self._store.quota_bytes
+
     def use_version(self, version: int) -> None:
         """Check that this member supports the active machine version."""
         assert version <= self.version, "a version that the members cannot follow is in force"

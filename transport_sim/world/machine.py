@@ -499,6 +499,14 @@ class RecordingStore:
         self.due_ms = store.due_ms
         self._machine = machine
 
+    @property
+    def used_bytes(self) -> Any:
+        return self.inner.used_bytes
+
+    @property
+    def quota_bytes(self) -> Any:
+        return self.inner.quota_bytes
+
     def __quorate_level__(self, level: int) -> None:
         self.inner.__quorate_level__(level)
 
