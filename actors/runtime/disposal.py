@@ -1,30 +1,60 @@
-"""Frees a large state in slices. Dropping its last reference would free all of it at once."""
+"""Frees a large structure in slices. Dropping the last reference would free it all in one step."""
 
 from __future__ import annotations
 
 import gc
 import sys
-from itertools import chain, compress
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Iterable
+from itertools import chain, repeat, starmap
+from typing import Any
 
-from .slices import RUN_ITEMS, pause
+from .slices import RUN_ITEMS, can_pause, pause
+
+_SCALARS = frozenset((type(None), bool, int, float, str, bytes, type))
+_SHRINKABLE = frozenset((dict, defaultdict, Counter, OrderedDict, list, set, deque))
 
 
-def dispose(garbage: list[object]) -> None:
-    """Empty a list, and free what only it leads to, with pauses. Objects that are still in use do not change."""
-    (least,) = map(sys.getrefcount, [object()])
+def _references_to_last(values: list[Any]) -> int:
+    return sys.getrefcount(values[-1])
+
+
+_NO_OTHER_OWNER = _references_to_last([[]])
+
+
+def dispose(garbage: list[Any], small: Iterable[type] = ()) -> None:
+    """Empty a list, and free whatever only the list refers to. Objects with another owner are left untouched.
+
+    Args:
+        small: classes whose instances hold no collections, which saves looking into them.
+    """
+    if not can_pause():
+        garbage.clear()
+        return
+    leaves = _SCALARS.union(small)
+    work = 0
     while garbage:
-        run = garbage[-RUN_ITEMS:]
-        del garbage[-RUN_ITEMS:]
-        are_unshared = list(map(least.__eq__, map(sys.getrefcount, run)))
-        run = list(compress(run, are_unshared))
-        # What these objects refer to outlives them, and is freed in later runs.
-        garbage += chain.from_iterable(filter(dict.__instancecheck__, run))  # `get_referents` omits string keys
-        _pause_if_large(garbage)
-        garbage += gc.get_referents(*run)
-        _pause_if_large(garbage)
+        if _references_to_last(garbage) > _NO_OTHER_OWNER:
+            garbage.pop()
+        else:
+            work += _take_apart(garbage, leaves)
+        work += 1
+        if work >= RUN_ITEMS:  # never for a small state: a simulated run must not depend on reference counts
+            work = 0
+            pause()
 
 
-def _pause_if_large(garbage: list[object]) -> None:
-    """A small state never pauses, since a simulated run must not depend on reference counts."""
-    if len(garbage) >= RUN_ITEMS:
-        pause()
+def _take_apart(garbage: list[Any], leaves: frozenset[type]) -> int:
+    """Replace the last object with its contents, or take a run of items out of it; return how many there were."""
+    value = garbage[-1]
+    if type(value) not in _SHRINKABLE or len(value) <= RUN_ITEMS:
+        contents = gc.get_referents(garbage.pop())
+        if len(contents) > RUN_ITEMS and type(value) not in _SHRINKABLE:  # such as a tuple
+            garbage.append(contents)
+            return len(contents)
+    elif isinstance(value, dict):
+        contents = list(chain.from_iterable(starmap(value.popitem, repeat((), RUN_ITEMS))))
+    else:
+        contents = list(starmap(value.pop, repeat((), RUN_ITEMS)))
+    garbage += [each for each in contents if type(each) not in leaves]
+    return len(contents)

@@ -65,10 +65,20 @@ def holding(lock: AbstractContextManager[object]) -> Iterator[None]:
             current.locks = current.locks[:-1]
 
 
-def in_runs(items: Iterable[T]) -> Iterator[list[T]]:
-    """Yield the items in lists, with a `pause` after each. No result may depend on how long the lists are."""
+def can_pause() -> bool:
+    """Whether the caller runs under `steps`."""
+    return type(getcurrent()) is _Work
+
+
+def run_length(max_items: int = RUN_ITEMS) -> int:
+    """Return the length of the lists from `in_runs`."""
     current = getcurrent()
-    count = current.run_items if type(current) is _Work else RUN_ITEMS
+    return min(current.run_items, max_items) if type(current) is _Work else max_items
+
+
+def in_runs(items: Iterable[T], max_items: int = RUN_ITEMS) -> Iterator[list[T]]:
+    """Yield the items in lists, with a `pause` after each. No result may depend on how long the lists are."""
+    count = run_length(max_items)
     remaining = iter(items)
     while run := list(islice(remaining, count)):
         yield run

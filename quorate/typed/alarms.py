@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
-from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from heapq import heapify, heappop, heappush
+from heapq import heapify, heappop, heappush, merge
 from typing import Any, NamedTuple
+
+from quorate.actors.runtime.slices import in_runs
 
 from .carried import Carried
 from .containers import PLAIN, Natural
 from .encoding import VALUE_2, Encoding, Misfit
 from .packing import pack_state, unpacker
+from .runs import drained, paced
 from .safety.in_force import SchemaInForce
 from .scalars import Choice
 from .specification import Specification
@@ -131,26 +133,31 @@ class Alarms:
     Alarms that differed only in a field that has been removed all fire, and are cancelled together. Such duplicates
     are numbered from the last one due, so that firing leaves no gap.
 
+    Args:
+        pending: the alarms with their due times, in firing order. The list is emptied.
+
     Attributes:
         due_ms: the log time of the next alarm, or None.
     """
 
-    def __init__(self, pending: Sequence[tuple[int, Alarm]] = ()) -> None:
+    def __init__(self, pending: list[tuple[int, Alarm]]) -> None:
         self.due_ms: int | None = None
         self._set: dict[Alarm, tuple[int, int]] = {}  # due time and sequence number
         self._heap: list[tuple[int, int, Alarm]] = []  # includes cancelled and rescheduled alarms
         self._number = 0
-        later = Counter(alarm for _, alarm in pending)
-        for due_ms, alarm in pending:
-            later[alarm] -= 1
-            self.set(_duplicate(alarm, later[alarm]), due_ms)
+        later = Counter(alarm for _, alarm in paced(pending))
+        for due_ms, alarm in paced(drained(pending)):
+            duplicates = later.pop(alarm) - 1
+            if duplicates:
+                later[alarm] = duplicates
+            self.set(_duplicate(alarm, duplicates), due_ms)
 
     def __len__(self) -> int:
         return len(self._set)
 
     def has_typed(self) -> bool:
         """Whether any alarm is `TYPED`."""
-        return any(alarm.method.endswith(TYPED) for alarm in self._set)
+        return any(alarm.method.endswith(TYPED) for alarm in paced(self._set))
 
     def set(self, alarm: Alarm, due_ms: int) -> None:
         """Set or reschedule an alarm."""
@@ -178,8 +185,11 @@ class Alarms:
 
     def saved(self) -> list[tuple[int, str, tuple[Any, ...]]]:
         """Return (due time, method, arguments) for every alarm, in firing order."""
-        ordered = sorted((due_ms, number, alarm) for alarm, (due_ms, number) in self._set.items())
-        return [(due_ms, alarm.method, _saved(alarm)) for due_ms, _, alarm in ordered]
+        runs = [
+            drained(sorted((due_ms, number, alarm) for alarm, (due_ms, number) in run))
+            for run in in_runs(self._set.items())
+        ]
+        return [(due_ms, alarm.method, _saved(alarm)) for due_ms, _, alarm in paced(merge(*runs))]
 
     def _look(self) -> None:
         heap = self._heap

@@ -12,6 +12,7 @@ from typing import Any
 from .encoding import Encoding
 from .kinds import Composite
 from .packing import Link
+from .runs import paced, take_plain
 
 
 class _Row:
@@ -32,11 +33,10 @@ class _Rows(Composite):
 
 
 class _Parts(_Rows):
+    is_split = True
+
     def take(self, value: Any, encoding: Encoding, /) -> Any:
         return _linked(value, encoding)
-
-    def parts(self, taken: Any, encoding: Encoding) -> list[Any]:
-        return list(taken)
 
 
 _ROWS = _Rows("a shared object")
@@ -45,8 +45,10 @@ PARTS = _Parts("carried data")
 
 
 def _linked(plain: Any, encoding: Encoding) -> Any:
-    if encoding.rows is None:
+    if encoding.budget is None:
         return plain
+    if type(plain) in (list, dict) and not encoding.budget.admits(len(plain)):
+        return take_plain(plain, _linked, encoding)
     if type(plain) is list:
         return [_linked(each, encoding) for each in plain]
     if type(plain) is dict:
@@ -111,9 +113,9 @@ class Carried:
 
     def _unlinked(self, plain: Any, pending: list[int]) -> Any:
         if type(plain) is list:
-            return [self._unlinked(each, pending) for each in plain]
+            return [self._unlinked(each, pending) for each in paced(plain)]
         if type(plain) is dict:
-            return {name: self._unlinked(each, pending) for name, each in plain.items()}
+            return {name: self._unlinked(each, pending) for name, each in paced(plain.items())}
         if type(plain) is not Link:
             return plain
         if plain.row not in self._rows:

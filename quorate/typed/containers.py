@@ -3,24 +3,38 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable, Sequence
 from copy import copy
 from dataclasses import replace
 from functools import partial
-from itertools import cycle
+from itertools import accumulate, chain, cycle, islice, pairwise, repeat
 from typing import Any
 
-from quorate.actors.runtime.slices import in_runs
+from quorate.actors.runtime.slices import in_runs, pause, run_length
 
 from .encoding import VALUE_2, Encoding, Misfit, Unacceptable, UnknownValue
-from .kinds import Composite, Kind
-from .packing import pack_state
+from .kinds import Composite, Kind, are_all, at_path, column_at
+from .packing import array_header, pack_state, unpack_state
+from .records import Record
+from .runs import (
+    MAX_RUN_ITEMS,
+    NESTED_PER_ITEM,
+    Column,
+    Long,
+    drained,
+    keys_of,
+    paced,
+    sorted_run,
+    take_plain,
+    values_of,
+)
 from .scalars import Choice, Plain, as_base
 from .type_names import canonical
 
 PLAIN = frozenset((type(None), bool, int, float, str, bytes))
 
 _COMPARABLE = ({str}, {int}, {bytes})
+_FEW_ITEMS = 8  # not worth a column
 _FEW_KEYS = 100
 _MAX_COMPARISONS_PER_KEY = 16
 
@@ -49,6 +63,13 @@ class Natural(Composite):
         if cls is not list and cls is not dict and type(plain := as_base(value, encoding)) in PLAIN:
             return plain
         inside = encoding.inside(value)
+        if encoding.budget is not None and cls in self.classes and not encoding.budget.admits(len(value)):
+            if cls is list or {str}.issuperset(map(type, paced(value))):
+                return take_plain(value, convert, inside)
+        elif encoding.is_sliced and cls in self.classes:
+            pause()
+            if len(value) > MAX_RUN_ITEMS:
+                return self._read_long(value, inside)
         if cls is list:
             return [item if type(item) in PLAIN else convert(item, inside) for item in value]
         if cls is dict and {str}.issuperset(map(type, value)):
@@ -57,6 +78,13 @@ class Natural(Composite):
             return self._copy(dict(zip(keys, value.values(), strict=True)), convert, encoding)
         raise Misfit(self.text, value)
 
+    def _read_long(self, plain: Any, inside: Encoding) -> Any:
+        if type(plain) is list:
+            return [self.read(item, inside) for item in paced(plain)]
+        if not {str}.issuperset(map(type, paced(plain))):
+            raise Misfit(self.text, plain)
+        return {key: self.read(item, inside) for key, item in paced(plain.items())}
+
 
 class Items(Composite):
     """The serializer for a homogeneous list, tuple, set, frozenset or deque.
@@ -64,13 +92,16 @@ class Items(Composite):
     Set iteration order differs between members, so set items are sorted by their encoding.
     """
 
+    is_split = True
+
     def __init__(self, text: str, cls: type, item: Kind) -> None:
         super().__init__(text, cls)
         self.classes = (cls,)
         self.inner = (item,)
         self.is_versioned = item.is_versioned
         self._class: Any = cls
-        self._is_sorted = cls in (set, frozenset)
+        self.is_sorted = cls in (set, frozenset)
+        self._has_plain_items = isinstance(item.inner[0] if isinstance(item, OrNone) else item, Plain | Choice)
         self._item = item
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
@@ -78,49 +109,88 @@ class Items(Composite):
             raise Misfit(self.text, value)
         if self._class is deque and value.maxlen is not None:
             raise Misfit(f"{self.text} without maxlen, which would be lost", value)
-        if encoding.is_sliced:
-            return [taken for run in in_runs(value) for taken in self._item.take_all(run, encoding)]
-        return self._item.take_all(value, encoding)
+        if encoding.budget is None or encoding.budget.admits(len(value)):
+            return self._item.take_all(value, encoding)
+        runs = encoding.budget.runs(value)
+        if self.is_sorted:
+            return self._sorted_runs(
+                [self._as_restored(self._item.take_all(run, encoding), encoding) for run in runs], encoding
+            )
+        return Long(len(value), [column_at("[…]", self._item, run, encoding) for run in runs])
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
-        return self._item.write_all(self.parts(taken, encoding) if self._is_sorted else taken, encoding)
+        if type(taken) is Long:
+            return taken.written(encoding)
+        return self._item.write_all(self._sorted(taken, encoding) if self.is_sorted else taken, encoding)
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
         if type(plain) is not list:
             raise Misfit(self.text, plain)
+        if encoding.is_sliced:
+            pause()
+            if len(plain) > _FEW_ITEMS:
+                return _read_long(self, plain, encoding)
         items = self._item.read_all(plain, encoding)
-        if self._is_sorted and encoding.is_bounded:
+        if self.is_sorted and encoding.is_bounded:
             _check_hashes(items)
         return self.end(items, encoding)
 
     def needs(self, plain: Any, encoding: Encoding) -> int:
         return max([self._item.needs(item, encoding) for item in plain], default=1)
 
-    def parts(self, taken: Any, encoding: Encoding) -> list[Any]:
-        items: list[Any] = taken
-        if not self._is_sorted:
-            return items
+    def _sorted(self, items: list[Any], encoding: Encoding) -> list[Any]:
         types = set(map(type, items))
-        item = self._item.inner[0] if isinstance(self._item, OrNone) else self._item
-        if not types <= PLAIN and isinstance(item, (Plain, Choice)):  # sort as a member that has restored the set does
-            items = [as_base(each, encoding) for each in items]
+        if not types <= PLAIN and self._has_plain_items:
+            items = self._as_restored(items, encoding)
             types = set(map(type, items))
         if types in _COMPARABLE:
-            return sorted(items)  # three times as fast, which matters because sorting blocks the member
+            return sorted(items)
         write = self._item.write
         return sorted(items, key=lambda item: pack_state(write(item, encoding)))
 
-    def write_parts(self, parts: list[Any], encoding: Encoding) -> list[Any]:
-        return self._item.write_all(parts, encoding)
+    def _as_restored(self, items: list[Any], encoding: Encoding) -> list[Any]:
+        """Convert instances of subclasses, to sort them as a member that has restored the set does."""
+        if self._has_plain_items and not PLAIN.issuperset(map(type, items)):
+            return list(map(as_base, items, repeat(encoding)))
+        return items
+
+    def _sorted_runs(self, runs: list[list[Any]], encoding: Encoding) -> Long:
+        """Sort each run of a set as `_sorted` would. The runs are merged when they are written."""
+        count = sum(map(len, runs))
+        if set(map(type, paced(chain.from_iterable(runs)))) in _COMPARABLE:
+            items = chain.from_iterable(drained(runs))
+            return Long(count, list(map(sorted_run, in_runs(items))), write_merged=self._item.write_all)
+        for at, run in enumerate(runs):
+            try:
+                runs[at] = sorted_run(map(pack_state, self._item.write_column(run, encoding)))
+            except Misfit:  # fail when it is written, as a short set does
+                return Long(count, [partial(self._item.write_all, run)])
+            pause()
+        return Long(count, runs, write_merged=_unpack_all)
+
+    def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
+        if self._class in (list, tuple) and self._can_take_together(values, encoding) and _fit(values, encoding):
+            items = column_at("[…]", self._item, list(chain.from_iterable(values)), encoding)
+            lengths = tuple(map(len, values))
+            return lambda encoding: _divided(items(encoding), lengths)
+        return super().take_column(values, encoding)
+
+    def read_column(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        if not _are_short_lists(plain):
+            return super().read_column(plain, encoding)
+        items = at_path("[…]", self._item.read_column, list(chain.from_iterable(plain)), encoding)
+        lists = _divided(items, map(len, plain))
+        return lists if self._class is list else [self.end(each, encoding) for each in lists]
 
     def add(self, collected: Any, parts: list[Any], encoding: Encoding) -> None:
-        collected.extend(self._item.read_all(parts, encoding))
+        collected.extend(_read_runs(self._item, parts, encoding))
 
     def end(self, collected: Any, encoding: Encoding) -> Any:
         if self._class is list:
             return collected
-        value = self._class(collected)
-        if len(value) < len(collected):
+        count = len(collected)
+        value = self._class(paced(drained(collected)) if encoding.is_sliced and count > MAX_RUN_ITEMS else collected)
+        if len(value) < count:
             _check_merge(encoding)
         return value
 
@@ -149,12 +219,30 @@ class Row(Kind):
     def needs(self, plain: Any, encoding: Encoding) -> int:
         return max([kind.needs(item, encoding) for kind, item in zip(self.inner, plain, strict=True)], default=1)
 
+    def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
+        if encoding.rows is not None or not self._are_regular(tuple, values):
+            return super().take_column(values, encoding)
+        positions = zip(self.inner, zip(*values, strict=True), strict=True)
+        columns = [kind.take_column(items, encoding) for kind, items in positions]
+        return lambda encoding: list(map(list, zip(*[column(encoding) for column in columns], strict=True)))
+
+    def read_column(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        if not self._are_regular(list, plain):
+            return super().read_column(plain, encoding)
+        positions = zip(self.inner, zip(*plain, strict=True), strict=True)
+        return list(zip(*[kind.read_column(list(items), encoding) for kind, items in positions], strict=True))
+
+    def _are_regular(self, cls: type, values: Sequence[Any]) -> bool:
+        return bool(self.inner) and are_all(cls, values) and set(map(len, values)) == {len(self.inner)}
+
 
 class Mapping(Composite):
     """The serializer for a dict or standard subclass: a list of alternating keys and values, in insertion order.
 
     A `defaultdict` defaults to the empty value of its item type, because a factory function cannot be stored.
     """
+
+    is_split = True
 
     def __init__(self, text: str, cls: type, key: Kind, item: Kind) -> None:
         super().__init__(text, partial(defaultdict, item.empty) if cls is defaultdict else cls)
@@ -170,12 +258,24 @@ class Mapping(Composite):
             raise Misfit(self.text, value)
         if type(value) is defaultdict and not self._is_own(value.default_factory, encoding):
             raise Unacceptable("must have the empty value of its items' type as its default")
-        if encoding.is_sliced:
-            # Copies, because a query may rearrange a defaultdict during a pause.
-            keys = [taken for run in in_runs(list(value)) for taken in self._key.take_all(run, encoding)]
-            items = [taken for run in in_runs(list(value.values())) for taken in self._item.take_all(run, encoding)]
-            return _alternating(keys, items)
-        return _alternating(self._key.take_all(value, encoding), self._item.take_all(value.values(), encoding))
+        budget = encoding.budget
+        if budget is None:
+            return _alternating(self._key.take_all(value, encoding), self._item.take_all(value.values(), encoding))
+        if budget.admits(len(value)):  # copied, because a `Long` inside it may pause
+            return _alternating(
+                self._key.take_all([*value], encoding), self._item.take_all([*value.values()], encoding)
+            )
+        keys = [column_at("[…]", self._key, run, encoding) for run in budget.runs(keys_of(value))]
+        items = [column_at("[…]", self._item, run, encoding) for run in budget.runs(values_of(value))]
+        return Long(2 * len(value), list(map(_pairs, keys, items)))
+
+    def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
+        if self._class is dict and self._can_take_together(values, encoding) and _fit(values, encoding):
+            keys = column_at("[…]", self._key, list(chain.from_iterable(values)), encoding)
+            items = column_at("[…]", self._item, list(chain.from_iterable(map(dict.values, values))), encoding)
+            lengths = tuple([2 * len(value) for value in values])
+            return lambda encoding: _divided(_alternating(keys(encoding), items(encoding)), lengths)
+        return super().take_column(values, encoding)
 
     def _is_own(self, factory: Callable[[], Any] | None, encoding: Encoding) -> bool:
         empty = self._item.empty
@@ -185,11 +285,17 @@ class Mapping(Composite):
         return pack_state(self._item.encode(factory(), alone)) == pack_state(self._item.encode(empty(), alone))
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
+        if type(taken) is Long:
+            return taken.written(encoding)
         return _alternating(self._key.write_all(taken[::2], encoding), self._item.write_all(taken[1::2], encoding))
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
         if type(plain) is not list:
             raise Misfit(self.text, plain)
+        if encoding.is_sliced:
+            pause()
+            if len(plain) > MAX_RUN_ITEMS:
+                return _read_long(self, plain, encoding)
         value = self.begin()
         self.add(value, plain, encoding)
         return self.end(value, encoding)
@@ -197,30 +303,63 @@ class Mapping(Composite):
     def needs(self, plain: Any, encoding: Encoding) -> int:
         return max([kind.needs(item, encoding) for kind, item in zip(cycle(self.inner), plain)], default=1)
 
-    def parts(self, taken: Any, encoding: Encoding) -> list[Any]:
-        parts: list[Any] = taken
-        return parts
-
-    def write_parts(self, parts: list[Any], encoding: Encoding) -> list[Any]:
-        written: list[Any] = self.write_inline(parts, encoding)
-        return written
-
     def begin(self) -> Any:
-        return {}
+        return defaultdict(self._item.empty) if self._class is defaultdict else self._class()
 
     def add(self, collected: Any, parts: list[Any], encoding: Encoding) -> None:
-        keys, values = self._key.read_all(parts[::2], encoding), self._item.read_all(parts[1::2], encoding)
+        if encoding.is_sliced and len(parts) > 2 * _FEW_ITEMS:
+            keys = _read_runs(self._key, parts[::2], encoding)
+            values = _read_runs(self._item, parts[1::2], encoding)
+        else:
+            keys = self._key.read_all(parts[::2], encoding)
+            values = self._item.read_all(parts[1::2], encoding)
         if encoding.is_bounded:
             _check_hashes(keys)
         expected = len(collected) + len(keys)
-        collected.update(zip(keys, values, strict=True))
+        update = dict.update if self._class is Counter else self._class.update  # a Counter would count the pairs
+        update(collected, zip(keys, values, strict=True))
         if len(collected) < expected:
             _check_merge(encoding)
 
     def end(self, collected: Any, encoding: Encoding) -> Any:
-        if self._class is defaultdict:
-            return defaultdict(self._item.empty, collected)
-        return collected if self._class is dict else self._class(collected)
+        return collected
+
+
+def _fit(collections: Sequence[Any], encoding: Encoding) -> bool:
+    assert encoding.budget is not None
+    return encoding.budget.admits(sum(map(len, collections)), len(collections))
+
+
+def _are_short_lists(plain: list[Any]) -> bool:
+    return are_all(list, plain) and sum(map(len, plain)) <= MAX_RUN_ITEMS * NESTED_PER_ITEM
+
+
+def _divided(items: list[Any], lengths: Iterable[int]) -> list[list[Any]]:
+    return [items[start:stop] for start, stop in pairwise(accumulate(lengths, initial=0))]
+
+
+def _read_runs(kind: Kind, plain: list[Any], encoding: Encoding) -> list[Any]:
+    values = []
+    for run in in_runs(plain, MAX_RUN_ITEMS):
+        values += at_path("[…]", kind.read_column, run, encoding)
+    return values
+
+
+def _read_long(kind: Kind, plain: list[Any], encoding: Encoding) -> Any:
+    """Read a nested collection as if it came in batches. Free them on the way, unless they may also be carried."""
+    parts = drained(plain) if encoding.carried is None else iter(plain)
+    collected = kind.begin()
+    while batch := list(islice(parts, 2 * run_length(MAX_RUN_ITEMS))):
+        kind.add(collected, batch, encoding)
+    return kind.end(collected, encoding)
+
+
+def _unpack_all(packed: list[bytes], _: Encoding) -> list[Any]:
+    return list(unpack_state(array_header(len(packed)) + b"".join(packed)))
+
+
+def _pairs(keys: Column, values: Column) -> Column:
+    return lambda encoding: _alternating(keys(encoding), values(encoding))
 
 
 def _alternating(keys: list[Any], values: list[Any]) -> list[Any]:
@@ -272,10 +411,41 @@ class OrNone(Kind):
     def needs(self, plain: Any, encoding: Encoding) -> int:
         return 1 if plain is None else self._kind.needs(plain, encoding)
 
+    def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
+        if self.is_immutable:
+            return super().take_column(values, encoding)
+        present = self._naming(self._kind.take_column, _without_none(values), encoding)
+        places = tuple([None if value is None else True for value in values])
+        return lambda encoding: _with_none(self._naming(present, encoding), places)
+
+    def write_column(self, taken: Sequence[Any], encoding: Encoding) -> list[Any]:
+        return _with_none(self._naming(self._kind.write_column, _without_none(taken), encoding), taken)
+
+    def read_column(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        present = _without_none(plain)
+        if len(present) < len(plain):
+            self.read(None, encoding)  # a subclass may reject it
+        return _with_none(self._kind.read_column(present, encoding), plain)
+
+    def _naming(self, convert: Callable[..., Any], *arguments: Any) -> Any:
+        try:
+            return convert(*arguments)
+        except Misfit as misfit:
+            raise self._named(misfit) from None
+
     def _named(self, misfit: Misfit) -> Misfit:
         if not misfit.where:
             misfit.expected = self.text
         return misfit
+
+
+def _without_none(values: Sequence[Any]) -> list[Any]:
+    return [value for value in values if value is not None]
+
+
+def _with_none(present: list[Any], places: Sequence[Any]) -> list[Any]:
+    remaining = iter(present)
+    return [None if place is None else next(remaining) for place in places]
 
 
 class OneOf(Kind):
@@ -349,8 +519,37 @@ class OneOf(Kind):
         name, written = plain
         return self._kind(name).needs(written, encoding)
 
+    def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
+        """If all alternatives are records, a value's class decides, so it need not be written during the capture."""
+        kinds = self._canonical if encoding.version else self._as_written
+        by_class = {kind.classes[0]: name for name, kind in kinds.items() if isinstance(kind, Record)}
+        is_simple = len(by_class) == len(kinds) and not (self.pending or self.is_versioned or self.is_recursive)
+        if not is_simple or encoding.rows is not None or not by_class.keys() >= set(map(type, values)):
+            return super().take_column(values, encoding)
+        names = tuple([by_class[type(value)] for value in values])
+        columns = {
+            name: kinds[name].take_column(alike, encoding) for name, alike in _grouped(zip(names, values, strict=True))
+        }
+
+        def write(encoding: Encoding) -> list[Any]:
+            written = {name: iter(column(encoding)) for name, column in columns.items()}
+            return [[name, next(written[name])] for name in names]
+
+        return write
+
+    def read_column(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        values = {name: iter(self._kind(name).read_column(alike, encoding)) for name, alike in _grouped(plain)}
+        return [next(values[name]) for name, _ in plain]
+
     def _kind(self, name: Any) -> Kind:
         kind = self._as_written.get(name) or self._canonical.get(canonical(name) if type(name) is str else "")
         if kind is None:
             raise UnknownValue(name)
         return kind
+
+
+def _grouped(tagged: Iterable[tuple[str, Any]]) -> Iterable[tuple[str, list[Any]]]:
+    groups = defaultdict(list)
+    for name, value in tagged:
+        groups[name].append(value)
+    return groups.items()

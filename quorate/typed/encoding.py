@@ -7,7 +7,7 @@ clients send.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Protocol
 
@@ -131,7 +131,17 @@ class SharedObjects(Protocol):
 
     def link(self, value: Any, kind: Any, encoding: Encoding) -> object: ...
 
-    def added(self, encoding: Encoding) -> list[Any]: ...
+    def added(self, encoding: Encoding) -> Any: ...
+
+
+class RunBudget(Protocol):
+    """Limits the work between two pauses of a capture; see `runs.Budget`."""
+
+    def renew(self) -> None: ...
+
+    def admits(self, count: int, collections: int = 1) -> bool: ...
+
+    def runs(self, items: Iterable[Any]) -> Iterator[list[Any]]: ...
 
 
 class CarriedFields(Protocol):
@@ -160,7 +170,8 @@ class Encoding:
         is_strict: whether to reject an instance of a subclass, such as a `StrEnum` member where a str belongs.
         is_lean: whether to omit every field that equals its default.
         has_unset: whether a pydantic model lists the fields that were not set explicitly.
-        is_sliced: whether the value is part of a snapshot, so that the work on it may pause; see `slices.py`.
+        is_sliced: whether a snapshot is being read, so that the work may pause; see `slices.py`.
+        budget: divides the snapshot being captured into runs.
         rows: the shared objects of the snapshot being written.
         follow: returns the shared object for a link and its kind, in the snapshot being read.
         removed: checks snapshot fields that the class no longer has.
@@ -179,6 +190,7 @@ class Encoding:
     is_lean: bool = False
     has_unset: bool = True
     is_sliced: bool = False
+    budget: RunBudget | None = None
     rows: SharedObjects | None = None
     follow: Callable[[Any, Any, Encoding], Any] | None = None
     removed: RemovedFields | None = None

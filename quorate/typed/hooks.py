@@ -5,13 +5,12 @@ from __future__ import annotations
 from binascii import crc32
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from copy import deepcopy
 from dataclasses import fields, is_dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from quorate.actors.runtime.disposal import dispose
 from quorate.actors.runtime.slices import holding
 from quorate.raft.errors import EntryTooLarge
 from quorate.raft.features import RELEASE_LEVEL
@@ -86,7 +85,7 @@ class Hooks:
 
     def change_schema(self, payload: bytes) -> bool:
         """See `Replica.change_schema`."""
-        with holding(self._machine._typed.defaultdicts.lock):
+        with holding(self._machine._typed.defaultdicts.lock), self._replica.replacing(self._machine):
             return self._replica.change_schema(self._machine, payload)
 
     def change_quota(self, payload: bytes) -> None:
@@ -137,7 +136,8 @@ class Hooks:
         Return whether to take a snapshot, because the log names no code for the commands before it.
         """
         is_first = not self.release.code
-        self.release.apply(self, *entry)
+        with self._replica.replacing(self._machine):
+            self.release.apply(self, *entry)
         return is_first and self._replica.has_history
 
     def switch_command(self, label: str) -> bytes:
@@ -217,8 +217,7 @@ class Hooks:
 
     def discard(self) -> None:
         """Free the state of a copy. A machine is part of a cycle, which the garbage collector may take long to find."""
-        fields = vars(self._machine)
-        dispose([fields.pop(name, None) for name in self._machine._typed.attributes])
+        self._replica.discard(self._machine)
 
     @contextmanager
     def probing(self) -> Iterator[Probe]:
@@ -229,6 +228,10 @@ class Hooks:
             yield probe
         finally:
             self._replica.watchdog = usual
+
+    def one_capture(self) -> AbstractContextManager[object]:
+        """See `Replica.one_capture`, which covers `comparable` and `trial` too."""
+        return self._replica.one_capture()
 
     def trial(self) -> Iterator[bytes]:
         """Yield a snapshot in the newest encoding."""

@@ -77,7 +77,7 @@ def _alarm(types: JsonTypes, signatures: Any, due_ms: int, method: str, argument
 
 
 def _joined(type_: Type, parts: Any) -> Any:
-    """Undo `Kind.parts`, which splits lists and dicts and keeps other values whole."""
+    """Return the value of a field. A snapshot splits lists and dicts, and keeps other values whole."""
     return parts if type(parts) is Link or type_["type"] in ("list", "dict") else parts[0]
 
 

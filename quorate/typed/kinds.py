@@ -4,16 +4,24 @@ Writing has two steps. `take` quickly captures a value, isolated from later chan
 capture. A snapshot can therefore capture the whole state at once, then write it incrementally while the member keeps
 working.
 
-The bulk methods (`take_all` and so on) exist for speed.
+The bulk methods (`take_all` and so on) exist for speed. So do the column methods, which serve snapshots: they handle a
+run of records a field at a time, in loops that run in C. Each gives the same result as a call for every value, and
+falls back to that if the values are irregular in any way.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
-from typing import Any
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from operator import countOf
+from typing import Any, TypeVar
 
 from .encoding import VALUE_2, Encoding, Misfit
 from .packing import Link
+from .runs import Column
+
+T = TypeVar("T")
 
 
 class Kind:
@@ -27,6 +35,7 @@ class Kind:
         types: the exact types that need no conversion; empty if all values do.
         is_immutable: whether values are immutable, so that `take` need not copy them.
         is_versioned: whether some values may need a later machine version.
+        is_split: whether a snapshot divides a machine's field of this kind among batches.
         inner: the kinds of a value's contents.
         pending: see `restrict`.
         bounds: the declared bounds, which only JSON callers check.
@@ -35,6 +44,7 @@ class Kind:
     types: frozenset[type] = frozenset()
     is_immutable = False
     is_versioned = False
+    is_split = False
     inner: tuple[Kind, ...] = ()
     pending: Collection[str] = ()
 
@@ -94,17 +104,28 @@ class Kind:
             return plain
         return each(self.read, plain, encoding)
 
-    # Splitting a value into parts, for snapshots
+    # Column methods
 
-    def parts(self, taken: Any, encoding: Encoding) -> list[Any]:
-        """Split a captured value into parts that can be written in batches of even size."""
-        return [taken]
+    def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
+        # The garbage collector stops scanning a tuple of scalars, but not a list.
+        taken = tuple(values if self.is_immutable else [self.take(value, encoding) for value in values])
+        return partial(self.write_column, taken)
 
-    def write_parts(self, parts: list[Any], encoding: Encoding) -> list[Any]:
-        return [self.write(part, encoding) for part in parts]
+    def write_column(self, taken: Sequence[Any], encoding: Encoding) -> list[Any]:
+        if self.types and self.types.issuperset(map(type, taken)):
+            return list(taken)
+        return [self.write(value, encoding) for value in taken]
+
+    def read_column(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        if self.is_immutable:
+            with suppress(Misfit):  # its path would be that of a list's item
+                return self.read_all(plain, encoding)
+        return [self.read(value, encoding) for value in plain]
+
+    # Reassembling a machine's field from the batches of a snapshot
 
     def begin(self) -> Any:
-        """Return an empty accumulator, in which `add` reassembles a value from its `parts`."""
+        """Return an empty accumulator, in which `add` reassembles a value from its parts."""
         return []
 
     def add(self, collected: Any, parts: list[Any], encoding: Encoding) -> None:
@@ -145,6 +166,15 @@ class Composite(Kind):
             return encoding.follow(plain, self, encoding)
         return self.read_inline(plain, encoding)
 
+    def _can_take_together(self, values: Sequence[Any], encoding: Encoding) -> bool:
+        """Whether the values have the right class, and their contents may be captured one `inner` kind at a time."""
+        if not are_all(self.classes[0], values):
+            return False
+        if encoding.rows is None:
+            return True
+        keeps_order = sum(not kind.is_immutable for kind in self.inner) <= 1  # rows are numbered as they are met
+        return keeps_order and encoding.rows.shared.keys().isdisjoint(map(id, values))
+
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
         raise NotImplementedError
 
@@ -161,6 +191,24 @@ def each(convert: Callable[[Any, Encoding], Any], values: Iterable[Any], encodin
         return [convert(value, encoding) for value in values]
     except Misfit as misfit:
         raise misfit.within("[…]") from None
+
+
+def at_path(step: str, convert: Callable[..., T], *arguments: Any) -> T:
+    """Call a function, adding a step to the path of a `Misfit`."""
+    try:
+        return convert(*arguments)
+    except Misfit as misfit:
+        raise misfit.within(step) from None
+
+
+def column_at(step: str, kind: Kind, values: Sequence[Any], encoding: Encoding) -> Column:
+    """Capture a column, adding a step to the path of a `Misfit`, now or when the column is written."""
+    return partial(at_path, step, at_path(step, kind.take_column, values, encoding))
+
+
+def are_all(cls: type, values: Sequence[Any]) -> bool:
+    """Whether there are values, and all have exactly this class."""
+    return 0 < len(values) == countOf(map(type, values), cls)
 
 
 def reachable(kinds: Iterable[Kind], version: int | None = None) -> Iterator[Kind]:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import msgpack
 
 from .encoding import Unacceptable
+from .runs import Long
 
 MAX_INTEGER_BYTES = 1500  # in a request; stays below Python's limit for int-to-str conversion
 SMALL_BYTES = 512  # a request up to this size cannot exceed any limit
@@ -22,6 +23,12 @@ _NOT_HEADERS = bytes(set(range(256)) - {*range(0x80, 0xA0), *_LENGTH_BYTES})
 
 # Safe to share between threads: it calls no Python code, so it holds the GIL throughout.
 _packer = msgpack.Packer()
+array_header: Callable[[int], bytes] = _packer.pack_array_header
+map_header: Callable[[int], bytes] = _packer.pack_map_header
+
+
+class HasLong(Exception):
+    """A value contains a `Long`, so it must be packed in pieces."""
 
 
 class Refusal:
@@ -70,6 +77,24 @@ def pack_state(plain: Any) -> bytes:
     except (OverflowError, TypeError, UnicodeEncodeError):
         packed = msgpack.packb(plain, default=_large, unicode_errors="surrogatepass")
     return packed
+
+
+def pack_piece(plain: Any, is_first: bool) -> bytes:
+    """Like `pack_state`, but raise `HasLong` instead of packing a `Long`. Encoding 1 has no surrogates."""
+    packed: bytes
+    try:
+        packed = _packer.pack(plain)
+    except (OverflowError, TypeError, UnicodeEncodeError):
+        packed = msgpack.packb(plain, default=_unless_long, unicode_errors="strict" if is_first else "surrogatepass")
+    return packed
+
+
+def unpack_state(packed: bytes) -> Any:
+    """Decode a complete value from `pack_state`."""
+    try:
+        return msgpack.unpackb(packed, ext_hook=_in_state, unicode_errors="surrogatepass")
+    except TypeError as error:
+        raise ValueError("the snapshot is malformed") from error
 
 
 def unpacker(chunks: Iterable[bytes]) -> Iterator[Any]:
@@ -151,7 +176,15 @@ def _count_values(body: bytes, max_values: int) -> None:
         raise ValueError("the request is truncated") from None
 
 
-def _large(value: Any) -> msgpack.ExtType:
+def _unless_long(value: Any) -> Any:
+    if type(value) is Long:
+        raise HasLong
+    return _large(value)
+
+
+def _large(value: Any) -> Any:
+    if type(value) is Long:
+        return value.whole()
     if type(value) is Link:
         return msgpack.ExtType(_LINK, value.row.to_bytes(4, "big"))
     if type(value) is not int:

@@ -6,16 +6,19 @@ Each instance is encoded as a dict of its fields, so that later versions may add
 from __future__ import annotations
 
 import gc
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import MISSING
-from functools import cached_property
-from operator import attrgetter
+from functools import cached_property, partial
+from itertools import chain, repeat
+from operator import attrgetter, contains, itemgetter
 from typing import Any, NamedTuple
 
 from .encoding import Encoding, Misfit, Unacceptable
-from .kinds import Composite, Kind, each
+from .kinds import Composite, Kind, are_all, at_path, column_at, each
 from .packing import pack_state
+from .runs import Column
 
 MAX_SEEN = 256  # cached combinations of valid field types
 
@@ -117,6 +120,7 @@ class Named(Composite):
 
     def define(self, fields: Sequence[Field]) -> None:
         self.all_fields = fields
+        self._required = {field.name for field in fields if field.default is None}
         self.fields = fields = [field for field in fields if field.name not in self.pending]
         self.inner = tuple(field.kind for field in fields)
         self._by_name = {field.name: field for field in fields}
@@ -143,6 +147,27 @@ class Named(Composite):
 
     def _kept(self, value: Any, encoding: Encoding) -> dict[str, Any]:
         return {} if encoding.carried is None else self.blanks | encoding.carried.of(value, encoding)
+
+    def _can_take_together(self, values: Sequence[Any], encoding: Encoding) -> bool:
+        return not (self.is_recursive or self.carried) and super()._can_take_together(values, encoding)
+
+    def _read_fields(self, plain: list[Any], encoding: Encoding, extra: int = 0) -> dict[str, list[Any]] | None:
+        """Return a column for each field that some dicts have; None unless all have the same fields, all in force.
+
+        Args:
+            extra: how many keys in all the dicts are not fields.
+        """
+        fields = [field for field in self.fields if field.name in plain[0]]
+        if self.is_recursive or self.carried or sum(map(len, plain)) != len(fields) * len(plain) + extra:
+            return None
+        try:
+            columns = [list(map(itemgetter(field.name), plain)) for field in fields]
+        except KeyError:
+            return None
+        return {
+            field.name: at_path(f".{field.name}", field.kind.read_column, column, encoding)
+            for field, column in zip(fields, columns, strict=True)
+        }
 
     def _read_shown(self, plain: dict[str, Any], encoding: Encoding) -> dict[str, Any]:
         """Decode the fields that are set aside. A class that cannot read one objects to a switch, not to a restore."""
@@ -203,6 +228,54 @@ class Record(Named):
             return each(self.take, values, encoding)
         return list(map(layout.values, values))
 
+    def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
+        if self._can_take_together(values, encoding):
+            return self._take_fields(values, encoding)
+        return super().take_column(values, encoding)
+
+    def _take_fields(self, values: Sequence[Any], encoding: Encoding) -> Column:
+        layout = self._sorted if encoding.version else self._declared
+        columns = {
+            field.name: column_at(
+                f".{field.name}", field.kind, tuple(map(attrgetter(field.attribute), values)), encoding
+            )
+            for field in layout.fields
+        }
+        return partial(self._write_fields, columns, len(values))
+
+    def _write_fields(self, columns: dict[str, Column], count: int, encoding: Encoding) -> list[Any]:
+        written = _write_dicts(columns, count, encoding)
+        for name, default in self._defaults(encoding):
+            for record in written:
+                if record[name] == default:
+                    del record[name]
+        return written
+
+    def read_column(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        is_regular = are_all(dict, plain) and self._required <= plain[0].keys()
+        found = self._read_fields(plain, encoding, self._extra_keys(plain)) if is_regular else None
+        if found is None:
+            return super().read_column(plain, encoding)
+        columns = {
+            field.attribute: found.get(field.name) or [initial(field) for _ in plain] for field in self.all_fields
+        }
+        return self._build(columns, plain)
+
+    def _extra_keys(self, plain: list[Any]) -> int:
+        return 0
+
+    def _build(self, columns: dict[str, list[Any]], plain: list[Any]) -> list[Any]:
+        """Return an instance for each dict in `plain`, given the values of each attribute."""
+        # Instances share their attribute names only if the class has seen them all before many instances exist.
+        first = _new(self._class)
+        for attribute, column in columns.items():
+            _set(first, attribute, column[0])
+        values = [first, *map(_new, repeat(self._class, len(plain) - 1))]
+        assign = setattr if self._class.__setattr__ is _set else _set  # the same, but faster
+        for attribute, column in columns.items():
+            deque(map(assign, values, repeat(attribute), column), maxlen=0)
+        return values
+
     def check_attributes(self, values: Collection[Any]) -> None:
         """Reject instances with attributes other than their fields, which a restore would lose."""
         # Avoid `vars`, which materializes a permanent dict. Without that dict, an instance refers only to its field
@@ -210,10 +283,10 @@ class Record(Named):
         count = len(self.all_fields)
         if count > 1 and {count + 1}.issuperset(map(len, map(gc.get_referents, values))):
             return
-        for value in values:
-            for name in getattr(value, "__dict__", {}).keys() - self._attributes.keys() - {"__orig_class__"}:
-                if self.is_mutable or not isinstance(getattr(self._class, name, None), cached_property):
-                    raise Unacceptable(f"has a {self.text} with the attribute {name}, which is not a field of it")
+        names = set().union(*map(getattr, values, repeat("__dict__"), repeat(())))
+        for name in sorted(names - self._attributes.keys() - {"__orig_class__"}):
+            if self.is_mutable or not isinstance(getattr(self._class, name, None), cached_property):
+                raise Unacceptable(f"has a {self.text} with the attribute {name}, which is not a field of it")
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
         layout = self._sorted if encoding.version else self._declared
@@ -305,6 +378,10 @@ class Tuples(Record):
         self._keep(value, plain, encoding)
         return value
 
+    def _build(self, columns: dict[str, list[Any]], plain: list[Any]) -> list[Any]:
+        rows = zip(*columns.values(), strict=True) if columns else [()] * len(plain)
+        return list(map(tuple.__new__, repeat(self._class), rows))
+
 
 class Models(Record):
     """The serializer for a pydantic model. Validators run when an instance is created, not when it is restored."""
@@ -318,7 +395,7 @@ class Models(Record):
 
     def check_attributes(self, values: Collection[Any]) -> None:
         """Reject instances with attributes other than their fields."""
-        if any(len(vars(value)) != len(self.all_fields) for value in values) and self.is_mutable:
+        if self.is_mutable and not {len(self.all_fields)}.issuperset(map(len, map(vars, values))):
             raise Unacceptable(f"has a {self.text} with an attribute that is not a field of it")
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
@@ -355,6 +432,45 @@ class Models(Record):
             }
         )
 
+    def _take_fields(self, values: Sequence[Any], encoding: Encoding) -> Column:
+        given = list(map(tuple, map(attrgetter("__pydantic_fields_set__"), values)))
+        distinct: dict[tuple[str, ...], tuple[str, ...]] = {}  # usually a few, so keep only those
+        return partial(
+            self._write_unset, super()._take_fields(values, encoding), tuple(map(distinct.setdefault, given, given))
+        )
+
+    def _write_unset(self, column: Column, given: Sequence[tuple[str, ...]], encoding: Encoding) -> list[Any]:
+        written = column(encoding)
+        others = {names: sorted(self._by_name.keys() - map(self._attributes.get, names)) for names in set(given)}
+        for record, unset in zip(written, map(others.__getitem__, given), strict=True):
+            if self._versioned_fields:
+                unset = [name for name in unset if name in record]
+            if unset:
+                record[UNSET] = unset
+        return written
+
+    def _extra_keys(self, plain: list[Any]) -> int:
+        return sum(map(contains, plain, repeat(UNSET)))
+
+    def _build(self, columns: dict[str, list[Any]], plain: list[Any]) -> list[Any]:
+        lists: list[Any] = list(map(dict.get, plain, repeat(UNSET), repeat([])))
+        if not are_all(list, lists) or not {str}.issuperset(map(type, chain.from_iterable(lists))):
+            raise Misfit(self.text, plain[0])
+        unset = list(map(tuple, lists))
+        present = [field for field in self.fields if field.name in plain[0]]
+        given = {names: {field.attribute for field in present if field.name not in names} for names in set(unset)}
+        values = list(map(_new, repeat(self._class, len(plain))))
+        for value, attributes, names in zip(values, _dicts(columns, len(plain)), unset, strict=True):
+            value.__setstate__(
+                {
+                    "__dict__": attributes,
+                    "__pydantic_fields_set__": given[names].copy(),
+                    "__pydantic_extra__": None,
+                    "__pydantic_private__": None,
+                }
+            )
+        return values
+
 
 class TypedDicts(Named):
     """The serializer for a `TypedDict`. Key order is part of the value; a key with a default may be absent."""
@@ -362,7 +478,6 @@ class TypedDicts(Named):
     def define(self, fields: Sequence[Field]) -> None:
         super().define(fields)
         self.classes = (dict,)
-        self._required = {field.name for field in fields if field.default is None}
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
         kept = self._kept(value, encoding) if self.carried else None
@@ -386,6 +501,25 @@ class TypedDicts(Named):
             return value
         return self._converted(plain, "read", encoding)
 
+    def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
+        if not (self._can_take_together(values, encoding) and self._have_same_keys(values)):
+            return super().take_column(values, encoding)
+        columns = {
+            name: column_at(f".{name}", self._by_name[name].kind, tuple(map(itemgetter(name), values)), encoding)
+            for name in values[0]
+        }
+        return partial(_write_dicts, columns, len(values))
+
+    def read_column(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        found = self._read_fields(plain, encoding) if are_all(dict, plain) and self._have_same_keys(plain) else None
+        if found is None:
+            return super().read_column(plain, encoding)
+        return _dicts({name: found[name] for name in plain[0]}, len(plain))
+
+    def _have_same_keys(self, values: Sequence[Any]) -> bool:
+        """Whether the dicts have valid keys, all in the same order."""
+        return self._required <= values[0].keys() <= self._by_name.keys() and len(set(map(tuple, values))) == 1
+
     def _converted(self, value: Any, method: str, encoding: Encoding) -> dict[str, Any]:
         if type(value) is not dict:
             raise Misfit(self.text, value)
@@ -402,7 +536,19 @@ class TypedDicts(Named):
         return converted
 
 
+def _write_dicts(columns: dict[str, Column], count: int, encoding: Encoding) -> list[dict[str, Any]]:
+    return _dicts({name: column(encoding) for name, column in columns.items()}, count)
+
+
+def _dicts(columns: dict[str, list[Any]], count: int) -> list[dict[str, Any]]:
+    dicts = list(map(dict.copy, repeat(dict.fromkeys(columns), count)))
+    for name, column in columns.items():
+        for record, value in zip(dicts, column, strict=True):
+            record[name] = value
+    return dicts
+
+
 def initial(field: Field) -> Any:
-    """Return the initial value of a machine's field."""
-    assert field.default is not None, "`Specification` has checked it"
+    """Return the default of a field that has one, as every field of a machine does."""
+    assert field.default is not None
     return field.default()

@@ -14,18 +14,20 @@ from __future__ import annotations
 import sys
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import chain
-from operator import attrgetter, methodcaller
+from functools import partial
+from itertools import chain, islice
+from operator import attrgetter
 from typing import Any
 
-from quorate.actors.runtime.slices import pause
+from quorate.actors.runtime.slices import in_runs, pause, run_length
 
 from .encoding import Encoding, Misfit
 from .kinds import Composite
 from .packing import Link
 from .records import Named, Record
+from .runs import MAX_RUN_ITEMS, Long, keys_of, paced, values_of
 
-_SLICE = 4096
+_RUN_ROWS = 32  # few, because each may have used a whole `Budget`
 _DICTS = frozenset((dict, defaultdict, Counter, OrderedDict))
 _MUTABLE = _DICTS | {list, set, deque}
 _CONTAINERS = _MUTABLE | {tuple, frozenset}
@@ -39,10 +41,9 @@ _ONE_OWNER = _max_references([[]]) + 1  # the reference count of an item referen
 
 
 class Survey:
-    """Finds objects with several references before a snapshot. Uses bulk operations, since it blocks the member.
+    """Finds objects with several references before a snapshot. Uses bulk operations, since writes wait for it.
 
     Args:
-        state: the value of each field.
         records: the kinds of the record classes that the state may hold.
         walks_keys: whether dict keys may be non-scalar.
 
@@ -50,44 +51,53 @@ class Survey:
         shared: the ids of the mutable objects that are reachable by several paths.
     """
 
-    def __init__(self, state: Mapping[str, Any], records: Mapping[type, Record], walks_keys: bool) -> None:
+    def __init__(self, records: Mapping[type, Record], walks_keys: bool) -> None:
         self.shared: set[int] = set()
+        self._seen: set[int] = set()
         self._records = records
+        self._walked = _CONTAINERS.union(records)
         self._walks_keys = walks_keys
-        self._instances: list[tuple[str, Record, list[Any]]] = []
-        seen: set[int] = set()
-        for name, value in state.items():
-            self._walk(name, value, seen)
 
-    def _walk(self, field: str, root: Any, seen: set[int]) -> None:
-        pending = [([root], False)]  # (values, whether they are items of collections that are visited only once)
+    def walk(self, root: Any) -> None:
+        """Visit the value of a field; raise `Misfit` if a record has an attribute that a snapshot would omit."""
+        count = run_length(MAX_RUN_ITEMS)
+        pending = [(iter([root]), False)]  # (values, whether the objects that hold them are visited only once)
         while pending:
+            values, is_only_path = pending[-1]
+            run = list(islice(values, count))
+            if len(run) < count:
+                pending.pop()
+            groups = self._by_class(run)
+            del run  # it would count as an owner
+            for cls, alike in groups.items():
+                pending += self._visit(cls, alike, is_only_path)
             pause()
-            values, are_items = pending.pop()
-            classes = set(map(type, values))
-            for cls in classes:
-                record = self._records.get(cls)
-                if record is None and cls not in _CONTAINERS:
-                    continue
-                alike: list[Any] = values if len(classes) == 1 else [value for value in values if type(value) is cls]
-                is_mutable = cls in _MUTABLE or (record is not None and record.is_mutable)
-                if is_mutable and not (are_items and _max_references(alike) <= _ONE_OWNER):
-                    alike = _unseen(alike, seen, self.shared)
-                if record is not None:
-                    self._instances.append((field, record, alike))
-                    changing = [each.attribute for each in record.fields if not each.kind.is_immutable]
-                    pending += [(list(map(attrgetter(name), alike)), False) for name in changing]
-                    continue
-                if self._walks_keys or cls not in _DICTS:
-                    pending.append((list(chain.from_iterable(alike)), is_mutable))
-                if cls in _DICTS:
-                    pending.append((list(chain.from_iterable(map(methodcaller("values"), alike))), True))
 
-    def checks(self) -> Iterator[tuple[str, Record, list[Any]]]:
-        """Yield all record instances in batches, with their field and kind, for incremental checks."""
-        for field, record, instances in self._instances:
-            for start in range(0, len(instances), _SLICE):
-                yield field, record, instances[start : start + _SLICE]
+    def _by_class(self, values: list[Any]) -> dict[type, list[Any]]:
+        classes = dict.fromkeys(map(type, values))  # unlike a set, in the same order in every process
+        return {
+            cls: values if len(classes) == 1 else [value for value in values if type(value) is cls]
+            for cls in classes
+            if cls in self._walked
+        }
+
+    def _visit(self, cls: type, values: list[Any], is_only_path: bool) -> list[tuple[Iterator[Any], bool]]:
+        """Note which of some values are shared, and return the contents that remain to be visited."""
+        record = self._records.get(cls)
+        is_only_visit = is_only_path and _max_references(values) <= _ONE_OWNER
+        if not is_only_visit and (cls in _MUTABLE or (record is not None and record.is_mutable)):
+            values = _unseen(values, self._seen, self.shared)
+            is_only_visit = True
+        contents: list[Iterator[Any]]
+        if record is not None:
+            record.check_attributes(values)
+            contents = [map(attrgetter(each.attribute), values) for each in record.fields if not each.kind.is_immutable]
+        elif cls in _DICTS:
+            sides = (keys_of, values_of) if self._walks_keys else (values_of,)
+            contents = [chain.from_iterable(map(side, values)) for side in sides]
+        else:
+            contents = [chain.from_iterable(values)]
+        return [(each, is_only_visit) for each in contents]
 
 
 def _unseen(values: list[Any], seen: set[int], shared: set[int]) -> list[Any]:
@@ -116,7 +126,7 @@ class Rows:
     """
 
     def __init__(self, shared: Iterable[int]) -> None:
-        self.shared: dict[int, Link | None] = dict.fromkeys(shared)
+        self.shared: dict[int, Link | None] = dict.fromkeys(paced(shared))
         self._further: dict[tuple[int, Composite, int], Link] = {}
         self._rows: list[tuple[Link, Composite, int, Any]] = []  # first row, kind, depth, captured value
         self._pending: list[tuple[int, Any]] = []  # rows of recursive classes, with the instance to capture
@@ -148,21 +158,25 @@ class Rows:
             self._pending.append((link.row, value))
         return link
 
-    def added(self, encoding: Encoding) -> list[tuple[Link, Composite, int, Any]]:
+    def added(self, encoding: Encoding) -> Long:
         """Complete the rows that were added since the last call, and return them."""
+        assert encoding.budget is not None
         while self._pending:
             pause()
+            encoding.budget.renew()
             row, value = self._pending.pop()
             first, kind, depth, _ = self._rows[row]
             try:
                 self._rows[row] = first, kind, depth, kind.take_inline(value, encoding)
             except Misfit as misfit:
                 raise misfit.within(f"…{kind.text}") from None
-        start, self._returned = self._returned, len(self._rows)
-        return self._rows[start:]
+        numbers = range(self._returned, len(self._rows))
+        self._returned = len(self._rows)
+        runs = in_runs(map(self._rows.__getitem__, numbers), _RUN_ROWS)
+        return Long(len(numbers), [partial(_write_rows, run) for run in runs])
 
 
-def write_rows(rows: Iterable[tuple[Link, Composite, int, Any]], encoding: Encoding) -> list[Any]:
+def _write_rows(rows: Iterable[tuple[Link, Composite, int, Any]], encoding: Encoding) -> list[Any]:
     """Convert rows to msgpack types."""
     written = []
     for first, kind, _, taken in rows:

@@ -7,21 +7,22 @@ from __future__ import annotations
 
 from binascii import crc32
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import cache, partial
-from itertools import tee
 from typing import Any, ClassVar, NamedTuple, Protocol
 
 from quorate.actors.errors import SchemaDiffers
 from quorate.actors.log import logger
+from quorate.actors.runtime.disposal import dispose
 from quorate.raft.features import FEATURE_LEVEL, RELEASE_LEVEL, SCHEMA_LEVEL
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import KeyValue
 
 from . import answers, snapshots
 from .alarms import TYPED, Alarm, Alarms, call_of, check_meaning, encode_again, encode_call, method_of, signatures
-from .carried import PARTS, Carried
+from .capture import Capture
+from .carried import Carried
 from .containers import PLAIN, OneOf
 from .determinism import Watchdog
 from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
@@ -29,10 +30,10 @@ from .errors import Refused, WrongState
 from .failures import Failures, stops_member
 from .packing import Refusal, pack, pack_refusal, unpack, unpacker
 from .quota.in_force import QuotaInForce
-from .records import Field, Named, initial
-from .references import Rows, Survey
+from .records import Named, initial
 from .releases.in_force import ReleaseInForce
 from .requests import Rejected, Requests, Shape
+from .runs import drained, paced
 from .safety.checksums import Checksums
 from .safety.in_force import SchemaInForce
 from .safety.schema import FIELDS, Key, Schema, label
@@ -97,10 +98,12 @@ class Replica:
         self.made_by: int | None = None
         self.is_first = False
         self.level = FEATURE_LEVEL
-        self.alarms = Alarms()
+        self.alarms = Alarms([])
         self.failures = Failures()
         self.watchdog = Watchdog()
         self._carried = Carried()
+        self._shares_capture = False  # see `one_capture`
+        self._capture: Capture | None = None
         self._unfit_alarms: dict[Alarm, _UnfitAlarm] = {}
         self._foreign_calls: dict[str, int] = {}  # the last index at which each method ran while not in force
         self._warned: set[str] = set()
@@ -295,24 +298,25 @@ class Replica:
     def _follow_schema(self, machine: Replicated, after: SchemaInForce, is_first_schema: bool) -> None:
         """Give the state the shape of the calls' schema, which it has until the first switch."""
         before = self.schema
+        alarms = self.alarms
+        if (is_first_schema or after.view is not before.view) and alarms.has_typed():
+            # The fields in force identify typed alarms. This may pause, so it comes before any change.
+            saved = ((due_ms, Alarm(method, args)) for due_ms, method, args in paced(drained(alarms.saved())))
+            alarms = Alarms([(due_ms, encode_again(after, alarm, *call_of(before, alarm))) for due_ms, alarm in saved])
         if before.fit and after.fit:
             self._activate(machine, before.fit.pending - after.fit.pending, after)
         if is_first_schema and after.schema and after.expects_switch and not self.has_history:
             # A later release that replays the log must start from the defaults of the first.
             fit = StateFit(StateShape(after.schema), machine._typed.extraction.schema)
             _reset(machine, fit, fit.other_initials())
-        if (is_first_schema or after.view is not before.view) and self.alarms.has_typed():
-            # The fields in force identify typed alarms.
-            saved = [(due_ms, Alarm(method, args)) for due_ms, method, args in self.alarms.saved()]
-            calls = [(due_ms, (alarm, *call_of(before, alarm))) for due_ms, alarm in saved]
-            self.alarms = Alarms([(due_ms, encode_again(after, *call)) for due_ms, call in calls])
+        self.alarms = alarms
 
     def _activate(self, machine: Replicated, activated: set[Key], after: SchemaInForce) -> None:
         """Reset the fields that come into force: only members that had them early have written them."""
         kinds = machine._typed.extraction.kinds
         if any(isinstance(kinds.get(owner, [None])[0], Named | OneOf) for owner, _ in activated):
             try:  # a restore resets the new fields of records, and gives values the types of the old alternatives
-                _set_fields(machine, self._read(machine, list(self.snapshot(machine)), after)[0].values)
+                _set_fields(machine, self._read(machine, self.snapshot(machine), after)[0].values)
             except WrongState as error:
                 logger.error("new fields keep the values that were written early, so replicas may diverge: {}", error)
         for field in [machine._typed.fields[name] for owner, name in activated if owner == FIELDS]:
@@ -365,7 +369,7 @@ class Replica:
             shape = schema.shape.switched(machine._typed.extraction.schema, schema.schema)
             replaced = [new for _, new in schema.state_fit.whole.changed]
             try:
-                self._converted(machine, schema.with_shape(shape.without(replaced), self.version))
+                dispose([self._converted(machine, schema.with_shape(shape.without(replaced), self.version))])
             except (WrongState, ValueError):
                 names = ", ".join(sorted(name for _, name in returning))
                 return f"the class cannot read the data that was kept of {names}; restore its type, or use another name"
@@ -392,7 +396,7 @@ class Replica:
         assert after.state_fit is not None
         before = self.schema.state_fit
         view = machine._typed.restricted(after.state_fit.reading(before)) if before else after.stored
-        return self._load(machine, list(self.snapshot(machine)), after, view)
+        return self._load(machine, self.snapshot(machine), after, view)
 
     def _warn(self, machine: Replicated) -> None:
         for warning in self.schema.warnings():
@@ -405,19 +409,52 @@ class Replica:
 
     # Snapshots
 
+    @contextmanager
+    def one_capture(self) -> Iterator[None]:
+        """Let the snapshots that begin in this context share a capture. The state must not change after the first."""
+        self._shares_capture = True
+        try:
+            yield
+        finally:
+            garbage = [self._capture]
+            self._capture = None
+            self._shares_capture = False
+        dispose(garbage)
+
+    @contextmanager
+    def replacing(self, machine: Replicated) -> Iterator[None]:
+        """Free in slices what is replaced in this context. That waits until the end, when the state is whole again."""
+        before = [self.alarms, self._carried, *map(vars(machine).get, machine._typed.attributes)]
+        yield
+        records = machine._typed.records.items()
+        dispose(before, small=[cls for cls, kind in records if all(each.is_immutable for each in kind.inner)])
+
     def snapshot(self, machine: Replicated, is_exact: bool = True, is_trial: bool = False) -> Iterator[bytes]:
         """Serialize the state. If `is_exact` is false, use the form that members compare to detect divergence.
 
         That form has no time zones and, outside recursive classes, no shared references. Correct replicas may differ in
         both respects, after restoring an encoding 1 snapshot, or if commands store a module constant.
         """
-        specification, name = self.schema.stored, type(machine).__name__
-        values = {each: getattr(machine, field.attribute) for each, field in specification.fields.items()}
-        heading: dict[str, Any] = {"version": self.version, "now_ms": self.wall.now_ms}
-        alarms = specification.alarms, self.alarms.saved()
+        capture = self._capture or Capture(machine, self.schema.stored, self.alarms, self._carried)
+        if self._shares_capture:
+            self._capture = capture
         if is_trial and self.schema.schema is None:
-            _check_calls(self.schema, alarms[1])
-        fields = specification.fields.values()
+            _check_calls(self.schema, capture.alarms)
+        heading = self._heading(capture, is_exact)
+        encoding = replace(VALUE_2, has_zones=is_exact, is_exact=is_exact, version=self.version)
+        if self.is_first and not is_trial:
+            encoding = VALUE_1
+        elif is_exact:
+            heading |= {"encoding": 2, "since": self.schema.stored.since(self.version)}
+            _check_attributes(machine)
+        chunks = capture.chunks(heading, encoding)
+        garbage = [capture]
+        del capture
+        dispose(garbage)
+        return chunks
+
+    def _heading(self, capture: Capture, is_exact: bool) -> dict[str, Any]:
+        heading: dict[str, Any] = {"version": self.version, "now_ms": self.wall.now_ms}
         if is_exact and self.release.code:
             heading["release"] = self.release.saved()
         if is_exact and self.quota.limit_bytes:
@@ -428,37 +465,18 @@ class Replica:
             heading["schema"] = self.schema.saved()
             if self.schema.schema is not None:  # until then, they begin wherever this replica last restored a snapshot
                 heading["checksums"] = self.checksums.saved()
-            if methods := {method for _, method, _ in alarms[1]}:
+            if methods := {method for _, method, _ in paced(capture.alarms)}:
                 unfit = {alarm.method: each.signature for alarm, each in self._unfit_alarms.items()}
                 found = signatures(self.schema, methods - unfit.keys()) | unfit
                 heading["signatures"] = {method: found[method] for method in sorted(methods)}
-        if self.is_first and not is_trial:
-            kept = [each for each in fields if not each.may_be_omitted(VALUE_1) or values[each.name] != initial(each)]
-            return snapshots.write(name, heading, [alarms, *[(each, values[each.name]) for each in kept]], VALUE_1)
-        survey = Survey(values if is_exact else {}, specification.records, specification.has_composite_keys)
-        if is_exact:
-            heading |= {"encoding": 2, "since": specification.since(self.version)}
-            if extra := min(vars(machine).keys() - specification.attributes.keys() - {"_inside", *HELPERS}, default=""):
-                raise WrongState(
-                    f"{name}: {extra} is not a field, so a restore would lose it; annotate it in the class"
-                )
-        carried = self._carried
-        rows = Rows(survey.shared) if survey.shared or specification.has_links or carried.has_links else None
-        encoding = replace(
-            VALUE_2, has_zones=is_exact, is_exact=is_exact, version=self.version, rows=rows, carried=carried
-        )
-        kept = [each for each in fields if not each.may_be_omitted(encoding) or values[each.name] != initial(each)]
-        kept.sort(key=lambda field: field.name)
-        written = [alarms, *[(each, values[each.name]) for each in kept]]
-        unread = [each for each in specification.carried if each in carried.fields]
-        if unread and is_exact:  # no command can change these, so there is nothing to compare
-            heading["aside"] = unread
-            written += [(Field(each, PARTS, None), carried.fields[each]) for each in unread]
-        chunks = snapshots.write(name, heading, written, encoding)
-        return snapshots.checked(name, chunks, survey)
+        return heading
 
     def restore(self, machine: Replicated, chunks: Iterable[bytes]) -> None:
         """Restore the state from a snapshot. If this raises, the state is unchanged."""
+        with self.replacing(machine):
+            self._restore(machine, chunks)
+
+    def _restore(self, machine: Replicated, chunks: Iterable[bytes]) -> None:
         state, unreadable = self._load_readable(machine, chunks)
         found = state.contents
         heading = state.heading
@@ -491,10 +509,10 @@ class Replica:
         if not self.release.was_ready:
             return self._load(machine, chunks), unreadable
         fields = machine._typed.fields
+        chunks = snapshots.Rereadable(chunks)
         while True:
-            chunks, attempt = tee(chunks)
             try:
-                state = self._load(machine, attempt, skipped=unreadable)
+                state = self._load(machine, chunks, skipped=unreadable)
             except _ValueIsUnknown as error:
                 if error.field in unreadable or error.field not in fields:
                     raise
@@ -512,6 +530,14 @@ class Replica:
             f"this release cannot read what the code in force has stored in {fields}, so its local reads of that are "
             "out of date; finish the deploy",
         )
+
+    def discard(self, machine: Replicated) -> None:
+        """Free the state in slices. The machine cannot be used afterwards."""
+        with self.replacing(machine):
+            self.alarms = Alarms([])
+            self._carried = Carried()
+            for name in machine._typed.attributes:
+                vars(machine).pop(name, None)
 
     def _install(self, machine: Replicated, state: _State) -> None:
         self.schema = state.schema
@@ -532,7 +558,7 @@ class Replica:
         found, schema, heading = self._read(machine, chunks, schema, view, skipped)
         pending = []
         unfit = {}
-        for due_ms, *call in found.values.get(snapshots.ALARMS, ()):
+        for due_ms, *call in paced(drained(found.values.pop(snapshots.ALARMS, []))):
             alarm = Alarm(*call)
             signature = heading.get("signatures", {}).get(alarm.method)
             restored = _restored(schema, view, alarm, signature, found.carried)
@@ -566,6 +592,8 @@ class Replica:
                 schema = schema or self.schema.restored(more.get("schema"), version)
             except (AttributeError, LookupError, TypeError) as error:
                 raise ValueError("the snapshot's schema is malformed") from error
+            if isinstance(chunks, snapshots.Rereadable) and not schema.is_lacking:
+                chunks.stop_keeping()  # only `_ValueIsUnknown` leads to another attempt
             stored = view or schema.stored
             fields = {snapshots.ALARMS: stored.alarms, **stored.fields}
             readable = {name: field for name, field in fields.items() if name not in unreadable}
@@ -592,6 +620,13 @@ def name_in(request: bytes) -> str:
     return request[:256].partition(b"(")[0].partition(b" ")[2].decode(errors="replace")
 
 
+def _check_attributes(machine: Replicated) -> None:
+    if extra := min(vars(machine).keys() - machine._typed.attributes.keys() - {"_inside", *HELPERS}, default=""):
+        raise WrongState(
+            f"{type(machine).__name__}: {extra} is not a field, so a restore would lose it; annotate it in the class"
+        )
+
+
 def _set_fields(machine: Replicated, values: dict[str, Any]) -> None:
     for name, field in machine._typed.fields.items():
         vars(machine)[field.attribute] = values[name] if name in values else initial(field)
@@ -616,7 +651,7 @@ def _losses(schema: SchemaInForce, unfit_alarms: dict[Alarm, _UnfitAlarm]) -> li
 def _check_calls(schema: SchemaInForce, saved: list[tuple[int, str, tuple[Any, ...]]]) -> None:
     """Raise `WrongState` if an alarm from below feature level 6 could not be restored at that level."""
     try:
-        for method, count in {(method, len(args)) for _, method, args in saved if not method.endswith(TYPED)}:
+        for method, count in {(method, len(args)) for _, method, args in paced(saved) if not method.endswith(TYPED)}:
             schema.own.check_call(method_of(schema, Alarm(method, ())), count)
     except TypeError as error:
         raise WrongState(

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import CONFORM, EJECT, STRICT, Flag
 from ipaddress import (
@@ -19,13 +19,14 @@ from ipaddress import (
     ip_interface,
     ip_network,
 )
+from operator import attrgetter
 from pathlib import Path, PurePath, PurePosixPath
 from typing import Any
 from uuid import UUID
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from .encoding import Encoding, Misfit, Unacceptable, UnknownValue
-from .kinds import Kind, each
+from .kinds import Kind, are_all, each
 
 MAX_DECIMAL_DIGITS = 4000  # also limits the exponent: int(Decimal("1e999999999")) takes minutes
 
@@ -120,6 +121,15 @@ class Converted(Kind):
             raise Misfit(self.text, taken)
         return self._write(taken)
 
+    def write_column(self, taken: Sequence[Any], encoding: Encoding) -> list[Any]:
+        if are_all(self.cls, taken) and self._are_simple(taken, encoding):
+            return list(map(self._write, taken))
+        return super().write_column(taken, encoding)
+
+    def _are_simple(self, values: Sequence[Any], encoding: Encoding) -> bool:
+        """Whether `write` adds nothing to the conversion of these values."""
+        return True
+
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
         value = self._read(plain)
         if encoding.is_bounded and self._write(value) != plain:  # Python versions differ on other spellings
@@ -209,6 +219,12 @@ class Datetimes(Converted):
             return text
         return [taken.replace(tzinfo=None).isoformat(), taken.fold, zone]
 
+    def _are_simple(self, values: Sequence[Any], encoding: Encoding) -> bool:
+        if not encoding.has_zones:
+            return True
+        zones = map(id, map(attrgetter("tzinfo"), values))  # equal zones may have different names
+        return {id(None), id(UTC)}.issuperset(zones) and not any(map(attrgetter("fold"), values))
+
     def _zone(self, value: datetime, encoding: Encoding) -> str | list[Any] | None:
         zone, offset = value.tzinfo, value.utcoffset()
         if type(zone) is ZoneInfo and _ZONE_KEY.fullmatch(zone.key or ""):
@@ -279,6 +295,17 @@ class Choice(Kind):
             if type(plain) in {kind for kind, _ in self._values}:
                 raise UnknownValue(repr(plain)) from None
             raise
+
+    def write_column(self, taken: Sequence[Any], encoding: Encoding) -> list[Any]:
+        return self._own_strings(taken) or super().write_column(taken, encoding)
+
+    def read_column(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        return self._own_strings(plain) or super().read_column(plain, encoding)
+
+    def _own_strings(self, values: Sequence[Any]) -> list[str] | None:
+        """Return the annotation's strings in place of equal ones, so that restored records share them."""
+        own = {value: value for value in self.values if type(value) is str}
+        return list(map(own.__getitem__, values)) if are_all(str, values) and own.keys() >= set(values) else None
 
 
 class EnumValues(Choice):

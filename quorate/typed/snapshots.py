@@ -2,6 +2,8 @@
 
 Batches are of similar size, so that a member can do other work between them. An empty list ends the snapshot. In
 encoding 2, fields are sorted by name, and each field comes after the shared rows that it adds; see `references.py`.
+
+A batch is large if one of its parts is. It is then written in several chunks, and read a window at a time.
 """
 
 from __future__ import annotations
@@ -9,9 +11,11 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from itertools import islice
+from functools import partial
+from itertools import chain
 from typing import Any, NamedTuple
 
+from quorate.actors.runtime.disposal import dispose
 from quorate.actors.runtime.slices import pause
 from quorate.raft.errors import PortableError
 
@@ -19,9 +23,11 @@ from .carried import Carried
 from .encoding import VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
 from .errors import WrongState
 from .kinds import Kind
-from .packing import Link, pack, pack_state, unpacker
+from .packing import Link, array_header, pack, pack_piece, pack_state
 from .records import Field
-from .references import Objects, Survey, write_rows
+from .references import Objects
+from .runs import Budget, Long
+from .streams import Reader, pieces
 
 BATCH_BYTES = 64 << 10  # takes about a millisecond
 FIRST_PARTS = 16
@@ -33,78 +39,110 @@ LINKED = "@"  # replaces the field name if the field's value is shared; the name
 _END = pack([])
 
 
-class _Taken(NamedTuple):
+class Continuation(bytes):
+    """A chunk that continues the batch of the chunk before it."""
+
+
+class Taken(NamedTuple):
+    """A captured field, with the shared rows that it adds."""
+
     name: str
     kind: Kind
     value: Any
-    rows: list[Any]
+    rows: Long | None
 
 
-def write(
-    machine: str, heading: dict[str, Any], values: Iterable[tuple[Field, Any]], encoding: Encoding
-) -> Iterator[bytes]:
-    """Capture the field values now, and return an iterator that encodes them incrementally.
+def capture(machine: str, values: Iterable[tuple[Field, Any]], encoding: Encoding) -> list[Taken]:
+    """Capture the values of fields, so that later changes do not affect them.
 
     Raises:
-        WrongState: a value does not match its annotation or cannot be stored. The iterator may raise it too.
+        WrongState: a value does not match its annotation or cannot be stored.
     """
     taken = []
-    encoding = replace(encoding, is_sliced=True)
+    encoding = replace(encoding, budget=Budget())
     for field, value in values:
         try:
             value = field.kind.take(value, encoding)
-            rows = [] if encoding.rows is None else encoding.rows.added(encoding)
+            rows = None if encoding.rows is None else encoding.rows.added(encoding)
         except Misfit as misfit:
-            raise _wrong(machine, field.name, misfit) from None
-        taken.append(_Taken(field.name, field.kind, value, rows))
+            raise wrong_state(machine, field.name, misfit) from None
+        taken.append(Taken(field.name, field.kind, value, rows))
         pause()
-    return _encoded(machine, heading, taken, replace(encoding, rows=None))
+    return taken
 
 
-def _encoded(machine: str, heading: dict[str, Any], fields: list[_Taken], encoding: Encoding) -> Iterator[bytes]:
+def encode(machine: str, heading: dict[str, Any], fields: list[Taken], encoding: Encoding) -> Iterator[bytes]:
+    """Yield the chunks of a snapshot. Empties `fields`, so that the capture is freed as it is written.
+
+    Raises:
+        WrongState: as for `capture`, which leaves most checks to this stage.
+    """
     yield pack(heading)
-    for name, kind, value, rows in fields:
+    while fields:
+        name = fields[0].name
         try:
-            if rows:
-                yield from _batches(ROWS, write_rows, rows, encoding)
-            if type(value) is Link:
-                yield pack_state([LINKED, name, value])
-            else:
-                yield from _batches(name, kind.write_parts, kind.parts(value, encoding), encoding)
+            yield from _field_chunks(fields.pop(0), encoding)
         except Misfit as misfit:
-            raise _wrong(machine, name, misfit) from None
+            raise wrong_state(machine, name, misfit) from None
     yield _END
 
 
-def checked(machine: str, chunks: Iterator[bytes], survey: Survey) -> Iterator[bytes]:
-    """Yield a snapshot's chunks; raise `WrongState` if an instance has attributes that the snapshot omits."""
-    checks = survey.checks()
-    for chunk in chunks:
-        for field, record, instances in checks if chunk == _END else islice(checks, 1):
-            try:
-                record.check_attributes(instances)
-            except Misfit as misfit:
-                raise _wrong(machine, field, misfit) from None
-        yield chunk
+def _field_chunks(field: Taken, encoding: Encoding) -> Iterator[bytes]:
+    rows = _Batches(ROWS, field.rows.written(encoding), encoding) if field.rows else ()
+    if type(field.value) is Link:
+        return chain(rows, [pack_state([LINKED, field.name, field.value])])
+    written = field.kind.write(field.value, encoding)
+    return chain(rows, _Batches(field.name, written if field.kind.is_split else [written], encoding))
 
 
-def _batches(
-    name: str, write_parts: Callable[[list[Any], Encoding], list[Any]], parts: list[Any], encoding: Encoding
-) -> Iterator[bytes]:
-    start, count = 0, FIRST_PARTS
-    while True:
-        batch = (pack if encoding.is_first else pack_state)(
-            [name, *write_parts(parts[start : start + count], encoding)]
-        )
-        yield batch
+class _Batches:
+    """Divides the parts of a value among batches. Digests cover the division, so it must not depend on the runs."""
+
+    def __init__(self, name: str, parts: Long | list[Any], encoding: Encoding) -> None:
+        self._name = name
+        self._left = len(parts)
+        self._runs = parts.lists() if isinstance(parts, Long) else iter([parts.copy()])
+        self._run: list[Any] = []
+        self._pack = partial(pack_piece, is_first=encoding.is_first)
+
+    def __iter__(self) -> Iterator[bytes]:
+        count = FIRST_PARTS
+        while True:
+            size_bytes = 0
+            for chunk in _joined(self._batch(min(count, self._left))):
+                size_bytes += len(chunk)
+                yield chunk
+            if not self._left:
+                return
+            count = min(MAX_PARTS, max(1, count * BATCH_BYTES // size_bytes // 2) * 2)
+
+    def _batch(self, count: int) -> Iterator[bytes]:
+        self._left -= count
+        yield array_header(1 + count) + pack(self._name)
+        while count:
+            self._run = self._run or next(self._runs)
+            parts = self._run[:count]
+            del self._run[:count]
+            count -= len(parts)
+            yield from pieces(parts, self._pack)
+
+
+def _joined(batch: Iterable[bytes]) -> Iterator[bytes]:
+    """Join the pieces of a batch into chunks."""
+    cls = bytes
+    chunk = bytearray()
+    for piece in batch:
+        if len(chunk) > BATCH_BYTES:
+            yield cls(chunk)
+            cls = Continuation
+            chunk.clear()
+        chunk += piece
         pause()
-        start += count
-        if start >= len(parts):
-            return
-        count = min(MAX_PARTS, max(1, count * BATCH_BYTES // len(batch) // 2) * 2)
+    yield cls(chunk)
 
 
-def _wrong(machine: str, name: str, misfit: Misfit) -> WrongState:
+def wrong_state(machine: str, name: str, misfit: Misfit) -> WrongState:
+    """Return the error for a field that cannot be saved."""
     return WrongState(
         f"{machine}: {misfit.describe(name)}, or snapshots cannot be restored; correct the annotation, or the "
         "command that stored the value"
@@ -117,6 +155,26 @@ class UnreadableField(PortableError, ValueError):
     def __init__(self, field: str, problem: str) -> None:
         super().__init__(f"in the snapshot, {problem}")
         self.field = field
+
+
+class Rereadable:
+    """The chunks of a snapshot, which can be read again from the start until `stop_keeping` is called."""
+
+    def __init__(self, chunks: Iterable[bytes]) -> None:
+        self._chunks = iter(chunks)
+        self._kept: list[bytes] = []
+        self._is_keeping = True
+
+    def stop_keeping(self) -> None:
+        self._is_keeping = False
+
+    def __iter__(self) -> Iterator[bytes]:
+        assert self._is_keeping
+        yield from self._kept
+        for chunk in self._chunks:
+            if self._is_keeping:
+                self._kept.append(chunk)
+            yield chunk
 
 
 class Wanted(NamedTuple):
@@ -160,8 +218,8 @@ def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wa
     Raises:
         ValueError: the snapshot is malformed, does not match the fields, or holds data that would be lost.
     """
-    batches = _unpacked(chunks)
-    match next(batches, None):
+    reader = Reader(chunks)
+    match reader.read():
         case {"version": int(version), "now_ms": int(now_ms), **more} if more.get("encoding", 2) == 2:
             is_first = "encoding" not in more
         case _:
@@ -170,7 +228,7 @@ def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wa
     since: Any = more.get("since", {})
     removed = RemovedFields(oldest, 0 if is_first else version, since, has_schema="schema" in more)
     objects = Objects()
-    encoding = replace(VALUE_1 if is_first else VALUE_2, follow=objects.follow, removed=removed)
+    encoding = replace(VALUE_1 if is_first else VALUE_2, is_sliced=True, follow=objects.follow, removed=removed)
     carried = Carried()
     if unread is not None:
         carried.source = objects.rows
@@ -181,7 +239,7 @@ def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wa
     aside: dict[str, list[Any]] = {}
     name = ""
     try:
-        for batch in batches:
+        while (batch := reader.read()) != []:
             name, *parts = batch[1:] if batch[0] == LINKED else batch
             if name == ROWS:
                 objects.rows += parts
@@ -198,20 +256,31 @@ def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wa
                     collected[name] = fields[name].kind.begin()
                 fields[name].kind.add(collected[name], parts, encoding)
             objects.complete(encoding)
-        for name, parts in collected.items():
-            values[name] = fields[name].kind.end(parts, encoding)
+            del batch, parts
+            dispose(reader.large)
+        if not reader.is_at_end():
+            raise ValueError("the snapshot has data after its end")
+        for name in collected:
+            values[name] = fields[name].kind.end(collected[name], encoding)
             objects.complete(encoding)
         for name, kept in aside.items():
             with suppress(Misfit):  # such a class objects to a switch
                 values[name] = _decoded(shown[name].kind, kept, objects, encoding)
         name = "the state"
-        for each, plain in unknown.items():
-            removed.check(each, plain, {one.name: one.since for one in fields.values() if one.name not in values})
+        for each in unknown:
+            removed.check(
+                each, unknown[each], {one.name: one.since for one in fields.values() if one.name not in values}
+            )
     except Misfit as misfit:
         raise UnreadableField(name, misfit.describe(name)) from None
+    except WrongState:  # the chunks come straight from `encode`
+        raise
     except (ArithmeticError, AttributeError, LookupError, TypeError) as error:
         raise UnreadableField(name, f"{name} is malformed, or its type has changed") from error
     carried.source = []
+    garbage = [objects, collected, unknown]
+    del objects, collected, unknown, encoding
+    dispose(garbage)
     return Contents(is_first, version, now_ms, values, sorted(removed.dropped), carried)
 
 
@@ -226,16 +295,3 @@ def _decoded(kind: Kind, batches: list[Any], objects: Objects, encoding: Encodin
         value = kind.end(collected, encoding)
     objects.complete(encoding)
     return value
-
-
-def _unpacked(chunks: Iterable[bytes]) -> Iterator[Any]:
-    """Yield a snapshot's header, then its batches."""
-    is_whole = False
-    for packed in unpacker(chunks):
-        if packed == []:
-            is_whole = True
-        else:
-            yield packed
-            pause()
-    if not is_whole:
-        raise ValueError("the end of the snapshot is missing")

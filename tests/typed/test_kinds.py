@@ -17,7 +17,7 @@ from quorate.typed.annotations import Kinds
 from quorate.typed.encoding import REQUEST_2, VALUE_1, VALUE_2, Misfit
 from quorate.typed.packing import pack, unpack
 from quorate.typed.records import Field
-from quorate.typed.snapshots import Wanted, read, write
+from quorate.typed.snapshots import Wanted, capture, encode, read
 
 HEADING = {"version": 1, "now_ms": 0}
 
@@ -30,7 +30,7 @@ def kind_of(annotation):
 
 
 def saved(kind, value):
-    return b"".join(write("M", HEADING, [(Field("field", kind, None), value)], VALUE_1))
+    return b"".join(encode("M", HEADING, capture("M", [(Field("field", kind, None), value)], VALUE_1), VALUE_1))
 
 
 Color = Enum("Color", "RED GREEN")

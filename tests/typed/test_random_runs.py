@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from quorate import CommandFailed, Machine, Refused, Simulation, command, query
-from quorate.typed import references, replica
+from quorate.typed import capture, references
 
 SEEDS = int(os.environ.get("QUORATE_SEEDS", "12"))
 START = datetime(2026, 3, 27, 9, tzinfo=ZoneInfo("Europe/Berlin"))
@@ -111,7 +111,7 @@ def test_members_switch_encoding_at_the_same_entry(seed):
 @pytest.mark.contract("T1")
 @pytest.mark.parametrize("seed", range(5))
 def test_fault_free_run_reports_a_field_that_does_not_survive_a_restore(seed, monkeypatch):
-    monkeypatch.setattr(replica, "Rows", lambda shared: references.Rows(()))
+    monkeypatch.setattr(capture, "Rows", lambda shared: references.Rows(()))
 
     message = planning(seed, faults="none", second_process=False).run().violation.message
 

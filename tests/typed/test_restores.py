@@ -12,7 +12,7 @@ import pydantic
 import pytest
 
 from quorate import InvalidMachine, Machine, Refused, Since, UnknownCommand, WrongState, command
-from quorate.typed import references, replica
+from quorate.typed import capture, references
 from quorate.typed.hooks import first_difference
 from quorate.typed.packing import pack
 from quorate.typed.type_names import canonical
@@ -49,7 +49,7 @@ def test_generated_machines_survive_a_restore_at_a_random_point(seed):
 
 
 def test_restore_test_detects_lost_object_sharing_in_generated_machines(monkeypatch):
-    monkeypatch.setattr(replica, "Rows", lambda shared: references.Rows(()))
+    monkeypatch.setattr(capture, "Rows", lambda shared: references.Rows(()))
     assert len(list(disagreements(range(10)))) >= 5
 
 

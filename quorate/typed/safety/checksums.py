@@ -17,7 +17,7 @@ from quorate.raft.errors import StateDiffers
 from quorate.raft.members.checksum_comparison import LAYOUT_BYTES, RESULTS, STATE
 
 from ..packing import pack, unpack
-from ..snapshots import ALARMS, LINKED, ROWS
+from ..snapshots import ALARMS, LINKED, ROWS, Continuation
 
 if TYPE_CHECKING:
     from quorate.raft.machines.protocols import ReplicatedRelease
@@ -177,8 +177,10 @@ class Checksums:
 def by_field(chunks: Iterable[bytes], fields: dict[str, int]) -> Iterator[bytes]:
     """Pass a snapshot's chunks on, and sum them up in `fields`. Shared rows count towards the next field."""
     rows = 0
+    name = None
     for chunk in chunks:
-        name = _field_of(chunk)
+        if type(chunk) is not Continuation:
+            name = _field_of(chunk)
         if name == ROWS:
             rows = crc32(chunk, rows)
         elif name is not None:

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from ..carried import Carried
 from ..packing import pack_state, unpacker
 from ..records import UNSET
+from ..runs import paced
 from .parts import COLLECTIONS, UNKNOWN, empty_of, type_of
 from .schema import FIELDS, OPTIONAL, VARYING, Difference, Key, Part, Restriction, Schema, difference
 
@@ -154,7 +155,7 @@ class StateFit:
             is_split = stored.head in COLLECTIONS and not stored.is_nullable
             values = [parts] if is_split or type(parts) is not list else parts
         initial = _initial(self._schema, key)
-        return any(_without_unset(value) != initial for value in values)
+        return any(_without_unset(value) != initial for value in paced(values))
 
     def other_initials(self) -> dict[str, Any]:
         """Return the encoded initial value of each of the machine's fields that may start otherwise in this class."""

@@ -1,0 +1,184 @@
+"""Snapshots and restores go in bounded steps, whatever the shape of the state, and the steps never change the bytes."""
+
+import gc
+import json
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import make_dataclass
+from functools import partial
+from itertools import chain, pairwise
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from quorate import Machine, WrongState
+from quorate.actors.runtime import disposal, slices
+from quorate.typed import snapshots, streams
+from quorate.typed.hooks import first_difference
+from tests.typed import generated
+from tests.typed.calls import copy, saved
+from tests.typed.shapes import SHAPES, Order, checksums, filled
+
+pytestmark = pytest.mark.contract("T1")
+
+# Written by 9974a9a0, which encoded one value at a time. Released members compare these, so they must never change.
+GOLDEN = json.loads((Path(__file__).parents[1] / "golden/typed/shapes.json").read_text())
+FEW = 300
+MANY = 8000
+
+
+def steps(work, run_items=slices.RUN_ITEMS):
+    """End a slice at every pause."""
+    return slices.steps(work, lambda: lambda: True, run_items)
+
+
+def sliced(work, run_items, meanwhile=lambda: None):
+    results = []
+    for _ in steps(lambda: results.append(work()), run_items):
+        meanwhile()
+    return results[0]
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_bytes_are_those_of_earlier_releases(shape, monkeypatch):
+    machine = filled(shape, FEW)
+    monkeypatch.setattr(streams, "WINDOW_BYTES", 40)
+    restored = sliced(partial(copy, machine), 3)
+
+    assert first_difference({"value": machine.value}, vars(restored)) == ""
+    assert checksums(machine) == sliced(partial(checksums, restored), 3) == GOLDEN[f"{shape}, {FEW}"]
+
+
+@pytest.mark.parametrize("seed", range(0, 40, 10))
+def test_run_length_does_not_change_the_bytes_of_generated_machines(seed):
+    digest = partial(generated.digest, range(seed, seed + 10))
+
+    assert sliced(digest, 2 + seed % 3) == digest()
+
+
+def changes_of_heap(work):
+    """Return how many objects each step has allocated or freed, on balance."""
+    gc.disable()  # the garbage of other tests would count
+    try:
+        blocks = [sys.getallocatedblocks() for _ in chain([None], steps(work, 20), [None])]
+    finally:
+        gc.enable()
+    return [abs(after - before) for before, after in pairwise(blocks)]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("shape", SHAPES)
+def test_no_step_handles_the_whole_state(shape, monkeypatch):
+    monkeypatch.setattr(streams, "WINDOW_BYTES", 1000)
+    monkeypatch.setattr(disposal, "RUN_ITEMS", 100)
+    machine = filled(shape, MANY)
+    captures = []
+    chunks = []
+
+    for work in (
+        lambda: captures.append(machine.snapshot()),
+        lambda: chunks.extend(captures.pop()),
+        partial(machine.restore, [saved(type(machine)())]),
+        partial(machine.restore, chunks),
+    ):
+        changes = changes_of_heap(work)
+        assert len(changes) > MANY // 300
+        assert max(changes) < MANY * 0.75
+
+    assert max(map(len, chunks)) < 2 * snapshots.BATCH_BYTES
+    assert checksums(machine) == GOLDEN[f"{shape}, {MANY}"]
+
+
+def test_changes_after_the_capture_do_not_reach_the_snapshot():
+    machine = filled("rich records", FEW)
+    expected = saved(machine)
+    chunks = machine.snapshot()
+    for parcel in machine.value[1::3]:
+        parcel.order.cents += 1
+        parcel.tags.append("late")
+        parcel.scans.clear()
+    machine.value.clear()
+
+    assert b"".join(chunks) == expected
+
+
+def test_query_in_another_thread_may_compact_a_defaultdict_during_a_pause():
+    def look_up_missing_keys(machine):
+        return bytes(len(machine.value[-at]) for at in range(1, 100))
+
+    def interrupted_at(pause):
+        machine = filled("defaultdict", 12)
+        for key in range(6):
+            del machine.value[key]
+        chunks = []
+        for at, _ in enumerate(steps(lambda: chunks.extend(machine.snapshot()), 2)):
+            if at == pause:
+                pool.submit(machine._typed.defaultdicts.answer, machine, look_up_missing_keys).result(timeout=60)
+        return b"".join(chunks)
+
+    with ThreadPoolExecutor(1) as pool:
+        assert set(map(interrupted_at, range(30))) == {interrupted_at(None)}
+
+
+def test_restore_leaves_alone_what_a_reader_still_holds():
+    machine = filled("under two keys", 5000)
+    held = machine.value[0]
+
+    sliced(partial(machine.restore, type(machine)().snapshot()), 3)
+
+    assert (machine.value, len(held.orders)) == ({}, 2500)
+
+
+@pytest.mark.parametrize(("shape", "path"), [("dict", r"value\[…\]"), ("in a record", r"value…\[…\]")])
+def test_wrong_value_in_a_long_collection_is_named(shape, path):
+    machine = filled(shape, FEW)
+    getattr(machine.value, "orders", machine.value)["last"] = Order("", "1")
+
+    with pytest.raises(WrongState, match=path + r"\.cents must be int, not str"):
+        saved(machine)
+
+
+def test_truncated_snapshot_is_rejected_wherever_it_ends(monkeypatch):
+    machine = filled("in a record", 3)
+    whole = saved(machine)
+    monkeypatch.setattr(streams, "WINDOW_BYTES", 16)
+
+    for size in range(len(whole)):
+        with pytest.raises(ValueError, match="the end of the snapshot is missing"):
+            machine.restore([whole[:size]])
+
+
+def test_first_instances_of_a_class_are_restored_without_a_dict_each():
+    def holder():
+        record = make_dataclass("Record", [(name, int) for name in "abcd"])
+        return record, type("Holder", (Machine,), {"__annotations__": {"value": list[record] | None}})
+
+    record, cls = holder()
+    machine = cls()
+    machine.value = [record(1, 2, 3, 4) for _ in range(FEW)]
+
+    restored = copy(machine, holder()[1])
+
+    assert len(gc.get_referents(*restored.value)) == len(gc.get_referents(*machine.value))
+
+
+@pytest.mark.parametrize(
+    ("shape", "captures"), [("rich records", 1), ("linked", 1), ("shared", 2), ("in a union", 2), ("set of moments", 2)]
+)
+def test_one_capture_serves_every_form_that_it_can(shape, captures, monkeypatch):
+    def begin():
+        trial = machine.__quorate__.trial()
+        return [machine.__quorate__.comparable()[1], chain([next(trial)], trial), machine.snapshot()]
+
+    machine = filled(shape, FEW)
+    expected = list(map(b"".join, begin()))
+    monkeypatch.setattr(snapshots, "capture", Mock(wraps=snapshots.capture))
+
+    with machine.__quorate__.one_capture():
+        begun = begin()
+    machine.value = type(machine)().value
+
+    assert list(map(b"".join, begun)) == expected
+    assert snapshots.capture.call_count == captures
+    assert saved(machine) != expected[2]
