@@ -32,5 +32,6 @@ def prompt_backup(reply: Callable[[Exception | None, Any], object]) -> Backup:
     return Backup(finish, announce)
 
 
-def _awaited(chunks: AsyncResult[Any]) -> Iterator[bytes]:
-    yield from chunks.get()
+def _awaited(outcome: AsyncResult[Any]) -> Iterator[bytes]:
+    chunks: Any = outcome.get()
+    yield from chunks

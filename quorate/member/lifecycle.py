@@ -480,7 +480,7 @@ class Lifecycle:
 
 def _states(process: Process) -> list[object]:
     """Return the state machine and the store that this process has in memory, if any."""
-    replica = process.attachment.readable if process.owner is None else process.owner.node
+    replica = process.attachment.copy if process.owner is None else process.owner.node
     return [] if replica is None else [replica.machine, replica.store]
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import io
+from unittest.mock import patch
 
 import gevent
 import pytest
@@ -9,8 +10,11 @@ import pytest
 from quorate import AsyncClient, BackupCutOff, Client, NotAnswerable, NotUnderstood, PortOverloaded, verify_backup
 from quorate.actors.errors import TakesNoSnapshots, Unavailable
 from quorate.actors.machine import with_sessions
+from quorate.actors.runtime import slices
 from quorate.actors.storage.backup_file import DamagedBackup, FileIsThere, opened_backup
 from quorate.client.connections import cluster as cluster_connections
+from quorate.raft.driver.idle_snapshots import IdleSnapshots
+from quorate.raft.driver.machine_reads import MachineReads
 from quorate.raft.machines import kv_commands, kv_ranges
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.session_table import SessionLimits
@@ -23,6 +27,7 @@ from tests.support.machines import Sums
 from tests.support.nodes import leader_of
 from tests.support.served import cluster, endpoints_of, leading
 from tests.support.waiting import until
+from tests.workers.releases import First
 
 
 class Large(KeyValue):
@@ -116,6 +121,28 @@ def test_concurrent_backups_through_one_client_are_all_complete(tmp_path, closin
 
     for call in gevent.joinall(calls, raise_error=True):
         assert content_of(call.value.file).endswith(Large.content)
+
+
+@pytest.mark.contract("N12")
+def test_client_is_answered_before_a_long_capture_ends(tmp_path, closing, monkeypatch):
+    monkeypatch.setattr(IdleSnapshots, "is_enabled", False)
+    node = one_node(tmp_path, closing, machine=First)
+    client = closing(Client(node.port.address, machine=First))
+    client.put("key", "value", timeout=30)
+    capture = MachineReads.capture
+    captured = []
+
+    def capture_until_a_piece_is_wanted(reads):
+        while not read.called:
+            slices.suspend()
+        captured.extend(capture(reads))
+        return captured
+
+    monkeypatch.setattr(MachineReads, "capture", capture_until_a_piece_is_wanted)
+    with patch.object(backups.Backups, "read", autospec=True, side_effect=backups.Backups.read) as read:
+        made = client.cluster.backup(tmp_path / "backup", 30)
+
+    assert content_of(made.file) == b"".join(captured)
 
 
 def test_concurrent_async_backups_survive_the_cancellation_of_one(tmp_path, closing):

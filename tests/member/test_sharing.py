@@ -19,6 +19,16 @@ def refuse(*arguments):
     raise RuntimeError("can't create new thread at interpreter shutdown")
 """
 
+# Counts the snapshots, and takes none because of a pause in the writes.
+COUNTING = """
+from unittest.mock import patch
+from quorate.raft.driver.idle_snapshots import IdleSnapshots
+from quorate.raft.machines.sessions import SnapshotSessionMachine as Sessions
+
+IdleSnapshots.is_enabled = False
+snapshots = patch.object(Sessions, "snapshot", autospec=True, side_effect=Sessions.snapshot).start()
+"""
+
 
 @pytest.mark.contract("H9")
 def test_attached_process_has_the_whole_api_and_a_copy_only_once_it_reads(worker, tmp_path):
@@ -135,6 +145,37 @@ def test_copy_that_diverges_is_reported_and_dropped(worker):
 
     until(lambda: "the results of add" in attached.log.read_text())
     attached.until(f"member.local.total() == {owner.process.pid}")
+
+
+@pytest.mark.contract("N12")
+def test_workers_that_start_together_share_one_snapshot(worker):
+    owner, recycled, *others = (worker(TALLY + COUNTING) for _ in range(4))
+    owner(f"[member.put(str(key), bytes(100_000), timeout=60) for key in range(40)], {ADD}")
+    before = owner("snapshots.call_count")
+
+    for each in others:
+        each("threading.Thread(target=member.local.total).start()")
+    until(lambda: all(each.has_copy for each in others))
+    owner(ADD)
+    recycled.until("member.local.total() == 2")
+    until(lambda: recycled.has_copy)
+
+    assert recycled("member.local.total(), len(member.local_store.get('39'))") == (2, 100_000)
+    assert owner("snapshots.call_count") <= before + 1
+
+
+@pytest.mark.contract("N12")
+def test_copy_that_cannot_repeat_an_earlier_command_starts_from_a_newer_snapshot(worker):
+    owner, first, late = (worker(TALLY.replace("+= 1", "+= os.getpid()") + COUNTING) for _ in range(3))
+    first.until("member.local.total() == 0")
+    until(lambda: first.has_copy)
+    total = owner(ADD)
+
+    assert late("member.local.total()") == total
+    until(lambda: late.has_copy)
+
+    assert late("member.local.total()") == total
+    assert "diverged" not in late.log.read_text()
 
 
 @pytest.mark.contract("H1")

@@ -3,6 +3,7 @@
 from .mutation import in_package
 
 _RANDOM, _SCRIPTED = "tests/workers/test_cases.py", "tests/workers/test_stories.py"
+_COPIES = "tests/workers/test_copies.py"
 _VISITS = "tests/workers/test_visitors.py"
 
 
@@ -28,6 +29,9 @@ WORKERS = (
     _bug("jobs start before the others have returned", "owner", "return not is_busy and ", "return "),
     _bug("no entries are held for a restore", "owner", "self._feed.hold()", "pass", _SCRIPTED),
     _bug("entries are held without a limit", "copies", " and self._held_bytes < MAX_HELD_BYTES", "", _SCRIPTED),
+    _bug("a copy is sent more than it can take", "copies", "if self.is_throttled or ", "if ", _COPIES),
+    _bug("a copy repeats old comparisons", "copies", "stamp_ms: self.is_replaying", "stamp_ms: False", _COPIES),
+    _bug("an old restore ends a new snapshot", "copies", "if number == self._number:", "if True:", _COPIES),
     _bug("the youngest process runs the jobs", "owner", "chosen = min(", "chosen = max("),
     _bug("a report counts as contact", "owner", "current_ms=node.current_ms", "current_ms=self.readiness.at_ms"),
     _bug("starting last is a deploy", "editions", "self._holders_of(running, present)", "[]", _VISITS),

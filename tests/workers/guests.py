@@ -259,7 +259,7 @@ class Guest:
         while self.pipes:
             self.pipes.pop().close()
         self.process.core.close()
-        self.process.attachment.drop_copy()
+        self.process.attachment.close_copy()
         self.loop.close()
 
     def _note_member(self):

@@ -61,7 +61,7 @@ class Calls(Workload):
             if worker in self._readers and self._last_read.get(worker) != len(self._log):
                 return f"the local reads of {worker} lag"
             owner = worker.site.holder
-            copy = worker.process.attachment._copy
+            copy = worker.process.attachment.copy
             needs_copy = worker in self._readers and worker is not owner and worker.release == owner.release
             if (copy is not None) != needs_copy:
                 return f"the copy of {worker} is {copy}"

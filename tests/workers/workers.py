@@ -7,7 +7,7 @@ from unittest.mock import patch
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
 from quorate.member.errors import MemberFailed
-from quorate.member.sharing import copies
+from quorate.member.sharing import attachment, copies
 from quorate.member.sharing.editions import HEAD_START_S
 from quorate.raft.errors import MachineDiffers, QuorateError
 from quorate.raft.machines.session_commands import plain
@@ -19,19 +19,8 @@ from quorate.transport_sim.world.checker_state import InvariantError
 from tests.workers.releases import Breaking, First, Retyped, Second, Third, rewriting
 
 TAKEOVER_STEPS = "lock", "listen", "connect", "welcome", "hello", "claim", "shut down", "release", "unlock"
-WORK_STEPS = (
-    "view",
-    "calls",
-    "results",
-    "follow",
-    "chunk",
-    "last_chunk",
-    "restore",
-    "restored",
-    "entries",
-    "jobs",
-    "job",
-)
+COPY_STEPS = "follow", "chunk", "last_chunk", "restore", "restored", "entries"
+WORK_STEPS = "view", "calls", "results", *COPY_STEPS, "jobs", "job"
 
 
 class Workers(Workload):
@@ -60,6 +49,7 @@ class Workers(Workload):
         service.ledgers.append(self._ledger)
         message_bytes = service.rng.fork("messages").pick((200, copies.MESSAGE_BYTES))
         service.enter_context(patch.object(copies, "MESSAGE_BYTES", message_bytes))
+        service.enter_context(patch.object(attachment, "MAX_QUEUED_BYTES", 2 * message_bytes))
 
     def begin(self, worker):
         if self._deploys_code:

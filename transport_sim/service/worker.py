@@ -290,7 +290,7 @@ class Worker:
         self.jobs.stop_at_exit(0)  # cancelling the tasks runs their `finally`, which must not ask for a tenure
         if self.lifecycle.process is not None:
             self.process.core.close()
-            self.process.attachment.drop_copy()
+            self.process.attachment.close_copy()
         self.loop.close()
 
     def check_liveness(self) -> None:

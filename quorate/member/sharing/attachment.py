@@ -11,6 +11,7 @@ from typing import Any
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.log import logger
 from quorate.actors.runtime.alarm import Alarm
+from quorate.actors.runtime.collector import COLLECTOR
 from quorate.actors.runtime.gevent_actor import describe
 from quorate.actors.runtime.loop import PendingResult, Stop, TimedOut
 from quorate.actors.supervision.signals import NodeSignals
@@ -31,6 +32,7 @@ from .copies import MAX_QUEUED_BYTES, NO_COPY, Copy, CopyInDoubt, Download
 from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Launcher, Message, Pipe, Receiver, View
 
 REST_S = 0.001  # between two slices of work on the copy, for the loop and for the threads that read it
+DISCARD_S = 1.0  # until a dropped copy is freed, since another thread may have been about to read it
 
 _NO_COPY = (
     "member {}: local reads in this process now ask the process that runs the member, which is slower, because {}"
@@ -82,7 +84,8 @@ class Attachment(MemberConnections, Receiver):
     Attributes:
         refusal: who uses the directory, if the owner is not one that this process may attach to.
         schema: the schema in force when it attached, if the machine is typed.
-        readable: the copy, while local reads may use it. Any thread may read this.
+        copy: the copy, once it is restored.
+        readable: the same, while local reads may use it. Any thread may read this.
     """
 
     def __init__(
@@ -110,7 +113,7 @@ class Attachment(MemberConnections, Receiver):
         self._was_candidate = False  # whether it has ever had jobs; only then does it answer reports
 
         self._copying = Copying.UNWANTED
-        self._copy: Copy | None = None
+        self.copy: Copy | None = None
         self._download: Download | None = None  # until it is restored
         self._is_throttled = False  # see `Feed`
         self._has_replay_failed = False  # whether the last copy has failed before it caught up
@@ -282,10 +285,23 @@ class Attachment(MemberConnections, Receiver):
         return self._copying is Copying.FOLLOWING
 
     def drop_copy(self) -> None:
+        """Do without the copy, and free its memory."""
+        if self.copy is not None:
+            self._loop.spawn(partial(self._discard, self.copy))
+        self.close_copy()
+
+    async def _discard(self, copy: Copy) -> None:
+        await self._loop.sleep(DISCARD_S)
+        with closing(self._launcher.slicer.steps(copy.discard)) as steps:
+            for _ in steps:
+                await self._loop.sleep(REST_S)
+
+    def close_copy(self) -> None:
+        """End all work on the copy, and leave it to the garbage collector."""
         self.readable = None
-        if self._copy is not None:
-            self._copy.close()
-        self._copy = None
+        if self.copy is not None:
+            self.copy.close()
+        self.copy = None
         self._advance_alarm.cancel()
         self._cancel_restore()
 
@@ -328,7 +344,7 @@ class Attachment(MemberConnections, Receiver):
             return
         if self._download is download:
             self._download = None
-            self._copy = copy
+            self.copy = copy
             self.tell("restored", number)
             self._advance()
 
@@ -342,8 +358,9 @@ class Attachment(MemberConnections, Receiver):
             with closing(slicer.steps(restore)) as steps:
                 for _ in steps:
                     self._throttle(download.queued_bytes)
-                    await self._loop.sleep(self._rest_s())
-                    await download.wait()
+                    with COLLECTOR.restoring(download.received_bytes):
+                        await self._loop.sleep(self._rest_s())
+                        await download.wait()
         else:
             download.keep_all()
             self._throttle(0)
@@ -377,7 +394,7 @@ class Attachment(MemberConnections, Receiver):
         if Edition(*node.edition).code != self._code:
             self.drop_copy()  # other code could misread the commands (contract H11)
         elif self._copying is Copying.WANTED:
-            copy = self._copy
+            copy = self.copy
             last_index = NO_COPY if copy is None else copy.index + len(copy.unapplied)
             was_sent = self.tell("follow", last_index)
             if was_sent:  # otherwise the next report tries again
@@ -385,7 +402,7 @@ class Attachment(MemberConnections, Receiver):
         self._advance(checksums=node.checksums)
 
     def _advance(self, rows: Sequence[Sequence[Any]] = (), checksums: Sequence[Any] = ()) -> None:
-        copy = self._copy
+        copy = self.copy
         if copy is not None:
             try:
                 if checksums:
@@ -432,7 +449,7 @@ class Attachment(MemberConnections, Receiver):
     def _publish(self) -> None:
         """Let local reads use the copy, unless it lacks a write that may have returned (contract H4)."""
         node = self.node
-        copy = self._copy
+        copy = self.copy
         is_current = copy is not None and not copy.is_replaying and copy.index >= node.applied_index
         is_serving = not node.is_removed and not node.yield_reason
         self.readable = copy if is_current and is_serving else None

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.actors.machine import Reader
 from quorate.actors.runtime import slices
+from quorate.actors.runtime.disposal import dispose
 from quorate.actors.runtime.gevent_actor import describe
 from quorate.actors.supervision.state_lock import StateLock
 from quorate.raft.entries import COMMAND, Entry
@@ -248,6 +249,7 @@ class Download:
         self.skipped = skipped
         self.owner_index = owner_index
         self.expected = expected
+        self.received_bytes = 0
         self._loop = loop
         self._chunks: deque[bytes] = deque()
         self._arrived = loop.event()
@@ -261,6 +263,7 @@ class Download:
 
     def add(self, chunk: bytes, *, is_last: bool) -> None:
         self._chunks.append(chunk)
+        self.received_bytes += len(chunk)
         self._is_complete = is_last
         self._arrived.set()
 
@@ -338,6 +341,18 @@ class Copy:
         """Abandon the entry that is being applied, if any."""
         if self._steps is not None:
             self._steps.close()
+
+    def discard(self) -> None:
+        """Free the state, with pauses. It is part of a cycle, which the garbage collector may take long to find."""
+        if not self.state_lock.begin_change():
+            return  # a query does not return
+        self.state_lock.end_change(is_complete=False)  # a late reader must not see an empty state
+        if self._sessions.typed is not None:
+            self._sessions.typed.discard()
+        if type(self.store) is KeyValue:
+            parts = list(vars(self.store).values())
+            vars(self.store).clear()
+            dispose(parts)
 
     def advance(self, rows: Sequence[Sequence[Any]] = ()) -> bool:
         """Queue entries, and work for one slice unless a reader has the state; return whether work is left.

@@ -257,7 +257,7 @@ class Process:
             self.delays.watch()
         self.state = Ended(self)
         self.attachment.closed()
-        self.attachment.drop_copy()
+        self.attachment.close_copy()
 
     def end(self, timeout_s: float | None = None) -> None:
         """Make `run` return. A timeout replaces `stop_timeout_ms`."""
