@@ -11,6 +11,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager
+from contextvars import copy_context
 from itertools import islice
 from typing import TypeVar
 
@@ -18,7 +19,7 @@ from greenlet import getcurrent, greenlet
 
 T = TypeVar("T")
 
-SLICE_S = 0.004
+SLICE_S = 0.006  # above the GIL's switch interval, or a thread that waits would never get to demand it
 RUN_ITEMS = 2000  # take about a millisecond
 
 
@@ -100,6 +101,7 @@ def steps(
         run_items: the length of the lists from `in_runs`.
     """
     running = _Work(work)
+    running.gr_context = copy_context()
     running.run_items = run_items
     try:
         while True:

@@ -9,6 +9,7 @@ from contextlib import AbstractContextManager, contextmanager
 from copy import deepcopy
 from dataclasses import fields, is_dataclass
 from datetime import datetime
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
 from quorate.actors.runtime.slices import holding
@@ -239,10 +240,8 @@ class Hooks:
             chunks = self._replica.snapshot(self._machine, is_trial=True)
         yield from chunks
 
-    @property
-    def failures(self) -> int:
-        """The number of commands and alarms that raised an exception."""
-        return self._replica.failures.count
+    # The number of commands and alarms that raised an exception. Every batch reads it, so it runs no Python code.
+    failures: Any = property(attrgetter("_replica.failures.count"))
 
     def use_level(self, level: int) -> bool:
         """Apply the next entry's feature level; return whether that changed the encoding of an existing state."""

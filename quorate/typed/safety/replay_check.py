@@ -41,6 +41,7 @@ from .second_replay import SecondReplay
 if TYPE_CHECKING:
     from quorate.actors.ports import Notes, Wall
     from quorate.raft.driver.sliced_work import SlicedWork
+    from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
     from quorate.raft.entries import Entry
     from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
     from quorate.raft.node import Node
@@ -150,9 +151,10 @@ class ReplayCheck(MachineWrapper):
         self.sessions.on_digest = self._note_digest
         self._hold_level()
 
-    def begin_rollouts(self, *parts: Any) -> Rollout:
+    def begin_rollouts(self, scheduler: SnapshotScheduler, *parts: Any) -> Rollout:
         """Take part in switches of code, with the actor's parts that `Rollout` names. Offline tools do not."""
-        self.rollout = Rollout(self._node, self, *parts)
+        self._scheduler = scheduler
+        self.rollout = Rollout(self._node, self, scheduler, *parts)
         self._checksums.heal = self.healing.begin
         return self.rollout
 
@@ -505,7 +507,8 @@ class ReplayCheck(MachineWrapper):
         if self.typed.schema.generation != self._generation:
             self.flush()
         if self._trial_ms is None and node.log.applied_index != self._tried_index:
-            self._trial_ms = now + TRIAL_MS * (1 + self._trial_bytes // TRIAL_BYTES)
+            size_bytes = max(self._trial_bytes, self._scheduler.size_bytes)
+            self._trial_ms = now + TRIAL_MS * (1 + size_bytes // TRIAL_BYTES)
         if self._trial_ms is None or self.work.is_busy:
             return self._flush_ms
         return min(self._trial_ms, self._flush_ms or self._trial_ms)
