@@ -10,7 +10,7 @@ from quorate.actors.runtime.loop import run
 from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
 from quorate.raft.errors import ProposalRefused
 from quorate.raft.features import RELEASE_LEVEL
-from quorate.raft.machines import machine_quota, revocations
+from quorate.raft.machines import revocations
 from quorate.raft.machines.session_table import APPLIED
 
 from .store import operations
@@ -261,6 +261,8 @@ class AsyncClusterAdmin:
 
     async def set_machine_quota(self, quota: int | None, timeout: float = 5.0) -> None:
         """Set the quota of a typed machine's state in bytes, or remove it with None."""
+        from quorate.raft.machines import machine_quota  # imported lazily: few clients need it
+
         too_low = (
             f"this quota needs a typed machine and feature level {RELEASE_LEVEL}; upgrade all members, and run none "
             "with --feature-level. The store has a quota of its own"

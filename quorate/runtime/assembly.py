@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from quorate.actors.accepted_changes import SCHEMA
 from quorate.actors.log import logger
 from quorate.actors.paths import quoted_part
+from quorate.actors.quota_warnings import QuotaWatch
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.supervisor import Supervisor
 from quorate.raft.machines.protocols import StateMachine
@@ -40,7 +41,6 @@ from .membership.origin import Parts
 from .observers import Events, Records
 from .options import AUTO
 from .ports import Disk, Peers, Ports
-from .quota_watch import QuotaWatch
 from .server_sent_events import Streams
 from .settings import Settings
 from .state import State

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from quorate import Simulation, StateTooLarge
-from quorate.actors.sizes import quota_warnings
+from quorate.actors.quota_warnings import quota_warnings
 from quorate.raft.machines import machine_quota
 from quorate.raft.machines.session_commands import in_session, register
 from quorate.transport_sim.world.machine import addressed
@@ -141,6 +141,12 @@ def test_mark_takes_effect_with_the_release_that_adds_it(shop):
     shop.deploy(marked, "n1")
     assert shop.call("stock", 200, 1, 0) == 101
     assert [shop.query(id, "count") for id in ALL] == [101] * 3
+
+
+def test_mark_is_part_of_the_code_above_a_decorator_of_the_standard_library():
+    marked = "import functools" + SHELVES.replace("(frees=True)", "(frees=True)\n    @functools.singledispatch")
+    unmarked = marked.replace("(frees=True)", "")
+    assert compiled(marked)().__quorate__.release.own_code != compiled(unmarked)().__quorate__.release.own_code
 
 
 def upgrade(shop):

@@ -12,11 +12,12 @@ from quorate.raft.changes import LEARNER, Change
 from quorate.raft.driver.blocking_queries import WaitFor
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
 from quorate.raft.errors import InvalidChange, ProposalRefused, RaftError, ReadFailed
-from quorate.raft.machines import kv_quota, machine_quota, result_codec, revocations
+from quorate.raft.machines import kv_quota, result_codec, revocations
 from quorate.raft.machines.session_commands import (
     CLOSING_LEVEL,
     FIRST_CHOSEN,
     HEADER_BYTES,
+    QUOTA,
     SESSION,
     STORE_KINDS,
     STORE_SESSION,
@@ -132,7 +133,7 @@ def sets_quota(request: Request) -> bool:
     command = request.argument
     if request.kind != PROPOSE or type(command) is not bytes:
         return False
-    if command.startswith(machine_quota.PREFIX):
+    if command and command[0] == QUOTA:
         return True
     return command.startswith(kv_quota.PREFIX, 1 if command[:1] in _SESSIONLESS else HEADER_BYTES)
 

@@ -15,7 +15,7 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from quorate.actors.sizes import quota_warnings
+from quorate.actors.quota_warnings import quota_warnings
 from quorate.actors.text import one_line
 from quorate.cli.console import table_console
 from quorate.transport_zmq.errors import NotConnected

@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Protocol
 
-from quorate.actors.sizes import WARNING_RATIO
+from quorate.actors.quota_warnings import WARNING_RATIO
 from quorate.raft.errors import ProposalRefused
 from quorate.raft.features import RELEASE_LEVEL
 from quorate.raft.machines.kv_quota import UNLIMITED

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
+from quorate.actors.log import logger
+
 WARNING_RATIO = 0.8
+REPEAT_S = 600.0
 
 _OF_MACHINE = "`quorate quota set --machine SIZE` or cluster.set_machine_quota()"
 
@@ -43,3 +46,20 @@ def _is_near(part: Mapping[str, Any]) -> bool:
 
 def _usage(part: Mapping[str, Any]) -> str:
     return f"uses {part['bytes'] / part['quota']:.0%} of its quota of {part['quota']:,} bytes"
+
+
+class QuotaWatch:
+    """Logs each kind of warning at most once per `REPEAT_S`, even if the size hovers at its threshold."""
+
+    def __init__(self, sizes: Callable[[], dict[str, Any]], now_s: Callable[[], float]) -> None:
+        self._sizes = sizes
+        self._now_s = now_s
+        self._due_s: dict[str, float] = {}
+
+    def look(self) -> None:
+        """Log the warnings that are due."""
+        for kind, text in quota_warnings(self._sizes()):
+            now_s = self._now_s()
+            if now_s >= self._due_s.get(kind, now_s):
+                self._due_s[kind] = now_s + REPEAT_S
+                logger.warning("{}", text)
