@@ -331,7 +331,7 @@ def _fit(collections: Sequence[Any], encoding: Encoding) -> bool:
 
 
 def _are_short_lists(plain: list[Any]) -> bool:
-    return are_all(list, plain) and sum(map(len, plain)) <= MAX_RUN_ITEMS * NESTED_PER_ITEM
+    return are_all(list, plain) and sum(map(len, plain)) <= run_length(MAX_RUN_ITEMS) * NESTED_PER_ITEM
 
 
 def _divided(items: list[Any], lengths: Iterable[int]) -> list[list[Any]]:

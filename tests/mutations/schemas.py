@@ -40,8 +40,8 @@ SCHEMAS = (
     _bug(
         "a revert takes a zero for no data",
         "safety/state_shape",
-        "!= initial for value in values)",
-        "!= initial for value in values if value)",
+        "!= initial for value in paced(values))",
+        "!= initial for value in paced(values) if value)",
         _EDITS + "test_addition_can_be_reverted_while_it_holds_no_data",
     ),
 )
