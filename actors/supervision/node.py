@@ -204,6 +204,12 @@ class NodeActor(GeventActor, NodeView):
         """Whether the node has the state of a typed machine."""
         return isinstance(self._raft, TypedActor)
 
+    @property
+    def is_working(self) -> bool:
+        """Whether a typed machine's whole state is being restored, checked or handed to the next code."""
+        raft = self._raft
+        return isinstance(raft, TypedActor) and (raft.is_working or raft.node.snapshots.restoring is not None)
+
     def hand_over_code(self) -> bool:
         """Announce a stop to the other replicas of a typed machine; return whether to wait for a switch of code."""
         return isinstance(self._raft, TypedActor) and self._raft.hand_over_code()

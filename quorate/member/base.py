@@ -283,7 +283,7 @@ class BaseMember(Generic[M_co]):
     def _finish_start(self, began_s: float) -> None:
         """Wait for as much as `start` promises. Runs on the background thread."""
         if self._waits_for_ready:
-            self._lifecycle.wait_ready(self._start_timeout, began_s)
+            self._lifecycle.wait_first_ready(self._start_timeout, began_s)
         else:
             self._lifecycle.wait_started(self._lifecycle.settings.stop_timeout_ms / 1000)
 

@@ -55,6 +55,7 @@ EXIT_JOBS_S = 1.0  # how long the interpreter's exit waits for jobs
 EXIT_S = 2.0  # how long it then waits for the handover; contract H2 limits the sum
 EXIT_FLUSH_S = 0.5  # the part of that which is kept for syncing and releasing the files
 ATTACH_POLL_S = 0.005
+MAX_WORK_TIMEOUTS = 5  # how many times `start_timeout` a start may spend on a large state, on top of that timeout
 
 # What a forked child has inherited. Garbage collection would run its cleanup, on a member that the parent still uses.
 _abandoned: list[object] = []
@@ -335,21 +336,31 @@ class Lifecycle:
         """Wait until this process runs the member or is attached to it; raise what has prevented that."""
         run(self._until_started(timeout_s))
 
-    def wait_ready(self, timeout_s: float | None, began_s: float | None = None) -> None:
+    def wait_ready(self, timeout_s: float | None) -> None:
         """Wait until the member is ready; raise `MemberNotReady` on timeout, and otherwise as `running` does."""
-        run(self.until_ready(timeout_s, began_s))
+        run(self.until_ready(timeout_s))
 
-    async def until_ready(self, timeout_s: float | None, began_s: float | None = None) -> None:
-        """Like `wait_ready`, on any loop."""
+    def wait_first_ready(self, timeout_s: float | None, began_s: float) -> None:
+        """Like `wait_ready`, but work on a large state does not count: another start would only repeat it."""
+        run(self.until_ready(timeout_s, began_s, max_work_s=MAX_WORK_TIMEOUTS * (timeout_s or 0)))
+
+    async def until_ready(self, timeout_s: float | None, began_s: float | None = None, max_work_s: float = 0) -> None:
+        """Like `wait_ready`, on any loop. Up to `max_work_s` of work on the state extend the timeout."""
         deadline = None if timeout_s is None else Deadline(timeout_s, began_s)
         await self._until_started(None if deadline is None else deadline.left_s)
+        worked_s = 0.0
         while True:
-            reason = self._check(self.running())
+            process = self.running()
+            reason = self._check(process)
             if not reason:
                 return
-            if deadline is not None and not deadline.left_s:
+            if deadline is not None and not deadline.overdue_in_s(worked_s):
                 raise MemberNotReady(self.settings.name, deadline.timeout_s, reason)
-            await self.started().launcher.loop.sleep(READY_POLL_S)
+            loop = process.launcher.loop
+            polled_s = loop.now_s()
+            await loop.sleep(READY_POLL_S)
+            if _is_working(process):
+                worked_s = min(max_work_s, worked_s + loop.now_s() - polled_s)
 
     async def _until_started(self, timeout_s: float | None) -> None:
         process = self.started()
@@ -482,6 +493,11 @@ def _states(process: Process) -> list[object]:
     """Return the state machine and the store that this process has in memory, if any."""
     replica = process.attachment.copy if process.owner is None else process.owner.node
     return [] if replica is None else [replica.machine, replica.store]
+
+
+def _is_working(process: Process) -> bool:
+    owner = process.owner
+    return process.attachment.node.is_working if owner is None else owner.runtime.node.is_working
 
 
 def _expect_guests(process: Process) -> None:

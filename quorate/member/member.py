@@ -48,7 +48,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
     Args:
         machine: the state machine's class, the same on all members; None for the key-value store alone.
         wait_ready: whether starting waits until the member is `ready`, which takes a majority of the members.
-        start_timeout: how long starting waits for that, in seconds; None for no limit.
+        start_timeout: how long starting waits for that, in seconds, beside work on a large state; None for no limit.
         registry: a `prometheus_client` registry in which to publish the member's metrics while it runs.
         settings: the options of `quorate serve`, such as `name`, `peers` and `data_dir`. Those that are omitted come
             from `QUORATE_` variables, then from the TOML file that `config` names. Unlike a daemon, a member listens at

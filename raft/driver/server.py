@@ -216,6 +216,11 @@ class TypedActor(SharingActor):
         self._reads: CertainReads = reads
         reads.shared = self.shared
 
+    @property
+    def is_working(self) -> bool:
+        """Whether entries wait for work on the whole state, here or in a switch of code."""
+        return self.work.is_busy or bool(self._rollout.is_working)
+
     def hand_over_code(self) -> bool:
         """Announce that this member stops; return whether to wait, because it may be the last holder (contract T5)."""
         must_wait: bool = self._rollout.leave()

@@ -63,8 +63,8 @@ class Bank:
 
 
 @contextmanager
-def new_bank(members):
-    with scripted(members, machine=compiled(BANK)) as service:
+def new_bank(members, **plan):
+    with scripted(members, machine=compiled(BANK), **plan) as service:
         yield Bank(service)
 
 

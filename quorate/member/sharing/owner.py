@@ -297,6 +297,7 @@ class Owner:
             is_guest=runtime.settings.is_guest,
             at_ms=self.readiness.at_ms,
             why_not_ready=self.readiness.why_not_ready,
+            is_working=self.runtime.node.is_working,
             failure="" if runtime.failure is None else runtime.why_failed(),
             has_left=self.has_left,
             cluster=node.cluster,

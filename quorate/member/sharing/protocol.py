@@ -82,6 +82,7 @@ class View:
     is_guest: bool = False
     at_ms: int = 0
     why_not_ready: str = "no process runs it at the moment"
+    is_working: bool = False
     failure: str = ""
     has_left: bool = False
     cluster: int = 0

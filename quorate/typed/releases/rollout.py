@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from .healing import Healing
 
 MIXED_WARNING_MS = 15 * 60_000
+LARGE_BYTES = 8 << 20  # of a snapshot; a pass over a smaller state delays little
 FETCH_PAUSE = 10  # between two transfers that nobody waits for, in multiples of the time that the last one took
 MAX_LOG_GROWTH = 4  # in snapshot thresholds; a provisional replica cannot take a snapshot, so it then fetches one
 
@@ -173,6 +174,19 @@ class Rollout:
     def refusal(self) -> str:
         """Why no replica can take the state over, or ""."""
         return self._current_plan().refusal
+
+    @property
+    def is_working(self) -> bool:
+        """Whether the state is being transferred, or handed to the next code."""
+        plan = self._current_plan()
+        return self.is_replacing or (plan.fence_index > 0 and not plan.refusal)
+
+    @property
+    def is_pressed(self) -> bool:
+        """Whether a stop or a switch waits for a large state, so that routine checks of it should give way."""
+        if not (self._is_leaving or self._plan.fence_index):
+            return False
+        return self._scheduler.size_bytes >= LARGE_BYTES
 
     @property
     def is_last_resort(self) -> bool:

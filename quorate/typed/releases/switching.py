@@ -211,9 +211,10 @@ class Switching:
     def _sources(self) -> list[str]:
         """Return the replicas with a certain state. That of a holder stays certain, and the leader has other work."""
         reports = self.reports
+        code = self._release.code
         diverged = set(self._diverged()) - {self._node.id}  # a leader that has healed may have nobody to compare with
         certain = [id for id, each in reports.items() if each.is_certain and each.is_offered and id not in diverged]
-        return sorted(certain, key=lambda id: (reports[id].code != self._release.code, id == self._node.id))
+        return sorted(certain, key=lambda id: (reports[id].code != code, reports[id].is_leaving, id == self._node.id))
 
     def _best_of(self, members: list[str]) -> str | None:
         node = self._node

@@ -531,6 +531,11 @@ class ReplayCheck(MachineWrapper):
         """Write the notes, or encode the next piece of the trial."""
         if self._flush_ms is not None and self._flush_ms <= now:
             self.flush()
+        has_checks = self._trial_ms is not None or self.sessions.state.is_running
+        if has_checks and self.rollout is not None and self.rollout.is_pressed and not self.work.is_busy:
+            self.sessions.state.cancel()
+            self._trial = self._trial_ms = None
+            self._tried_index = 0
         if self._trial_ms is None or self._trial_ms > now or self.work.is_busy:
             return
         if self._trial is not None:

@@ -1,0 +1,164 @@
+"""Deploys and heals of a state that takes longer than an election timeout to walk."""
+
+import traceback
+
+import pytest
+
+from quorate import MemberNotReady, QuorateError
+from quorate.actors.runtime import slices
+from quorate.raft.events.tracer import Tracer
+from quorate.typed.releases import switching
+from quorate.typed.releases.entries import Seal, encode
+from quorate.typed.releases.in_force import Digest
+from quorate.typed.replica import Replica
+from quorate.typed.safety.replica_copy import ReplicaCopy
+from tests.deploys.bank import BANK, DOUBLED, HARMLESS, compiled
+from tests.deploys.scripted_bank import new_bank, slow_down
+from tests.workers.scripts import result, start
+
+pytestmark = pytest.mark.contract("N11", "T5")
+
+ALL = ("n1", "n2", "n3")
+REST_MS = 100
+MIGRATE = """
+    version = 2
+
+    def migrate(self, before):
+        self.total += sum(1000 // each.size for each in self.payments)
+"""
+
+
+def spy_on(monkeypatch, owner, name, note):
+    """Return a list that gets what `note` makes of the arguments of each call."""
+    notes = []
+    original = getattr(owner, name)
+
+    def spy(*args, **kwargs):
+        notes.append(note(*args))
+        return original(*args, **kwargs)
+
+    monkeypatch.setattr(owner, name, spy)
+    return notes
+
+
+def blocking_caller(*_):
+    """Return the function of a rollout that has made this call outside sliced work, if any."""
+    if isinstance(slices.getcurrent(), slices._Work):
+        return None
+    callers = [frame.f_code for frame, _ in traceback.walk_stack(None)]
+    if any(each.co_name == "restore" for each in callers):
+        return None  # the simulator checks each restored state
+    return next((each.co_name for each in callers if each.co_filename.endswith(("rollout.py", "migration.py"))), None)
+
+
+@pytest.fixture
+def bank(monkeypatch):
+    """Three members, which must neither block their loops nor need an election."""
+    with new_bank(3, compare_ms=5000) as bank:
+        bank.start(BANK, *ALL)
+        bank.call("deposit", 5)
+        slow_down(monkeypatch, REST_MS)
+        campaigns = spy_on(monkeypatch, Tracer, "campaign_begun", lambda tracer, term, kind: kind)
+        blocking = spy_on(monkeypatch, Replica, "snapshot", blocking_caller)
+        yield bank
+    assert set(campaigns) <= {"transfer"}
+    assert set(blocking) == {None}
+
+
+def expect_total(bank, total):
+    hosts = bank.service.cluster.hosts
+    bank.service.expect("T5", lambda: {each.machine.inner.total for each in hosts} - {total}, 60)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("source", "total"),
+    [(HARMLESS["refactoring"], 20), (DOUBLED, 30), (HARMLESS["record field"], 20), (BANK + MIGRATE, 820)],
+    ids=["refactoring", "other results", "record field", "migrate"],
+)
+def test_rolling_deploy_needs_one_fence(bank, source, total, monkeypatch):
+    fences = spy_on(monkeypatch, switching, "Fence", lambda *_: None)
+    copies = spy_on(monkeypatch, ReplicaCopy, "capture", lambda copy: copy)
+
+    for id in ALL:
+        bank.stop(only=id)
+        bank.start(source, id)
+        bank.call("deposit", 5)
+
+    expect_total(bank, total)
+    assert len(fences) == 1
+    assert len(copies) == (3 if MIGRATE in source else 0)  # at two starts and as leader, but not behind the fence
+    assert not [each for each in copies if hasattr(each.replica.typed._machine, "payments")]
+
+
+@pytest.mark.parametrize("source", [BANK + MIGRATE, DOUBLED + MIGRATE], ids=["own state", "fetched state"])
+def test_member_is_not_ready_while_its_migrate_may_yet_fail(bank, source, no_idle_snapshots):
+    bank.call("deposit", 0)
+    bank.service.run(0.2)
+    follower = next(id for id in ALL if id != bank.service.cluster.leader().id)
+    bank.stop(crashes=True, only=follower)
+
+    with pytest.raises(QuorateError, match="ZeroDivisionError"):
+        bank.start(source, follower)
+
+
+@pytest.mark.contract("M16")
+@pytest.mark.parametrize("leads", [False, True], ids=["follower", "leader"])
+def test_diverged_state_is_kept_before_it_is_replaced(bank, leads):
+    cluster = bank.service.cluster
+    host = next(each for each in cluster.hosts if (each is cluster.leader()) == leads)
+    host.machine.inner.total = int.from_bytes(b"junk")
+    host.machine.captures.note_corruption()
+    bank.call("stamp")  # an idle state is not compared
+
+    expect_total(bank, 5)
+
+    assert b"junk" in host.notes.kept_state
+
+
+@pytest.mark.parametrize(("max_work_s", "is_ready"), [(30, True), (0.2, False)])
+def test_work_on_the_state_extends_a_start_up_to_a_limit(bank, max_work_s, is_ready):
+    bank.stop(only="n3")
+    worker = start(bank.service.sites["n3"], compiled(BANK + MIGRATE))
+    bank.service.run(0.01)
+
+    async def becomes_ready():
+        try:
+            await worker.lifecycle.until_ready(1, max_work_s=max_work_s)
+        except MemberNotReady:
+            return False
+        return True
+
+    assert result(worker, becomes_ready(), 30) == is_ready
+
+
+@pytest.fixture
+def sealing():
+    """A provisional replica, and the remaining steps of a seal that matches its state."""
+    typed = compiled(BANK)().__quorate__
+    typed.release.ran(1)
+    expected = Digest(typed, 2)
+    seal = Seal(2, expected.finish(), expected.results)
+    typed.release.digest = Digest(typed, 2)
+    steps = slices.steps(lambda: typed.change_release((encode(seal)[1:], 3)), lambda: lambda: True)
+    next(steps)
+    return typed.release, steps
+
+
+@pytest.mark.parametrize("is_contradicted", [False, True])
+def test_seal_heeds_a_contradiction_that_arrives_between_its_slices(sealing, is_contradicted):
+    release, steps = sealing
+    if is_contradicted:
+        release.contradict(1, "its result")
+
+    list(steps)
+
+    assert release.is_certain != is_contradicted
+
+
+def test_abandoned_seal_leaves_no_digest_that_could_never_finish(sealing):
+    release, steps = sealing
+
+    steps.close()
+
+    assert release.digest is None
