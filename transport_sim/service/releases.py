@@ -68,14 +68,6 @@ def _accept_encoded_queries(machine: Machine) -> None:
 class _UnrecordedStore(RecordingStore):
     """The store as the shipped recipes call it: their commands carry no sender, so they cannot be recorded."""
 
-    @property
-    def used_bytes(self) -> Any:
-        return self.inner.used_bytes
-
-    @property
-    def quota_bytes(self) -> Any:
-        return self.inner.quota_bytes
-
     def apply(self, command: bytes) -> Any:
         self._machine.check_is_whole("gets a command for its store")
         self._machine.is_changed = True
