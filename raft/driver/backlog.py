@@ -56,7 +56,7 @@ class Backlog:
         """Whether the committed entries that wait have reached their limit in bytes."""
         return self._node.log.unapplied_bytes > self._node.config.max_uncommitted_bytes
 
-    def admit(self, commands) -> "tuple[int, Overloaded | None]":
+    def admit(self, commands) -> "tuple[int, Exception | None]":
         """Return how many of these commands the leader should append, and its refusal of the others, if any."""
         log = self._node.log
         if self._is_full:

@@ -3,7 +3,7 @@
 from ..changes import REMOVED
 from ..errors import NotLeader, OutcomeUnknown, ProposalRefused, StateDiffers
 from ..features import BASE_LEVEL
-from ..machines.session_commands import WHOLE_STATE_KINDS
+from ..machines.session_commands import COMPARE, WHOLE_STATE_KINDS
 from ..members.checksum_comparison import ChecksumComparison
 from ..members.first_level import holds_commands
 from ..members.leader_loss import FastFailover
@@ -272,6 +272,17 @@ class TypedActor(SharingActor):
                 self.node.log.put_back()
 
     def _apply_in_slices(self, entries) -> None:
+        assert self.snapshots is not None
+        if entries[0].data[:1] != bytes([COMPARE]) or not self.snapshots.is_worth_sharing():
+            self._apply_pausing(entries)
+            return
+        sessions = self._machine.sessions
+        with sessions.typed.one_capture():
+            self._apply_pausing(entries)
+            if sessions.state.index == entries[0].index:
+                self.snapshots.take_along()
+
+    def _apply_pausing(self, entries) -> None:
         assert self.snapshots is not None
         began_s = self._backlog.seconds()
         try:

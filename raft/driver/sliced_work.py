@@ -8,6 +8,7 @@ another time after any pause.
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator
+    from typing import Any
 
     from ..node import Node
 
@@ -29,7 +30,7 @@ class SlicedWork:
         self._node = node
         self.slicer = slicer
         self._steps: "Generator[None, None, None] | None" = None
-        self._lock = None
+        self._lock: "Any" = None
 
     def begin(self, work: "Callable[[], object]", lock=None) -> None:
         """Run the first slice of `work`, which for a small state is all of it. An exception stops the node.

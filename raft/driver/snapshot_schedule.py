@@ -15,6 +15,7 @@ Boards omit this module to save memory, so a failed snapshot stops the node ther
 
 from ..back_off import BackOff
 from ..errors import TransferRefused
+from ..members.state_comparison import PROMPT_LEVEL
 from ..quorum import reached
 from ..snapshots import PATIENCE
 
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
 SHORT_STALL_DIVISOR = 4  # a stall shorter than election timeout / SHORT_STALL_DIVISOR goes unnoticed
 TAIL_DIVISOR = 4  # the tail of the log holds at most `snapshot_bytes` / TAIL_DIVISOR
+LARGE_CHUNKS = 4  # a smaller state costs less to capture again than to write
 MAX_THRESHOLD_MULTIPLE = 5  # threshold multiple that ends deferral; slots add up to 50%, which stays below `PATIENCE`
 
 
@@ -177,6 +179,21 @@ class SnapshotScheduler:
         node.tracer.snapshot_failed(_format_error(error), self._retries.due_ms - now)
 
     # Large snapshots
+
+    def is_worth_sharing(self) -> bool:
+        """Whether the capture for a comparison should become the next snapshot too (contract N12)."""
+        node = self._node
+        is_large = self.size_bytes > LARGE_CHUNKS * node.config.snapshot_chunk_bytes
+        return is_large and node.config.snapshot_growth_percent > 0 and node.features.level >= PROMPT_LEVEL
+
+    def take_along(self) -> None:
+        """Take a snapshot, if one is possible, within the work that has just captured the state."""
+        snapshots = self._node.snapshots
+        if self.is_busy or snapshots.is_awaited or not self.can_save():
+            return
+        snapshots.goal = max(snapshots.goal, self._node.log.applied_index)
+        if snapshots.is_due:
+            self._take()
 
     def _is_early(self) -> bool:
         """Whether a snapshot is premature: the log is small relative to the state, or it is another member's slot."""
