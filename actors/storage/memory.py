@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
+from io import BytesIO
 from typing import Any
 
+import gevent
 from gevent import get_hub
 from pykka import ActorRef
 
@@ -20,6 +22,21 @@ from quorate.raft.snapshot import ChunkRequest, Download, Snapshot
 from quorate.raft.storage.fingerprint import EMPTY, extended
 
 from .transfers import StoredContent, content_in_memory
+
+STEP_BYTES = 1 << 17  # of a snapshot that is being saved, per iteration of the event loop
+PAUSE_S = 1e-6  # not 0, which would skip the loop's timers
+
+
+class _Content:
+    """A snapshot's content so far, and its fingerprint."""
+
+    def __init__(self) -> None:
+        self.buffer = BytesIO()  # its `getvalue` copies nothing
+        self.fingerprint = EMPTY
+
+    def add(self, data: bytes) -> None:
+        self.buffer.write(data)
+        self.fingerprint = extended(self.fingerprint, data)
 
 
 class MemoryStorage:
@@ -49,10 +66,11 @@ class MemoryStorage:
         # The last two snapshots, oldest first, with their contents and fingerprints.
         self._snapshots: list[tuple[Snapshot, bytes, int]] = []
         self._download: Download | None = None
-        self._received = bytearray()  # the snapshot being downloaded
+        self._received = _Content()  # the snapshot being downloaded
         self._mailbox: ActorRef[Any] | None = None
         self._pending: list[Callable[[], object]] = []  # queued requests; each returns its report
         self._sync: Any = None  # a pending call of `_complete`
+        self._saving: Any = None  # the greenlet that reads the next part of a snapshot
 
     def load(self) -> Restored:
         snapshot = self._snapshots[-1][0] if self._snapshots else None
@@ -78,8 +96,17 @@ class MemoryStorage:
 
     def save_snapshot(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> None:
         """Start storing a snapshot; `SnapshotSaved` follows, or `SnapshotAborted` if its content cannot be read."""
+        self._continue_saving(snapshot, iter(chunks), _Content())
+
+    def _continue_saving(self, snapshot: Snapshot, chunks: Iterator[bytes], content: _Content) -> None:
+        self._saving = None
+        until = content.buffer.tell() + STEP_BYTES
         try:
-            content = b"".join(chunks)
+            for chunk in chunks:
+                content.add(chunk)
+                if content.buffer.tell() >= until:
+                    self._saving = gevent.spawn_later(PAUSE_S, self._continue_saving, snapshot, chunks, content)
+                    return
         except Exception as error:
             self._do_later(partial(SnapshotAborted, error))
         else:
@@ -88,10 +115,10 @@ class MemoryStorage:
     def receive_chunk(self, chunk: SnapshotChunk) -> None:
         if chunk.offset == 0:
             self._download = Download(chunk.snapshot, chunk.fingerprint, 0)
-            self._received = bytearray()
+            self._received = _Content()
         assert self._download is not None
-        self._received += chunk.data
-        self._download = Download(chunk.snapshot, chunk.fingerprint, len(self._received))
+        self._received.add(chunk.data)
+        self._download = Download(chunk.snapshot, chunk.fingerprint, self._received.buffer.tell())
         if chunk.last:
             self._do_later(partial(self._check, chunk))
 
@@ -103,6 +130,9 @@ class MemoryStorage:
 
     def close(self) -> None:
         """Stop posting completion messages and drop unfinished requests. Safe to call when not open."""
+        if self._saving is not None:
+            self._saving.kill(block=False)
+            self._saving = None
         if self._sync is not None:
             self._sync.stop()
             self._sync = None
@@ -137,7 +167,7 @@ class MemoryStorage:
         if write.install is not None:
             self._base = (write.install.index, write.install.term)
             self._entries = []
-            self._keep(write.install, bytes(self._received))
+            self._keep(write.install, self._received)
         return Persisted(write.number)
 
     def _cut(self, index: int, term: int) -> None:
@@ -147,24 +177,24 @@ class MemoryStorage:
         self._entries = self._entries[position:] if holds else []
         self._base = (index, term)
 
-    def _save(self, snapshot: Snapshot, content: bytes) -> SnapshotSaved:
+    def _save(self, snapshot: Snapshot, content: _Content) -> SnapshotSaved:
         # A newer snapshot from the leader may have been installed meanwhile; the newest snapshot must stay last.
         if not self._snapshots or snapshot.index > self._snapshots[-1][0].index:
             self._keep(snapshot, content)
         return SnapshotSaved(snapshot)
 
     def _check(self, chunk: SnapshotChunk) -> DownloadChecked:
-        fits = extended(EMPTY, bytes(self._received)) == chunk.fingerprint
+        fits = self._received.fingerprint == chunk.fingerprint
         if not fits:
             self._drop_received()
         return DownloadChecked(chunk.snapshot, fits)
 
     def _drop_received(self) -> None:
         self._download = None
-        self._received = bytearray()
+        self._received = _Content()
 
-    def _keep(self, snapshot: Snapshot, content: bytes) -> None:
-        self._snapshots = [*self._snapshots[-1:], (snapshot, content, extended(EMPTY, content))]
+    def _keep(self, snapshot: Snapshot, content: _Content) -> None:
+        self._snapshots = [*self._snapshots[-1:], (snapshot, content.buffer.getvalue(), content.fingerprint)]
         if self._download is not None and self._download.snapshot.index <= snapshot.index:
             self._drop_received()
 

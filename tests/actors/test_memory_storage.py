@@ -1,8 +1,10 @@
+from operator import length_hint
+
 import gevent
 import pytest
 
 from quorate.actors.runtime.gevent_actor import GeventActor
-from quorate.actors.storage.memory import MemoryStorage
+from quorate.actors.storage.memory import STEP_BYTES, MemoryStorage
 from quorate.raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved
 from quorate.raft.driver.snapshot_schedule import SnapshotAborted
 from quorate.raft.entries import COMMAND, Entry
@@ -11,6 +13,7 @@ from quorate.raft.messages import SnapshotChunk
 from quorate.raft.ready import Write
 from quorate.raft.snapshot import ChunkRequest, Download, Snapshot
 from quorate.raft.storage.fingerprint import EMPTY, extended
+from tests.support.waiting import until
 
 
 class Mailbox(GeventActor):
@@ -311,3 +314,14 @@ def test_each_storage_generates_and_keeps_a_unique_incarnation(storage):
     assert all(0 < incarnation < 2**64 for incarnation in drawn)
     assert max(drawn) > 2**56
     assert storage.load().incarnation == storage.load().incarnation == storage.incarnation
+
+
+@pytest.mark.contract("N11")
+def test_large_snapshot_is_read_in_steps(storage, mailbox):
+    parts = [bytes([number]) * STEP_BYTES for number in range(3)]
+    unread = iter(parts)
+    storage.save_snapshot(snapshot(3), unread)
+    assert length_hint(unread) == 2
+
+    until(lambda: mailbox.saved)
+    assert b"".join(storage.read_snapshot(snapshot(3))) == b"".join(parts)
