@@ -12,10 +12,12 @@ from functools import partial
 from quorate.actors.debugging.loop_watch import if_code_was_slow
 from quorate.actors.errors import SchemaDiffers
 from quorate.actors.log import logger
+from quorate.actors.runtime.disposal import dispose
 from quorate.actors.storage.skipped import receipt
 from quorate.raft.driver.ports import MachineWrapper
 from quorate.raft.entries import Entry
 from quorate.raft.machines.capabilities import Capabilities
+from quorate.raft.machines.kv import tables_of
 from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_commands import (
     HEADER_BYTES,
@@ -54,6 +56,7 @@ class MachineGuard(MachineWrapper):
         self._node = node
         self._can = Capabilities(machine)
         self._sessions = sessions
+        self._store = machine if sessions.side is None else sessions.side.store
         # The node keeps running while a typed machine works on its whole state. `LoopWatch` reports a slow slice.
         self._is_sliced = sessions.typed is not None
         self._reported: dict[str, tuple[float, int]] = {}  # by kind: when last logged, and the count since
@@ -93,11 +96,13 @@ class MachineGuard(MachineWrapper):
         return content
 
     def _restore(self, sessions: SnapshotSessionMachine, chunks: Iterable[bytes]) -> None:
+        replaced = tables_of(self._store)
         try:
             sessions.restore(chunks)
         except Exception as error:
             error.add_note("restoring a snapshot")
             raise
+        dispose(replaced)
 
     def _named(self, entry: Entry) -> str:
         """Return the command's name plus a comma for use in messages, if the state machine names its commands."""

@@ -154,7 +154,19 @@ class StateMachine:
         """Restore the state from the bytes that `snapshot` returned; chunk boundaries may differ."""
 
 
-_OPTIONAL = ("read", "watcher", "due", "amendment", "follow_levels", "setup", "version", "state", "snapshot", "restore")
+_OPTIONAL = (
+    "read",
+    "watcher",
+    "due",
+    "amendment",
+    "follow_levels",
+    "setup",
+    "version",
+    "state",
+    "snapshot",
+    "snapshots_lazily",
+    "restore",
+)
 
 
 class MachineWrapper:

@@ -80,7 +80,8 @@ class Restoration:
         """
         if message.error is not None:
             raise message.error
-        self._scheduler.expect(self._clock.now_ms() - self._began_ms)
+        if not getattr(self._machine, "snapshots_lazily", False):  # the store's snapshot blocks nothing
+            self._scheduler.expect(self._clock.now_ms() - self._began_ms)
         restoring = self._node.snapshots.restoring
         if restoring is not None:
             self._node.snapshots.restored(restoring.snapshot)

@@ -320,12 +320,15 @@ class KeyValue:
         # Snapshots do not record an open transaction, and a subclass's own commands may not go through `apply`.
         self._history.transaction = 0
         if self._leases.by_id:
-            for key in self._leases.expire(now_ms):
+            is_paced = self._entry_level >= kv_leases.PACED_LEVEL
+            for key in self._leases.expire(now_ms, is_paced):
                 self._delete(key)
 
     def due_ms(self) -> "int | None":
         """Return the log time at which the store needs an entry, for a lease to expire; None if it has no lease."""
         due_ms = self._leases.due_ms
+        if due_ms is not None and due_ms <= self._now_ms:
+            return self._now_ms + 1  # the last entry has left some over, and a leader stamps each due time only once
         if due_ms is not None and self._leases.counts[EXEMPT]:
             return min(due_ms, self._now_ms + _MAX_IDLE_MS)
         return due_ms
@@ -709,6 +712,13 @@ class KeyValue:
         if self._work_queues is not None:
             self._work_queues.wake_all()
         self._work_queues = queues
+
+
+def tables_of(store: object) -> "list[object]":
+    """Return the large parts of a store, so that a caller can free them gradually once `restore` has replaced them."""
+    if not isinstance(store, KeyValue):
+        return []
+    return [store._values, store._order, store._leases, store._evictable, store._work_queues]
 
 
 def _new_queues(values: "dict[bytes, bytes]") -> "Queues":

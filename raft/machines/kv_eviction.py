@@ -10,7 +10,7 @@ import heapq
 
 from .kv_commands import EVICTABLE_ROOT
 from .kv_quota import KEY_OVERHEAD_BYTES, LEASE_OVERHEAD_BYTES, MAX_EVICTIONS
-from .kv_ranges import bisect_left
+from .kv_sorted import SortedSet
 from .kv_view import revision_in
 
 TYPE_CHECKING = False
@@ -18,38 +18,14 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 _SPARE = 64  # stale heap entries allowed before a rebuild
-_BLOCK = 512  # a block with more keys is split
 
 
 class _Group:
-    """A group's keys, sorted by age in short blocks. Rebuilding a heap would stall all members at the same entry."""
-
-    __slots__ = ("_blocks", "_bounds", "size_bytes")
+    __slots__ = ("ages", "size_bytes")
 
     def __init__(self) -> None:
         self.size_bytes = 0
-        self._blocks: list[list[bytes]] = [[]]  # of `_age_of` each key; only a sole block may be empty
-        self._bounds: list[bytes] = []  # the largest item that each block but the last may hold
-
-    def oldest_key(self) -> bytes:
-        return self._blocks[0][0][8:]
-
-    def add(self, age: bytes) -> None:
-        number = bisect_left(self._bounds, age)
-        block = self._blocks[number]
-        block.insert(bisect_left(block, age), age)
-        if len(block) > _BLOCK:
-            self._blocks.insert(number + 1, block[_BLOCK // 2 :])
-            del block[_BLOCK // 2 :]
-            self._bounds.insert(number, block[-1])
-
-    def remove(self, age: bytes) -> None:
-        number = bisect_left(self._bounds, age)
-        block = self._blocks[number]
-        del block[bisect_left(block, age)]
-        if not block and self._bounds:
-            del self._blocks[number]
-            del self._bounds[max(number - 1, 0)]
+        self.ages = SortedSet()  # `_age_of` each key
 
 
 class EvictableKeys:
@@ -87,10 +63,10 @@ class EvictableKeys:
         held = self._values.get(key)
         if before is not None:
             self._charge(group, key, before, -1)
-            group.remove(_age_of(key, before))
+            group.ages.discard(_age_of(key, before))
         if held is not None:
             self._charge(group, key, held, 1)
-            group.add(_age_of(key, held))
+            group.ages.add(_age_of(key, held))
         if group.size_bytes:
             heapq.heappush(self._by_size, (-group.size_bytes, name))
         else:
@@ -110,7 +86,7 @@ class EvictableKeys:
         for _ in range(MAX_EVICTIONS):
             if self.size_bytes <= budget_bytes:
                 return
-            delete(self._largest().oldest_key())
+            delete(self._largest().ages.least[8:])
             self.evictions += 1
 
     def _largest(self) -> _Group:

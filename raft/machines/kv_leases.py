@@ -10,22 +10,24 @@ A command is a 1-byte operation and an 8-byte number: the TTL in milliseconds fo
 first lease.
 """
 
-import heapq
-
 from .kv_commands import GRANT, KEEP_ALIVE, LEASES, REVOKE, OutOfBounds, check_end, key_field, take_key
+from .kv_sorted import SortedSet
 from .kv_transactions import MAX_TTL_MS as MAX_TTL_MS
 from .kv_transactions import MIN_TTL_MS as MIN_TTL_MS
 from .kv_transactions import number_field, take_revision, take_ttl
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     # A lease's id, its TTL and its remaining time in milliseconds, and some of its keys.
     Listed = tuple[int, int, int, list[bytes]]
 
 MAX_LEASES = 100_000  # granted leases; implicit ones are limited by the quota, like their keys
 MAX_LISTED_BYTES = 256 * 1024  # a response ends with the lease or key that reaches this size
 _LISTED_BYTES = 32  # what a lease or a key adds to a response, besides the key itself
-_SPARE = 64  # stale heap entries allowed before a rebuild
+PACED_LEVEL = 7  # the first feature level at which `MAX_EXPIRED` applies
+MAX_EXPIRED = 2048  # leases plus keys at one entry: about 15 ms of work, and more than a command can create
 
 # The kinds of leases, as snapshots record them.
 GRANTED = 0
@@ -87,7 +89,7 @@ def decode(data: bytes) -> int:
 
 
 class Lease:
-    """One lease.
+    """One lease. A renewal replaces this object, because a snapshot may still need the old expiry.
 
     Attributes:
         ttl_ms: its time to live.
@@ -103,6 +105,21 @@ class Lease:
         self.ttl_ms = ttl_ms
         self.until_ms = until_ms
         self.keys: set[bytes] = set()
+
+
+class LeaseRows:
+    """The id, the time to live, the expiry and the kind of every lease at one moment, sorted by id."""
+
+    def __init__(self, by_id: "dict[int, Lease]") -> None:
+        self._by_id = by_id.copy()
+
+    def __len__(self) -> int:
+        return len(self._by_id)
+
+    def __iter__(self) -> "Iterator[tuple[int, int, int, int]]":
+        for id in sorted(self._by_id):
+            lease = self._by_id[id]
+            yield id, lease.ttl_ms, lease.until_ms, lease.kind
 
 
 class Leases:
@@ -122,8 +139,7 @@ class Leases:
         self.counts = [0, 0, 0]
         self.vacated: list[int] = []
         self.by_id: dict[int, Lease] = {}
-        # A heap of (expiry, lease id). An item may be stale: the lease may have been renewed or removed.
-        self._by_end: list[tuple[int, int]] = []
+        self._by_end = SortedSet()  # the expiry and the id of each lease
 
     def __len__(self) -> int:
         return len(self.by_id)
@@ -141,22 +157,24 @@ class Leases:
         """Add a new lease, or one from a snapshot."""
         self.by_id[id] = lease
         self.counts[lease.kind] += 1
-        heapq.heappush(self._by_end, (lease.until_ms, id))
-        if len(self._by_end) > 2 * len(self.by_id) + _SPARE:
-            self._by_end = [(lease.until_ms, id) for id, lease in self.by_id.items()]
-            heapq.heapify(self._by_end)
+        self._by_end.add((lease.until_ms, id))
 
     def keep_alive(self, id: int, now_ms: int) -> "int | None":
         """Renew a lease for its full TTL and return the TTL, or None if the lease does not exist."""
         lease = self.by_id.get(id)
         if lease is None:
             return None
-        lease.until_ms = now_ms + lease.ttl_ms
+        renewed = Lease(lease.ttl_ms, now_ms + lease.ttl_ms, lease.kind)
+        renewed.keys = lease.keys
+        self.by_id[id] = renewed
+        self._by_end.discard((lease.until_ms, id))
+        self._by_end.add((renewed.until_ms, id))
         return lease.ttl_ms
 
     def attach(self, key: bytes, id: int) -> None:
         """Attach a key to an existing lease, and detach it from any other lease."""
-        self.detach(key)
+        if key in self.of:
+            self.detach(key)
         self.of[key] = id
         self.by_id[id].keys.add(key)
 
@@ -182,6 +200,7 @@ class Leases:
         if lease is None:
             return None
         self.counts[lease.kind] -= 1
+        self._by_end.discard((lease.until_ms, id))
         keys = sorted(lease.keys)
         for key in keys:
             del self.of[key]
@@ -190,29 +209,30 @@ class Leases:
     @property
     def due_ms(self) -> "int | None":
         """The log time at which the next lease expires, or None if there is none."""
-        by_end = self._by_end
-        while by_end:
-            until_ms, id = by_end[0]
-            lease = self.by_id.get(id)
-            if lease is not None and lease.until_ms == until_ms:
-                return until_ms + 1  # timestamps are whole milliseconds, so wait until the last millisecond is over
-            heapq.heappop(by_end)
-            if lease is not None:
-                heapq.heappush(by_end, (lease.until_ms, id))
-        return None
+        if self._by_end.least is None:
+            return None
+        until_ms: int = self._by_end.least[0]
+        return until_ms + 1  # timestamps are whole milliseconds, so wait until the last millisecond is over
 
-    def expire(self, now_ms: int) -> "list[bytes]":
-        """Remove all leases that have expired at this log time; return their keys, in order of lease expiry."""
+    def expire(self, now_ms: int, is_paced: bool = False) -> "list[bytes]":
+        """Remove the leases that have expired at this log time; return their keys, in order of lease expiry.
+
+        Args:
+            is_paced: whether to stop after the lease that reaches `MAX_EXPIRED`.
+        """
         gone: list[bytes] = []
-        while True:
-            due_ms = self.due_ms
-            if due_ms is None or due_ms > now_ms:
-                return gone
-            gone.extend(self.end(heapq.heappop(self._by_end)[1]) or ())
+        ended = 0
+        while self._by_end.least is not None:
+            until_ms, id = self._by_end.least
+            if until_ms >= now_ms or (is_paced and ended + len(gone) >= MAX_EXPIRED):
+                break
+            gone.extend(self.end(id) or ())
+            ended += 1
+        return gone
 
-    def items(self) -> "list[tuple[int, int, int, int]]":
-        """Return the id, the time to live, the expiry and the kind of every lease, sorted by id."""
-        return [(id, lease.ttl_ms, lease.until_ms, lease.kind) for id, lease in sorted(self.by_id.items())]
+    def items(self) -> LeaseRows:
+        """Return the leases for a snapshot. Later commands do not affect them."""
+        return LeaseRows(self.by_id)
 
     def page(
         self, first: int, last: int, first_key: bytes, now_ms: int
@@ -229,7 +249,7 @@ class Leases:
             lease = self.by_id[id]
             keys: list[bytes] = []
             # A member that has just restored a snapshot does not know the log time yet.
-            listed.append((id, lease.ttl_ms, min(lease.ttl_ms, lease.until_ms - now_ms), keys))
+            listed.append((id, lease.ttl_ms, min(lease.ttl_ms, max(0, lease.until_ms - now_ms)), keys))
             size_bytes += _LISTED_BYTES
             for key in sorted([key for key in lease.keys if id > first or key >= first_key]):
                 if keys and size_bytes >= MAX_LISTED_BYTES:

@@ -5,9 +5,8 @@ Snapshots omit it. Every answer must therefore depend only on the current keys, 
 order they came.
 """
 
-import heapq
-
 from .kv_queue_commands import MAX_PRIORITY
+from .kv_sorted import SortedSet
 
 READY = b"jobs/ready/"
 HELD = b"jobs/held/"
@@ -24,7 +23,6 @@ _LEASE_AT = -len(LEASE)
 _HEX = b"0123456789abcdef"
 _MAX_ID_BYTES = 64
 _MAX_DIGITS = 14
-_SPARE = 64  # stale heap entries allowed before a rebuild
 
 
 class Record:
@@ -135,7 +133,7 @@ class QueueIndex:
         self._prioritized: dict[bytes, set[bytes]] = {}  # by id: the keys of the slots whose priority is not 0
         self._live_by_job_key: dict[bytes, set[bytes]] = {}  # the keys of slots, without those of dead letters
         self._unseen_slot = 0
-        self._freed_slots = _MinSet()  # the keys of the free slots below `_unseen_slot`
+        self._freed_slots = SortedSet()  # the keys of the free slots below `_unseen_slot`
 
     # Questions
 
@@ -180,7 +178,7 @@ class QueueIndex:
 
     def free_slot(self) -> int:
         """Return the lowest free slot."""
-        freed = self._freed_slots.first()
+        freed = self._freed_slots.least
         if freed is not None:
             return int(freed[-8:], 16)
         while self.slot_key(self._unseen_slot) in self.values:
@@ -265,8 +263,11 @@ class QueueIndex:
     def _follow_slot(self, key: bytes, number: bytes) -> None:
         if number.strip(_HEX):
             return
-        if int(number, 16) < self._unseen_slot:
+        slot = int(number, 16)
+        if slot < self._unseen_slot:
             _include(self._freed_slots, key, key not in self.values)
+        elif slot == self._unseen_slot and key in self.values:
+            self._unseen_slot += 1  # or the first put after a restore would have to pass every slot
         if key in self._attributes:
             former = self._attributes.pop(key)
             _group(self._live_by_job_key, former.job_key, key, False)
@@ -306,53 +307,28 @@ class _Lanes:
 
     def __init__(self) -> None:
         self.priorities: dict[bytes, int] = {}
-        self.lanes: dict[int, _MinSet] = {}  # none is empty
+        self.lanes: dict[int, SortedSet] = {}  # none is empty
 
     def first(self, priority: int) -> bytes:
         """Return an empty string if no key has this priority."""
         lane = self.lanes.get(priority)
-        return b"" if lane is None else lane.first() or b""
+        return b"" if lane is None else lane.least
 
     def add(self, key: bytes, priority: int) -> None:
         self.priorities[key] = priority
         if priority not in self.lanes:
-            self.lanes[priority] = _MinSet()
+            self.lanes[priority] = SortedSet()
         self.lanes[priority].add(key)
 
     def discard(self, key: bytes) -> None:
         if key in self.priorities:
             priority = self.priorities.pop(key)
             self.lanes[priority].discard(key)
-            if not self.lanes[priority].members:
+            if self.lanes[priority].least is None:
                 del self.lanes[priority]
 
 
-class _MinSet:
-    """A set of keys that knows its least."""
-
-    def __init__(self) -> None:
-        self.members: set[bytes] = set()
-        self._heap: list[bytes] = []  # it may have former members, but not at its top
-
-    def first(self) -> "bytes | None":
-        return self._heap[0] if self._heap else None
-
-    def add(self, key: bytes) -> None:
-        if key not in self.members:
-            self.members.add(key)
-            heapq.heappush(self._heap, key)
-
-    def discard(self, key: bytes) -> None:
-        if key not in self.members:
-            return
-        self.members.remove(key)
-        if len(self._heap) > 2 * len(self.members) + _SPARE:
-            self._heap = sorted(self.members)
-        while self._heap and self._heap[0] not in self.members:
-            heapq.heappop(self._heap)
-
-
-def _include(keys: "set[bytes] | _MinSet", key: bytes, is_member: bool) -> None:
+def _include(keys: "set[bytes] | SortedSet", key: bytes, is_member: bool) -> None:
     if is_member:
         keys.add(key)
     else:

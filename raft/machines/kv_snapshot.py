@@ -27,6 +27,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from .kv_leases import LeaseRows
     from .kv_view import Stored
 
     # Keys, and their values suffixed with their revisions.
@@ -42,7 +43,7 @@ _NO_LEASE = bytes(8)
 
 def encode(
     last_lease: int,
-    leases: "list[tuple[int, int, int, int]]",
+    leases: "LeaseRows",
     first: int,
     changes: "list[tuple[bytes, bytes | None]]",
     count: int,
@@ -127,6 +128,8 @@ def _decode_head(reader: Reader) -> "tuple[int | None, Eviction, Leases, History
         kind = GRANTED if mark == MARK else reader.take(1)[0]
         if kind > EXEMPT:
             raise MalformedCommand(f"there is no kind of lease {kind}")
+        if id in leases:
+            raise MalformedCommand(f"lease {id} occurs twice")
         leases.add(id, Lease(ttl_ms, until_ms, kind))
     first = _number(reader)
     changes = [(_key(reader), None if reader.take(1) == b"\x00" else _value(reader)) for _ in range(_number(reader))]

@@ -311,7 +311,7 @@ class SessionTable:
     def snapshot(self) -> "Iterator[bytes]":
         """Return the current sessions as an iterable of bytes. Later commands do not affect it."""
         sessions = [
-            (id, session.used_ms, session.lowest, sorted(session.replies.items()), session.dropped)
+            (id, session.used_ms, session.lowest, session.replies.copy(), session.dropped)
             for id, session in sorted(self._sessions.items())
         ]
         return _encode(sessions, self._limits if self.is_agreed else None)
@@ -444,13 +444,13 @@ def _check(id: int, used_ms: int, lowest: int, replies: "list[tuple[int, str, by
 
 
 def _encode(
-    sessions: "list[tuple[int, int, int, list[tuple[int, Reply]], int]]", limits: "SessionLimits | None"
+    sessions: "list[tuple[int, int, int, dict[int, Reply], int]]", limits: "SessionLimits | None"
 ) -> "Iterator[bytes]":
     if limits is not None:
         yield _WITH_LIMITS + limits.encode()
     yield len(sessions).to_bytes(8, "big")
     for id, used_ms, lowest, kept, dropped in sessions:
-        replies = [(sequence, reply.outcome, reply.value) for sequence, reply in kept]
+        replies = [(sequence, reply.outcome, reply.value) for sequence, reply in sorted(kept.items())]
         known = (id, used_ms, lowest, replies)
         record = result_codec.encode(known if limits is None else (id, used_ms, lowest, replies, dropped))
         yield len(record).to_bytes(8, "big") + record

@@ -115,7 +115,7 @@ class SessionMachine:
             self.typed.checksums.replies = self._table.snapshot
         self.on_digest: Callable[[int, bytes], None] = lambda index, table: None
         self._use_level = can.use_level
-        self._level = FEATURE_LEVEL  # the level last passed to the machine; matters only if it follows levels
+        self._level = FEATURE_LEVEL  # the level last passed to the machine and the store, if they follow levels
         if self._use_level is not None:
             self._use_level(BASE_LEVEL)
             self._level = BASE_LEVEL
@@ -262,9 +262,11 @@ class SessionMachine:
 
     def _follow_level(self, index: int) -> None:
         level = self._level_at(index)
-        if level != self._level and self._use_level is not None:
+        if level != self._level:
             self._level = level
-            if self._use_level(level):
+            if self._timed_store is not None:
+                self._timed_store.__quorate_level__(level)
+            if self._use_level is not None and self._use_level(level):
                 self.state.wants_snapshot = True
 
     def _setup(self, feature_level: int, is_first: bool) -> "bytes | None":
@@ -315,6 +317,7 @@ class SessionMachine:
         """Pass log time to the store only while it is in use, so that other clusters do not pay for it."""
         if self.side is not None and self.side.is_used:
             self._timed_store, self._pass_time = self.side.store, self._pass_time_to_both
+            self._level = 0  # the store must learn the level before its next lease expires
         else:
             self._timed_store, self._pass_time = None, self._pass_machine_time
 
@@ -476,6 +479,7 @@ class SnapshotSessionMachine(SessionMachine):
     ) -> None:
         SessionMachine.__init__(self, machine, limits, wanted, side)
         self._snapshots = machine
+        self.snapshots_lazily = getattr(machine.snapshot, "__func__", None) is KeyValue.snapshot
         if Capabilities(machine).is_comparable:
             self.state = StateDigest(self.snapshot)
         self.state.typed = self.typed

@@ -17,7 +17,8 @@ from quorate import (
 )
 from quorate.cluster.local_cluster import LOCAL_CONFIG
 from quorate.raft.errors import InvalidConfig
-from quorate.raft.machines import kv_history, kv_leases
+from quorate.raft.machines import kv_history, kv_leases, kv_transactions
+from quorate.raft.machines.kv_commands import PUT_WITH_TTL
 from tests.support.waiting import until
 
 
@@ -264,3 +265,13 @@ class HalfTimed(Plain):
 def test_incomplete_timer_interface_is_rejected():
     with pytest.raises(InvalidConfig, match="due_ms"):
         LocalCluster(1, machine=HalfTimed)
+
+
+@pytest.mark.contract("C6")
+def test_idle_leader_appends_entries_until_all_leases_of_one_moment_have_expired(cluster, monkeypatch):
+    monkeypatch.setattr(kv_leases, "MAX_EXPIRED", 2)
+    puts = [(PUT_WITH_TTL, b"%d" % number, b"", 500) for number in range(20)]
+    cluster.put("other", "1", timeout=20)
+    cluster.propose(kv_transactions.encode([], puts, []), 20)
+
+    until(lambda: all(cluster.machine(id).revision == 42 for id in cluster.members), timeout=20)

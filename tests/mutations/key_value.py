@@ -42,8 +42,8 @@ KEY_VALUE = (
     _in_store(
         "expired lease leaves a key behind",
         "kv",
-        "in self._leases.expire(now_ms):",
-        "in self._leases.expire(now_ms)[1:]:",
+        "in self._leases.expire(now_ms, is_paced):",
+        "in self._leases.expire(now_ms, is_paced)[1:]:",
     ),
     in_core(
         "key-value: leases expire only while clients write",

@@ -376,8 +376,8 @@ MUTATIONS = (
     in_core(
         "session replies not in the snapshot",
         "machines/session_table",
-        "session.lowest, sorted(session.replies.items()), ",
-        "session.lowest, [], ",
+        "session.lowest, session.replies.copy(), ",
+        "session.lowest, {}, ",
     ),
     in_core(
         "lowest unanswered sequence not in the snapshot",

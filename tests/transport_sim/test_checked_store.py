@@ -29,7 +29,7 @@ def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_shar
             and any(0 < state.quota < state.used_bytes for state in oracle.states)
             and oracle.states[-1].evictions > 3
             and len(simulation.workload.additions.operations) > 20
-            and any(step == ("expire",) for _, step, _ in oracle._steps)
+            and any(step[0] == "expire" for _, step, _ in oracle._steps)
         )
 
     oracle = first_run(lambda seed: Simulation(seed, 1, "none", seconds=20), uses_everything).workload._oracle

@@ -38,10 +38,11 @@ SMALL_LIMITS = {
         "MAX_SUMMARIES": 4,
     },
     "kv_ranges": {"_BLOCK": 2, "_RUN": 4, "_STEPS": 1, "_DEAD": 2, "_SHARE": 2, "MAX_ANSWER_BYTES": 120},
-    "kv_leases": {"MAX_LEASES": 5, "MAX_LISTED_BYTES": 90, "_SPARE": -2},
+    "kv_sorted": {"_BLOCK": 2},
+    "kv_leases": {"MAX_LEASES": 5, "MAX_LISTED_BYTES": 90, "MAX_EXPIRED": 2},
     "kv_transactions": {"MAX_ANSWER_BYTES": 34},
     "kv_quota": {"MAX_EVICTIONS": 2},
-    "kv_eviction": {"_BLOCK": 2, "_SPARE": 2},
+    "kv_eviction": {"_SPARE": 2},
 }
 """With these, a dozen keys reach what otherwise takes thousands: compaction, split blocks, snapshots in many pieces."""
 HOSTILE_SHARE = 0.5  # share of our own runs in which hostile clients use the store
@@ -158,13 +159,13 @@ class Oracle:
     def step(self, number: int, step: Command, now_ms: int) -> tuple[int, Answer | None]:
         """Return the state after a step, and any result.
 
-        A step is a command, ("at level 7", command), ("expire",), ("level 5",) or ("skip", count, floor).
+        A step is a command, ("at level 7", command), ("expire", is_level_7), ("level 5",) or ("skip", count, floor).
         """
         key = number, step, now_ms
         if key not in self._steps:
             state, answer = self.states[number], None
             if step[0] == "expire":
-                state = state.expire(now_ms)
+                state = state.expire(now_ms, step[1])
             elif step[0] == "level 5":
                 state = state.at_level_5()
             elif step[0] == "skip":
@@ -272,11 +273,13 @@ class CheckedStore:
         """Advance log time, and check that the store deletes as many keys as the model."""
         if now_ms >= self._oracle.level_5_from_ms and not self.expected.is_level_5:
             self.__quorate_level__(5)
+        if now_ms >= self._oracle.level_7_from_ms:
+            self.__quorate_level__(7)
         self.now_ms = now_ms
         self._store.pass_time(now_ms)
         due_ms = self.expected.due_ms
         if due_ms is not None and due_ms <= now_ms:
-            self._step(("expire",))
+            self._step(("expire", self._level >= 7))
         if self._store.revision != self.expected.revision:
             found = f"{self._store.revision} instead of {self.expected.revision}"
             raise InvariantError("C6", f"at log time {now_ms} ms the store has revision {found}")
@@ -300,6 +303,8 @@ class CheckedStore:
         expected_ms = self.expected.due_ms
         if expected_ms is not None and any(lease.is_exempt for lease in self.expected.leases.values()):
             expected_ms = min(expected_ms, self.now_ms + 60_000)
+        if expected_ms is not None:
+            expected_ms = max(expected_ms, self.now_ms + 1)
         if due_ms != expected_ms:
             raise InvariantError("C6", f"the next lease expires at {due_ms} ms instead of {expected_ms} ms")
         return due_ms

@@ -202,11 +202,12 @@ class State:
             return self._put(key, b"%d" % total, item.lease), ("done", total)
         return self._put_with_ttl(key, b"%d" % total, ttl_ms, now_ms), ("done", total)
 
-    def expire(self, now_ms: int) -> State:
+    def expire(self, now_ms: int, is_level_7: bool = False) -> State:
         """Return the state without the leases that have expired by this log time, removing the earliest first."""
         state = self
         for until_ms, lease in sorted((each.until_ms, lease) for lease, each in self.leases.items()):
-            if until_ms < now_ms:
+            removed = len(self.leases) + len(self.items) - len(state.leases) - len(state.items)
+            if until_ms < now_ms and not (is_level_7 and removed >= self.limits.kv_leases.MAX_EXPIRED):
                 state = state._end(lease)
         return state
 
@@ -261,7 +262,7 @@ class State:
             keys = [item.key for item in self._between(first_key if id == first else b"", None) if item.lease == id]
             sizes = list(accumulate((32 + len(key) for key in keys), initial=32))
             count = bisect_left(sizes, free_bytes, 1)
-            listed.append((id, ttl_ms, min(ttl_ms, until_ms - now_ms), keys[:count]))
+            listed.append((id, ttl_ms, min(ttl_ms, max(0, until_ms - now_ms)), keys[:count]))
             if keys[count:]:
                 return listed, (id, keys[count])
             free_bytes -= sizes[-1]
