@@ -87,7 +87,7 @@ def first_failure(edits, seeds):
     return ""
 
 
-def hunt(edits, seeds):
+def hunt(edits, seeds, symptom=""):
     """Return the first seed that breaks a promise, the promise, and the message; the seed is None if none does."""
     sys.meta_path.insert(0, EditedModules(edited(edits)))
     own_error = ""
@@ -96,7 +96,7 @@ def hunt(edits, seeds):
             violation = _violation(seed, SEED_TIMEOUT_S if len(seeds) > 1 else ONLY_SEED_TIMEOUT_S)
         except EndlessError:
             continue
-        if violation is None:
+        if violation is None or symptom not in violation.message:
             continue
         # Only a promise, an assertion or a comparison of states (M16) counts. Any other error shows no check at work.
         is_check = (violation.place or "").startswith(("AssertionError", "StateDiffers"))
@@ -128,6 +128,8 @@ def _features(simulation):
         "torn writes": profile.tearing and "crash" in profile.struck,
         "disk errors": "disk-error" in profile.struck,
         "cache": simulation.workload and simulation.workload._oracle.is_cache,
+        "typed": simulation.deploys,
+        "slices": simulation.deploys and setting.sliced_work,
         "locks": simulation.lock_users,
         "embedded": simulation.embedded is not None,
         "product client": any(type(client).__name__ == "RealClient" for client in simulation.session_clients),

@@ -13,11 +13,13 @@ class Mutation:
         name: what the bug is.
         edits: (file, what stands there, what the bug puts in its place).
         test: the file whose tests must find it, or "" when the simulator must, by itself.
+        symptom: words that the simulator's message must have, if one check in particular must find it.
     """
 
     name: str
     edits: tuple[tuple[str, str, str], ...]
     test: str = ""
+    symptom: str = ""
 
 
 def in_core(name: str, file: str, before: str, after: str, test: str = "") -> Mutation:

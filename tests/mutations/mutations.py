@@ -38,6 +38,7 @@ from .schedules import SCHEDULES
 from .schemas import SCHEMAS
 from .sessions import SESSIONS
 from .side_store import SIDE_STORE
+from .slices import SLICES
 from .standing import STANDING
 from .storage_and_clocks import STORAGE_AND_CLOCKS
 from .storage_files import STORAGE_FILES
@@ -436,6 +437,7 @@ MUTATIONS = (
     *PROGRESS,
     *UPGRADES,
     *DEPLOYS,
+    *SLICES,
     *SCHEMAS,
     *MIGRATIONS,
     *SESSIONS,

@@ -119,7 +119,7 @@ def hunt(mutation: Mutation, seeds: Iterable[int]) -> Catch:
     """
     if mutation.test:
         return _hunt_by_test(mutation)
-    catch = Catch(mutation, *ask_hunter("hunt", mutation.edits, list(seeds)))
+    catch = Catch(mutation, *ask_hunter("hunt", mutation.edits, list(seeds), mutation.symptom))
     if catch.seed is not None:
         _require_clean(catch.seed)
     return catch

@@ -6,7 +6,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextvars import copy_context
 from typing import Any, NoReturn, TypeVar
 
-from greenlet import getcurrent, greenlet
+from greenlet import greenlet
+
+from quorate.actors.runtime import slices
 
 from .checker_state import InvariantError
 
@@ -15,10 +17,17 @@ T = TypeVar("T")
 
 def at_once(call: Callable[..., T], *arguments: Any) -> T:
     """Call a function without letting it pause, as a check must, also from within sliced work."""
-    if getcurrent().parent is None:
+    if not slices.can_pause():
         return call(*arguments)
     result: T = greenlet(copy_context().run).switch(call, *arguments)
     return result
+
+
+def in_runs_of(run_items: int, call: Callable[[], T]) -> T:
+    """Like `at_once`, but collections of more items than this take the path of large ones."""
+    results = []
+    list(slices.steps(lambda: results.append(call()), lambda: lambda: False, run_items))
+    return results[0]
 
 
 class Captures:

@@ -14,13 +14,14 @@ from itertools import chain
 from typing import Any
 
 from quorate.actors.errors import SchemaDiffers
+from quorate.actors.runtime.slices import RUN_ITEMS
 from quorate.raft.machines import result_codec
 from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.snapshot_reader import Reader
 from quorate.transport_sim.hash_seeds.replay import Journal, digest
 
 from .agreement import OF_VERSION, Agreement, Answer, MachineVersions
-from .captures import Captures, at_once
+from .captures import Captures, at_once, in_runs_of
 from .checker_state import InvariantError
 from .command_text import text_of
 from .stopwatch import APPLY, COMPARISON, SNAPSHOT, TIME, Stopwatch
@@ -390,7 +391,8 @@ class SnapshotMachine(Machine):
             self._was = self._measure(COMPARISON, digest, contents)
             self._read_late = iter(self._snapshot_of_inner())
         else:
-            self._read_late = at_once(self.captures.checked, "snapshot", self.inner.snapshot, contents)
+            late = partial(in_runs_of, 2 if len(self.commands) % 2 else RUN_ITEMS, self.inner.snapshot)
+            self._read_late = self.captures.checked("snapshot", late, contents)
             at_once(list, self.captures.checked("snapshot", self._capture, b"".join(whole)))
         return whole
 
@@ -419,10 +421,7 @@ class SnapshotMachine(Machine):
             self.in_force = int.from_bytes(reader.take(_LENGTH_BYTES), "big")
         contents = b"".join(reader.rest())
         try:
-            if self.typed is None:
-                self._measure(SNAPSHOT, self.inner.restore, _in_pieces(contents))
-            else:
-                self.inner.restore(_in_pieces(contents))  # the stopwatch would run on during its pauses
+            self._measure(SNAPSHOT, self.inner.restore, _in_pieces(contents))
         except Exception as error:
             raise self._raised(error, f"raises {format_error(error)} when it restores a snapshot") from error
         self.is_changed = True
@@ -446,7 +445,7 @@ class SnapshotMachine(Machine):
         if self.typed is not None:
             if self.typed.schema.is_lacking or not self.typed.release.is_certain:
                 return
-            contents, fields = self._measure(SNAPSHOT, at_once, self.typed.by_field)
+            contents, fields = at_once(self._measure, SNAPSHOT, self.typed.by_field)
         state: bytes = self._measure(COMPARISON, digest, contents)
         self._agreement.reached(self._owner, self._position, len(self.commands), state, restored, fields)
 

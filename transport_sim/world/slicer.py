@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Generator
 from contextlib import closing
-from contextvars import copy_context
 from functools import partial
 from typing import Any
 
@@ -52,7 +51,7 @@ class SimSlicer:
         return self._resting > 0
 
     def steps(self, work: Callable[[], object]) -> Generator[None, None, None]:
-        steps = self._steps(partial(copy_context().run, work))  # a greenlet would start without the virtual clock
+        steps = self._steps(work)
         self._unfinished = [each for each in self._unfinished if each.gi_frame is not None] + [steps]
         return steps
 

@@ -7,6 +7,8 @@ from collections import defaultdict
 from collections.abc import Callable
 from typing import Any
 
+from quorate.actors.runtime.slices import can_pause
+
 APPLY, TIME, SNAPSHOT, COMPARISON = ("apply", "time", "snapshot", "comparison")
 CLIENTS, CONDITIONS = ("clients", "conditions")
 SIMULATOR = "simulator"
@@ -26,7 +28,7 @@ class Stopwatch:
 
     def run(self, part: str, call: Callable[..., Any], *args: Any, **fields: Any) -> Any:
         """Call a function, and add its time to a part."""
-        if not self.is_on:
+        if not self.is_on or can_pause():  # other nodes run during a pause
             return call(*args, **fields)
         outer, self._inner = self._inner, 0.0
         begin = time.perf_counter()
