@@ -8,6 +8,7 @@ import pytest
 from quorate import Config, KeyValue, LocalCluster
 from quorate.actors.runtime.slices import SLICE_S
 from quorate.actors.supervision.restorer import SMALL_BYTES, GeventRestorer
+from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
 from quorate.raft.events.observer import RestoreProgress
 from tests.support.local_clusters import contents, level, others
 from tests.support.waiting import T, until
@@ -123,3 +124,23 @@ def test_member_reports_restore_progress_and_completes(on_disk, tmp_path):
             assert first == second == third
             assert len(first) == 60
             cluster.kill(away)
+
+
+class Eager(Slow):
+    def snapshot(self):
+        return list(super().snapshot())
+
+
+@pytest.mark.contract("N9", "N10")
+@pytest.mark.parametrize(("machine", "may_block"), [(Slow, False), (Eager, True)])
+def test_long_restore_predicts_a_blocking_snapshot_except_for_the_stores_own(machine, may_block, monkeypatch):
+    predictions = []
+    monkeypatch.setattr(SnapshotScheduler, "expect", lambda _, milliseconds: predictions.append(milliseconds))
+    with LocalCluster(1, machine=machine, config=Config(snapshot_entries=20, snapshot_tail_entries=1)) as cluster:
+        while cluster.status()[0].raft.first_index < 10:
+            cluster.put("key", bytes(SMALL_BYTES), timeout=T)
+        cluster.kill("n1")
+        cluster.restart("n1")
+        cluster.get("key", T)
+
+    assert bool(predictions) == may_block

@@ -5,6 +5,7 @@ from __future__ import annotations
 from .mutation import Mutation, in_core
 
 WATCHERS = "tests/machines/test_kv_watchers.py"
+LARGE = "tests/machines/test_kv_large.py"
 STORE_CALLS = "tests/cluster/test_store_calls.py"
 
 
@@ -38,6 +39,8 @@ KEY_VALUE = (
         "\n            if key in self._leases.of:\n                self._leases.detach",
         "\n            if False:\n                self._leases.detach",
     ),
+    _in_store("leases of one moment expire at once", "kv", "expire(now_ms, is_paced)", "expire(now_ms)", LARGE),
+    _in_store("side store misses a level", "sessions", "self._timed_store.__quorate_level__(level)", "pass", LARGE),
     _in_store("lease expires a millisecond early", "kv_leases", "return until_ms + 1  #", "return until_ms  #"),
     _in_store(
         "expired lease leaves a key behind",
