@@ -7,10 +7,11 @@ from functools import partial
 
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE, Backup
 from quorate.raft.messages import Append
-from quorate.transport_sim.checks.backups import check_backup
+from quorate.transport_sim.checks.quorums import suffices
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.world.host import Host
 
+from .backups import check_backup
 from .injector import Injector
 from .operator import Operator
 from .rolling import RollingRestart
@@ -18,6 +19,8 @@ from .source import FaultSource
 
 SHARE = 0.2  # of the rests
 COOLDOWN_TIMEOUTS = 3  # at most; lets the cluster make progress in between
+OVERTAKE_TIMEOUTS = 8
+MAX_TAIL_ENTRIES = 10  # with more, the leader would still have the entries
 
 
 class Interruptions(FaultSource):
@@ -39,8 +42,9 @@ class Interruptions(FaultSource):
         self._rolling = RollingRestart(cluster, install=lambda host: None)
         self._rests: dict[str, int] = {}
         self._due_us = 0
+        self._may_overtake = cluster.setting.config.snapshot_tail_entries <= MAX_TAIL_ENTRIES  # once in a run
         self._actions = [injector.strike, self._stop_cleanly, self._move_leadership, self._change_members, self._ask]
-        self._actions += [injector.strike, self._overtake]
+        self._actions.append(injector.strike)  # it stands for many kinds
         cluster.turn_checks.append(self._turn_ended)
 
     def stop(self) -> None:
@@ -52,7 +56,11 @@ class Interruptions(FaultSource):
             return
         self._rests[host.id] = host.slicer.rests
         now_us = self._scheduler.now_us
-        if now_us >= self._due_us and self._injector.is_active and self._rng.strikes("worst-moment", SHARE):
+        if not self._injector.is_active:
+            return
+        if self._can_be_overtaken(host) and self._rng.strikes("worst-moment", SHARE):
+            self._overtake(host)
+        elif now_us >= self._due_us and self._rng.strikes("worst-moment", SHARE):
             self._due_us = now_us + self._rng.between(0, COOLDOWN_TIMEOUTS * self._timeout_us)
             host.slicer.prolong(self._rng.between(1, 2 * self._timeout_us // 1000))
             self._scheduler.after(0, self._interrupt, host)
@@ -79,17 +87,28 @@ class Interruptions(FaultSource):
         host.read(STALE, lambda error, result: None)
         host.tell(Backup(partial(check_backup, self._cluster, host)))
 
-    def _overtake(self, host: Host) -> None:
-        """Withhold entries from a follower while its leader compacts them, so that it needs a snapshot."""
+    def _can_be_overtaken(self, host: Host) -> bool:
+        """Whether the others can commit without this host."""
         leader = self._cluster.leader()
-        if leader is None or leader is host:
-            return
-        host.slicer.prolong(4 * self._timeout_us // 1000)
-        hold = self._network.hold([(leader.id, host.id)], (Append,))
-        self._scheduler.after(self._timeout_us, self._propose(leader))
-        self._scheduler.after(self._timeout_us, _ask_for_snapshot, leader)
-        self._scheduler.after(4 * self._timeout_us, self._network.release, hold)
+        if not self._may_overtake or leader is None or leader is host or not leader.node.may_propose():
+            return False
+        others = [each for each in self._hosts if each is not host and each.actor is not None]
+        return not self._network.cut and suffices(self._cluster.checker.configurations(), others)
 
+    def _overtake(self, host: Host) -> None:
+        """Withhold entries from a follower while the others compact them, so that it needs a snapshot."""
+        self._may_overtake = False
+        lasts_us = OVERTAKE_TIMEOUTS * self._timeout_us
+        host.slicer.prolong(lasts_us // 1000)
+        hold = self._network.hold([(other.id, host.id) for other in self._hosts], (Append,))
+        self._scheduler.after(lasts_us, self._network.release, hold)
+        self._injector.held = True  # or the leader would seldom get that far
+        self._scheduler.after(lasts_us // 2, setattr, self._injector, "held", False)
+        for after_us in range(0, lasts_us // 2, self._timeout_us):
+            self._scheduler.after(after_us, self._write_and_compact)
 
-def _ask_for_snapshot(host: Host) -> None:
-    host.node.snapshots.goal = max(host.node.snapshots.goal, host.node.log.applied_index)
+    def _write_and_compact(self) -> None:
+        leader = self._cluster.leader()
+        if leader is not None and self.is_active:
+            self._scheduler.after(self._timeout_us, self._propose(leader))
+            leader.node.snapshots.goal = max(leader.node.snapshots.goal, leader.node.log.applied_index)

@@ -445,12 +445,13 @@ class SnapshotMachine(Machine):
         if self.typed is not None:
             if self.typed.schema.is_lacking or not self.typed.release.is_certain:
                 return
-            contents, fields = at_once(self._measure, SNAPSHOT, self.typed.by_field)
+            contents, fields = self.typed.afresh(self._measure, SNAPSHOT, self.typed.by_field)
         state: bytes = self._measure(COMPARISON, digest, contents)
         self._agreement.reached(self._owner, self._position, len(self.commands), state, restored, fields)
 
     def _inner_snapshot(self) -> bytes:
-        return at_once(lambda: self._contents(self._snapshot_of_inner()))
+        run = at_once if self.typed is None else self.typed.afresh
+        return run(lambda: self._contents(self._snapshot_of_inner()))
 
     def _snapshot_of_inner(self) -> Iterable[bytes]:
         try:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from itertools import chain
-from typing import Any
+from typing import Any, TypeVar
 
 from quorate.raft.features import FEATURE_LEVEL
 
 from .captures import Captures, at_once
 from .rng import RandomSource
 from .scheduler import Scheduler
+
+T = TypeVar("T")
 
 ALWAYS_RESTORED = 100
 """Restores are checked after every change up to this count, and then whenever the count has grown by 10%."""
@@ -84,8 +86,19 @@ class TypedHooks:
     def comparable(self) -> tuple[int, Iterable[bytes]]:
         """Return (layout, state) for comparing replicas. Without a schema, all versions must have the same layout."""
         layout = 0 if self.inner.schema.schema is None else self.inner.layout
-        expected = b"".join([*self._commands(), at_once(self.inner.by_field)[0]])
+        expected = b"".join([*self._commands(), self.afresh(self.inner.by_field)[0]])
         return layout, self._captures.checked("digest", self._capture, expected)
+
+    def afresh(self, call: Callable[..., T], *arguments: Any) -> T:
+        """Like `at_once`, for a check that must neither use nor fill the capture of `Replica.one_capture`."""
+        replica = self.inner._replica
+        shared = replica._shares_capture, replica._capture
+        replica._shares_capture = False
+        replica._capture = None
+        try:
+            return at_once(call, *arguments)
+        finally:
+            replica._shares_capture, replica._capture = shared
 
     def _capture(self) -> Iterable[bytes]:
         _, chunks = self.inner.comparable()
