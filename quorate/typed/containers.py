@@ -13,7 +13,7 @@ from typing import Any
 from quorate.actors.runtime.slices import in_runs, pause, run_length
 
 from .encoding import VALUE_2, Encoding, Misfit, Unacceptable, UnknownValue
-from .kinds import Composite, Kind, are_all, at_path, column_at
+from .kinds import Composite, Kind, at_path, column_at
 from .packing import array_header, pack_state, unpack_state
 from .records import Record
 from .runs import (
@@ -29,6 +29,7 @@ from .runs import (
     values_of,
 )
 from .scalars import Choice, Plain, as_base
+from .tables import Table, Written, are_all
 from .type_names import canonical
 
 PLAIN = frozenset((type(None), bool, int, float, str, bytes))
@@ -172,7 +173,7 @@ class Items(Composite):
         if self._class in (list, tuple) and self._can_take_together(values, encoding) and _fit(values, encoding):
             items = column_at("[…]", self._item, list(chain.from_iterable(values)), encoding)
             lengths = tuple(map(len, values))
-            return lambda encoding: _divided(items(encoding), lengths)
+            return lambda encoding: _divided(list(items(encoding)), lengths)
         return super().take_column(values, encoding)
 
     def read_column(self, plain: list[Any], encoding: Encoding) -> list[Any]:
@@ -184,6 +185,9 @@ class Items(Composite):
 
     def add(self, collected: Any, parts: list[Any], encoding: Encoding) -> None:
         collected.extend(_read_runs(self._item, parts, encoding))
+
+    def add_table(self, collected: Any, table: Table, encoding: Encoding) -> None:
+        collected.extend(_read_runs(self._item, table if table.keys is None else list(table), encoding))
 
     def end(self, collected: Any, encoding: Encoding) -> Any:
         if self._class is list:
@@ -250,6 +254,8 @@ class Mapping(Composite):
         self.inner = (key, item)
         self.is_versioned = key.is_versioned or item.is_versioned
         self._class: Any = cls
+        updating: Any = dict if cls is Counter else cls  # a Counter would count the pairs
+        self._update = updating.update
         self._key = key
         self._item = item
 
@@ -267,7 +273,7 @@ class Mapping(Composite):
             )
         keys = [column_at("[…]", self._key, run, encoding) for run in budget.runs(keys_of(value))]
         items = [column_at("[…]", self._item, run, encoding) for run in budget.runs(values_of(value))]
-        return Long(2 * len(value), list(map(_pairs, keys, items)))
+        return Long(2 * len(value), [partial(_write_pairs, *columns) for columns in zip(keys, items, strict=True)])
 
     def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
         if self._class is dict and self._can_take_together(values, encoding) and _fit(values, encoding):
@@ -316,8 +322,18 @@ class Mapping(Composite):
         if encoding.is_bounded:
             _check_hashes(keys)
         expected = len(collected) + len(keys)
-        update = dict.update if self._class is Counter else self._class.update  # a Counter would count the pairs
-        update(collected, zip(keys, values, strict=True))
+        self._update(collected, zip(keys, values, strict=True))
+        if len(collected) < expected:
+            _check_merge(encoding)
+
+    def add_table(self, collected: Any, table: Table, encoding: Encoding) -> None:
+        if table.keys is None:  # the keys are records too
+            self.add(collected, list(table), encoding)
+            return
+        keys = _read_runs(self._key, table.keys, encoding)
+        values = _read_runs(self._item, Table(table.columns, table.unset), encoding)
+        expected = len(collected) + len(keys)
+        self._update(collected, zip(keys, values, strict=True))
         if len(collected) < expected:
             _check_merge(encoding)
 
@@ -338,10 +354,14 @@ def _divided(items: list[Any], lengths: Iterable[int]) -> list[list[Any]]:
     return [items[start:stop] for start, stop in pairwise(accumulate(lengths, initial=0))]
 
 
-def _read_runs(kind: Kind, plain: list[Any], encoding: Encoding) -> list[Any]:
+def _read_runs(kind: Kind, plain: Written, encoding: Encoding) -> list[Any]:
+    read = kind.read_table if isinstance(plain, Table) else kind.read_column
+    is_flat = kind.types or (isinstance(kind, Record) and all(each.types for each in kind.inner))
+    count = run_length() if is_flat else run_length(MAX_RUN_ITEMS)
     values = []
-    for run in in_runs(plain, MAX_RUN_ITEMS):
-        values += at_path("[…]", kind.read_column, run, encoding)
+    for start in range(0, len(plain), count):
+        values += at_path("[…]", read, plain[start : start + count], encoding)
+        pause()
     return values
 
 
@@ -358,11 +378,15 @@ def _unpack_all(packed: list[bytes], _: Encoding) -> list[Any]:
     return list(unpack_state(array_header(len(packed)) + b"".join(packed)))
 
 
-def _pairs(keys: Column, values: Column) -> Column:
-    return lambda encoding: _alternating(keys(encoding), values(encoding))
+def _write_pairs(key_column: Column, value_column: Column, encoding: Encoding) -> Written:
+    keys = list(key_column(encoding))
+    values = value_column(encoding)
+    if isinstance(values, Table) and dict not in map(type, keys):  # as in `tables.of_parts`
+        return Table(values.columns, values.unset, keys)
+    return _alternating(keys, values)
 
 
-def _alternating(keys: list[Any], values: list[Any]) -> list[Any]:
+def _alternating(keys: Written, values: Written) -> list[Any]:
     both = [None] * (2 * len(keys))
     both[::2] = keys
     both[1::2] = values

@@ -2,7 +2,7 @@
 
 Encoding 1 is that of release 0.1.0. Its encoded values and rejection answers are stored in logs and snapshots, so they
 must never change. Encoding 2 applies from feature level 5. It preserves time zones and shared objects, and limits what
-clients send.
+clients send. Encoding 3 applies from feature level 7, and only to snapshots, in which it stores records as tables.
 """
 
 from __future__ import annotations
@@ -170,6 +170,7 @@ class Encoding:
         is_strict: whether to reject an instance of a subclass, such as a `StrEnum` member where a str belongs.
         is_lean: whether to omit every field that equals its default.
         has_unset: whether a pydantic model lists the fields that were not set explicitly.
+        has_tables: whether a snapshot uses encoding 3.
         is_sliced: whether a snapshot is being read, so that the work may pause; see `slices.py`.
         budget: divides the snapshot being captured into runs.
         rows: the shared objects of the snapshot being written.
@@ -189,6 +190,7 @@ class Encoding:
     is_strict: bool = False
     is_lean: bool = False
     has_unset: bool = True
+    has_tables: bool = False
     is_sliced: bool = False
     budget: RunBudget | None = None
     rows: SharedObjects | None = None

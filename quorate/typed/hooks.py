@@ -235,7 +235,7 @@ class Hooks:
         return self._replica.one_capture()
 
     def trial(self) -> Iterator[bytes]:
-        """Yield a snapshot in the newest encoding."""
+        """Yield a snapshot in encoding 2, whatever the feature level, since a seal holds its digest."""
         with holding(self._machine._typed.defaultdicts.lock):
             chunks = self._replica.snapshot(self._machine, is_trial=True)
         yield from chunks
@@ -248,6 +248,7 @@ class Hooks:
         replica = self._replica
         was_first, replica.is_first = replica.is_first, level < LEVEL
         replica.level = level
+        replica.has_tables = level >= RELEASE_LEVEL
         if level >= RELEASE_LEVEL:
             replica.schema.expects_switch = True
         return was_first and not replica.is_first and replica.wall.now_ms > 0

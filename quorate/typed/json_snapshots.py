@@ -14,7 +14,7 @@ from .description import Type
 from .encoding import Misfit
 from .json_values import JsonTypes
 from .packing import Link, unpacker
-from .snapshots import ALARMS, LINKED, ROWS
+from .snapshots import ALARMS, LINKED, ROWS, without_table
 
 _ANY: Type = {"type": "Any"}
 
@@ -42,7 +42,7 @@ def snapshot_as_json(snapshot: bytes, description: dict[str, Any]) -> dict[str, 
         heading, *batches = unpacker([snapshot])
         types = _LinkedTypes(description["records"])
         parts: dict[str, Any] = {}
-        for batch in filter(None, batches):
+        for batch in map(without_table, filter(None, batches)):
             if batch[0] == LINKED:
                 parts[batch[1]] = batch[2]
             else:

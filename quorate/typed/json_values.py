@@ -21,8 +21,8 @@ from .bounds import bounds_schema, check_bounds
 from .description import Type
 from .encoding import REQUEST_2, VALUE_2, Misfit, Unacceptable, UnknownValue
 from .kinds import Kind
-from .records import UNSET
 from .scalars import ADDRESSES, CONVERTED, Address
+from .tables import UNSET
 from .type_names import canonical
 
 Schema = dict[str, Any]

@@ -14,12 +14,12 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
-from operator import countOf
 from typing import Any, TypeVar
 
 from .encoding import VALUE_2, Encoding, Misfit
 from .packing import Link
 from .runs import Column
+from .tables import Table, are_all
 
 T = TypeVar("T")
 
@@ -122,6 +122,9 @@ class Kind:
                 return self.read_all(plain, encoding)
         return [self.read(value, encoding) for value in plain]
 
+    def read_table(self, table: Table, encoding: Encoding) -> list[Any]:
+        return self.read_column(list(table), encoding)
+
     # Reassembling a machine's field from the batches of a snapshot
 
     def begin(self) -> Any:
@@ -131,6 +134,9 @@ class Kind:
     def add(self, collected: Any, parts: list[Any], encoding: Encoding) -> None:
         """Add written parts to the accumulator."""
         collected.extend(parts)
+
+    def add_table(self, collected: Any, table: Table, encoding: Encoding) -> None:
+        self.add(collected, list(table), encoding)
 
     def end(self, collected: Any, encoding: Encoding) -> Any:
         """Build the value from the accumulator."""
@@ -204,11 +210,6 @@ def at_path(step: str, convert: Callable[..., T], *arguments: Any) -> T:
 def column_at(step: str, kind: Kind, values: Sequence[Any], encoding: Encoding) -> Column:
     """Capture a column, adding a step to the path of a `Misfit`, now or when the column is written."""
     return partial(at_path, step, at_path(step, kind.take_column, values, encoding))
-
-
-def are_all(cls: type, values: Sequence[Any]) -> bool:
-    """Whether there are values, and all have exactly this class."""
-    return 0 < len(values) == countOf(map(type, values), cls)
 
 
 def reachable(kinds: Iterable[Kind], version: int | None = None) -> Iterator[Kind]:

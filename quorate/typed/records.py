@@ -11,18 +11,19 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import MISSING
 from functools import cached_property, partial
-from itertools import chain, repeat
-from operator import attrgetter, contains, itemgetter
+from itertools import repeat
+from operator import attrgetter
 from typing import Any, NamedTuple
 
+from . import tables
 from .encoding import Encoding, Misfit, Unacceptable
-from .kinds import Composite, Kind, are_all, at_path, column_at, each
+from .kinds import Composite, Kind, at_path, column_at, each
 from .packing import pack_state
 from .runs import Column
+from .tables import UNSET, Table, Written
 
 MAX_SEEN = 256  # cached combinations of valid field types
 
-UNSET = ""  # the key under which a model lists its unset fields
 _new = object.__new__
 _set = object.__setattr__  # works for frozen classes, too
 
@@ -149,25 +150,32 @@ class Named(Composite):
         return {} if encoding.carried is None else self.blanks | encoding.carried.of(value, encoding)
 
     def _can_take_together(self, values: Sequence[Any], encoding: Encoding) -> bool:
-        return not (self.is_recursive or self.carried) and super()._can_take_together(values, encoding)
+        return (
+            bool(self.fields)
+            and not (self.is_recursive or self.carried)
+            and super()._can_take_together(values, encoding)
+        )
 
-    def _read_fields(self, plain: list[Any], encoding: Encoding, extra: int = 0) -> dict[str, list[Any]] | None:
-        """Return a column for each field that some dicts have; None unless all have the same fields, all in force.
+    def read_column(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        table = tables.of_records(plain)
+        return super().read_column(plain, encoding) if table is None else self.read_table(table, encoding)
 
-        Args:
-            extra: how many keys in all the dicts are not fields.
-        """
-        fields = [field for field in self.fields if field.name in plain[0]]
-        if self.is_recursive or self.carried or sum(map(len, plain)) != len(fields) * len(plain) + extra:
-            return None
-        try:
-            columns = [list(map(itemgetter(field.name), plain)) for field in fields]
-        except KeyError:
-            return None
-        return {
-            field.name: at_path(f".{field.name}", field.kind.read_column, column, encoding)
-            for field, column in zip(fields, columns, strict=True)
+    def read_table(self, table: Table, encoding: Encoding) -> list[Any]:
+        if self.is_recursive or self.carried or not self._matches(table):
+            return [self.read(plain, encoding) for plain in table]
+        columns = {
+            name: at_path(f".{name}", self._by_name[name].kind.read_column, column, encoding)
+            for name, column in table.columns.items()
         }
+        return self._build(Table(columns, table.unset))
+
+    def _matches(self, table: Table) -> bool:
+        """Whether a table has every required field, and only fields in force."""
+        return not table.unset and self._required <= table.columns.keys() <= self._by_name.keys()
+
+    def _build(self, table: Table) -> list[Any]:
+        """Return the values, given their decoded fields."""
+        raise NotImplementedError
 
     def _read_shown(self, plain: dict[str, Any], encoding: Encoding) -> dict[str, Any]:
         """Decode the fields that are set aside. A class that cannot read one objects to a switch, not to a restore."""
@@ -241,36 +249,33 @@ class Record(Named):
             )
             for field in layout.fields
         }
-        return partial(self._write_fields, columns, len(values))
+        return partial(self._write_fields, columns)
 
-    def _write_fields(self, columns: dict[str, Column], count: int, encoding: Encoding) -> list[Any]:
-        written = _write_dicts(columns, count, encoding)
-        for name, default in self._defaults(encoding):
+    def _write_fields(self, columns: dict[str, Column], encoding: Encoding) -> Written:
+        table = _write_table(columns, encoding)
+        if not (defaults := self._defaults(encoding)):
+            return table
+        written = list(table)
+        for name, default in defaults:
             for record in written:
                 if record[name] == default:
                     del record[name]
         return written
 
-    def read_column(self, plain: list[Any], encoding: Encoding) -> list[Any]:
-        is_regular = are_all(dict, plain) and self._required <= plain[0].keys()
-        found = self._read_fields(plain, encoding, self._extra_keys(plain)) if is_regular else None
-        if found is None:
-            return super().read_column(plain, encoding)
-        columns = {
-            field.attribute: found.get(field.name) or [initial(field) for _ in plain] for field in self.all_fields
+    def _by_attribute(self, table: Table) -> dict[str, list[Any]]:
+        """Return a column for every field. Missing fields get their defaults."""
+        return {
+            field.attribute: table.columns.get(field.name) or [initial(field) for _ in range(table.count)]
+            for field in self.all_fields
         }
-        return self._build(columns, plain)
 
-    def _extra_keys(self, plain: list[Any]) -> int:
-        return 0
-
-    def _build(self, columns: dict[str, list[Any]], plain: list[Any]) -> list[Any]:
-        """Return an instance for each dict in `plain`, given the values of each attribute."""
+    def _build(self, table: Table) -> list[Any]:
+        columns = self._by_attribute(table)
         # Instances share their attribute names only if the class has seen them all before many instances exist.
         first = _new(self._class)
         for attribute, column in columns.items():
             _set(first, attribute, column[0])
-        values = [first, *map(_new, repeat(self._class, len(plain) - 1))]
+        values = [first, *map(_new, repeat(self._class, table.count - 1))]
         assign = setattr if self._class.__setattr__ is _set else _set  # the same, but faster
         for attribute, column in columns.items():
             deque(map(assign, values, repeat(attribute), column), maxlen=0)
@@ -378,8 +383,8 @@ class Tuples(Record):
         self._keep(value, plain, encoding)
         return value
 
-    def _build(self, columns: dict[str, list[Any]], plain: list[Any]) -> list[Any]:
-        rows = zip(*columns.values(), strict=True) if columns else [()] * len(plain)
+    def _build(self, table: Table) -> list[Any]:
+        rows = zip(*self._by_attribute(table).values(), strict=True)
         return list(map(tuple.__new__, repeat(self._class), rows))
 
 
@@ -439,28 +444,25 @@ class Models(Record):
             self._write_unset, super()._take_fields(values, encoding), tuple(map(distinct.setdefault, given, given))
         )
 
-    def _write_unset(self, column: Column, given: Sequence[tuple[str, ...]], encoding: Encoding) -> list[Any]:
+    def _write_unset(self, column: Column, given: Sequence[tuple[str, ...]], encoding: Encoding) -> Written:
         written = column(encoding)
         others = {names: sorted(self._by_name.keys() - map(self._attributes.get, names)) for names in set(given)}
-        for record, unset in zip(written, map(others.__getitem__, given), strict=True):
-            if self._versioned_fields:
-                unset = [name for name in unset if name in record]
-            if unset:
+        if isinstance(written, Table):
+            return Table(written.columns, [others[names] or None for names in given])
+        for record, names in zip(written, given, strict=True):
+            if unset := [name for name in others[names] if name in record]:
                 record[UNSET] = unset
         return written
 
-    def _extra_keys(self, plain: list[Any]) -> int:
-        return sum(map(contains, plain, repeat(UNSET)))
+    def _matches(self, table: Table) -> bool:
+        return super()._matches(Table(table.columns))
 
-    def _build(self, columns: dict[str, list[Any]], plain: list[Any]) -> list[Any]:
-        lists: list[Any] = list(map(dict.get, plain, repeat(UNSET), repeat([])))
-        if not are_all(list, lists) or not {str}.issuperset(map(type, chain.from_iterable(lists))):
-            raise Misfit(self.text, plain[0])
-        unset = list(map(tuple, lists))
-        present = [field for field in self.fields if field.name in plain[0]]
+    def _build(self, table: Table) -> list[Any]:
+        unset = [tuple(names or ()) for names in table.unset] if table.unset else [()] * table.count
+        present = [self._by_name[name] for name in table.columns]
         given = {names: {field.attribute for field in present if field.name not in names} for names in set(unset)}
-        values = list(map(_new, repeat(self._class, len(plain))))
-        for value, attributes, names in zip(values, _dicts(columns, len(plain)), unset, strict=True):
+        values = list(map(_new, repeat(self._class, table.count)))
+        for value, attributes, names in zip(values, Table(self._by_attribute(table)), unset, strict=True):
             value.__setstate__(
                 {
                     "__dict__": attributes,
@@ -502,23 +504,17 @@ class TypedDicts(Named):
         return self._converted(plain, "read", encoding)
 
     def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
-        if not (self._can_take_together(values, encoding) and self._have_same_keys(values)):
+        table = tables.of_records(values) if self._can_take_together(values, encoding) else None
+        if table is None or not self._matches(table):
             return super().take_column(values, encoding)
         columns = {
-            name: column_at(f".{name}", self._by_name[name].kind, tuple(map(itemgetter(name), values)), encoding)
-            for name in values[0]
+            name: column_at(f".{name}", self._by_name[name].kind, column, encoding)
+            for name, column in table.columns.items()
         }
-        return partial(_write_dicts, columns, len(values))
+        return partial(_write_table, columns)
 
-    def read_column(self, plain: list[Any], encoding: Encoding) -> list[Any]:
-        found = self._read_fields(plain, encoding) if are_all(dict, plain) and self._have_same_keys(plain) else None
-        if found is None:
-            return super().read_column(plain, encoding)
-        return _dicts({name: found[name] for name in plain[0]}, len(plain))
-
-    def _have_same_keys(self, values: Sequence[Any]) -> bool:
-        """Whether the dicts have valid keys, all in the same order."""
-        return self._required <= values[0].keys() <= self._by_name.keys() and len(set(map(tuple, values))) == 1
+    def _build(self, table: Table) -> list[Any]:
+        return list(table)
 
     def _converted(self, value: Any, method: str, encoding: Encoding) -> dict[str, Any]:
         if type(value) is not dict:
@@ -536,16 +532,8 @@ class TypedDicts(Named):
         return converted
 
 
-def _write_dicts(columns: dict[str, Column], count: int, encoding: Encoding) -> list[dict[str, Any]]:
-    return _dicts({name: column(encoding) for name, column in columns.items()}, count)
-
-
-def _dicts(columns: dict[str, list[Any]], count: int) -> list[dict[str, Any]]:
-    dicts = list(map(dict.copy, repeat(dict.fromkeys(columns), count)))
-    for name, column in columns.items():
-        for record, value in zip(dicts, column, strict=True):
-            record[name] = value
-    return dicts
+def _write_table(columns: dict[str, Column], encoding: Encoding) -> Table:
+    return Table({name: list(column(encoding)) for name, column in columns.items()})
 
 
 def initial(field: Field) -> Any:

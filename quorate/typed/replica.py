@@ -80,6 +80,7 @@ class Replica:
         version: the active machine version.
         made_by: the machine version that produced the state; None until one is known.
         is_first: whether the feature level still selects encoding 1, under which exceptions are not caught.
+        has_tables: whether the feature level selects encoding 3 for snapshots.
         level: the feature level at the entry that is being applied.
         skipped: the last command that was rejected as unknown while there was no schema.
         has_history: whether there is a command or a snapshot that a later class might have to read.
@@ -97,6 +98,7 @@ class Replica:
         self.keeps_dropped_data = False  # see `Hooks.keep_dropped_data`
         self.made_by: int | None = None
         self.is_first = False
+        self.has_tables = True
         self.level = FEATURE_LEVEL
         self.alarms = Alarms([])
         self.failures = Failures()
@@ -445,7 +447,8 @@ class Replica:
         if self.is_first and not is_trial:
             encoding = VALUE_1
         elif is_exact:
-            heading |= {"encoding": 2, "since": self.schema.stored.since(self.version)}
+            encoding = replace(encoding, has_tables=self.has_tables and not is_trial)
+            heading |= {"encoding": 3 if encoding.has_tables else 2, "since": self.schema.stored.since(self.version)}
             _check_attributes(machine)
         chunks = capture.chunks(heading, encoding)
         garbage = [capture]
@@ -487,6 +490,7 @@ class Replica:
         self._install(machine, state)
         self.version = self.made_by = found.version
         self.is_first = found.is_first
+        self.has_tables = heading.get("encoding") == 3
         self.wall.now_ms = found.now_ms
         self.has_history = True
         self.wall.restore(heading.get("wall"))

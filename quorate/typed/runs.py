@@ -17,6 +17,7 @@ from typing import Any, TypeVar
 from quorate.actors.runtime.slices import in_runs, pause, run_length
 
 from .encoding import VALUE_2, Encoding
+from .tables import Written
 
 T = TypeVar("T")
 
@@ -24,8 +25,8 @@ MAX_RUN_ITEMS = 256  # stay in the CPU's cache while each field is handled in tu
 NESTED_PER_ITEM = 16
 _SEGMENT_ITEMS = 32
 
-Column = Callable[[Encoding], list[Any]]
-"""Some values of one kind, captured. Each call converts them to a new list of msgpack types."""
+Column = Callable[[Encoding], Written]
+"""Some values of one kind, captured. Each call converts them to msgpack types, in a new list or table."""
 
 
 class Budget:
@@ -72,15 +73,15 @@ class Long:
     encoding: Encoding = VALUE_2
 
     def written(self, encoding: Encoding) -> Long:
-        """Return the result of `Kind.write`, which leaves the work to `lists`."""
+        """Return the result of `Kind.write`, which leaves the work to `write_runs`."""
         if encoding.budget is not None:  # a union must know during the capture whether this alternative matches
-            for _ in replace(self, encoding=encoding).lists():
+            for _ in replace(self, encoding=encoding).write_runs():
                 pause()
             encoding = replace(encoding, budget=None, rows=None, choices=None)
         return Long(self.count, self.runs, self.is_map, self.write_merged, encoding)
 
-    def lists(self) -> Iterator[list[Any]]:
-        """Yield the written values in lists. If this object is dropped, each run is freed once it is written."""
+    def write_runs(self) -> Iterator[Written]:
+        """Yield the written runs. If this object is dropped, each run is freed once it is written."""
         encoding = self.encoding
         if self.write_merged is not None:
             merged = heapq.merge(*[chain.from_iterable(drained(run.copy())) for run in self.runs])
@@ -93,7 +94,7 @@ class Long:
         return dict(zip(values, values, strict=True)) if self.is_map else list(values)
 
     def __iter__(self) -> Iterator[Any]:
-        return chain.from_iterable(self.lists())
+        return chain.from_iterable(self.write_runs())
 
     def __len__(self) -> int:
         return self.count // 2 if self.is_map else self.count

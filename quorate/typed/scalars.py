@@ -26,7 +26,8 @@ from uuid import UUID
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from .encoding import Encoding, Misfit, Unacceptable, UnknownValue
-from .kinds import Kind, are_all, each
+from .kinds import Kind, each
+from .tables import are_all
 
 MAX_DECIMAL_DIGITS = 4000  # also limits the exponent: int(Decimal("1e999999999")) takes minutes
 

@@ -2,6 +2,7 @@
 
 Batches are of similar size, so that a member can do other work between them. An empty list ends the snapshot. In
 encoding 2, fields are sorted by name, and each field comes after the shared rows that it adds; see `references.py`.
+Encoding 3 is the same, except that a batch of similar records is a table; see `tables.py`.
 
 A batch is large if one of its parts is. It is then written in several chunks, and read a window at a time.
 """
@@ -19,15 +20,18 @@ from quorate.actors.runtime.disposal import dispose
 from quorate.actors.runtime.slices import pause
 from quorate.raft.errors import PortableError
 
+from . import tables
 from .carried import Carried
+from .containers import OrNone
 from .encoding import VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
 from .errors import WrongState
 from .kinds import Kind
-from .packing import Link, array_header, pack, pack_piece, pack_state
-from .records import Field
+from .packing import Link, pack, pack_piece, pack_state
+from .records import Field, Named
 from .references import Objects
-from .runs import Budget, Long
+from .runs import Budget, Long, drained
 from .streams import Reader, pieces
+from .tables import Table, Written
 
 BATCH_BYTES = 64 << 10  # takes about a millisecond
 FIRST_PARTS = 16
@@ -36,6 +40,7 @@ MAX_PARTS = 4096
 ALARMS = ""  # the name of the field that holds the alarms
 ROWS = "#"  # replaces the field name in a batch of shared object rows
 LINKED = "@"  # replaces the field name if the field's value is shared; the name and link follow
+TABLE = "|"  # replaces the field name if the parts form a table; the name and `Table.saved` follow
 _END = pack([])
 
 
@@ -87,7 +92,17 @@ def encode(machine: str, heading: dict[str, Any], fields: list[Taken], encoding:
     yield _END
 
 
+def _holds_records(kind: Kind) -> bool:
+    """Whether a field's batches may be tables. Other dicts than records may be `Long`, which depends on the runs."""
+    if not (kind.is_split and kind.inner):
+        return False
+    item = kind.inner[-1]
+    return isinstance(item.inner[0] if isinstance(item, OrNone) else item, Named)
+
+
 def _field_chunks(field: Taken, encoding: Encoding) -> Iterator[bytes]:
+    if encoding.has_tables and not _holds_records(field.kind):
+        encoding = replace(encoding, has_tables=False)
     rows = _Batches(ROWS, field.rows.written(encoding), encoding) if field.rows else ()
     if type(field.value) is Link:
         return chain(rows, [pack_state([LINKED, field.name, field.value])])
@@ -101,30 +116,38 @@ class _Batches:
     def __init__(self, name: str, parts: Long | list[Any], encoding: Encoding) -> None:
         self._name = name
         self._left = len(parts)
-        self._runs = parts.lists() if isinstance(parts, Long) else iter([parts.copy()])
-        self._run: list[Any] = []
+        self._runs: Iterator[Written] = parts.write_runs() if isinstance(parts, Long) else drained([parts])
+        self._run: Written = []
+        self._has_tables = encoding.has_tables
         self._pack = partial(pack_piece, is_first=encoding.is_first)
 
     def __iter__(self) -> Iterator[bytes]:
         count = FIRST_PARTS
         while True:
             size_bytes = 0
-            for chunk in _joined(self._batch(min(count, self._left))):
+            for chunk in _joined(pieces([self._batch(min(count, self._left))], self._pack)):
                 size_bytes += len(chunk)
                 yield chunk
             if not self._left:
                 return
             count = min(MAX_PARTS, max(1, count * BATCH_BYTES // size_bytes // 2) * 2)
 
-    def _batch(self, count: int) -> Iterator[bytes]:
+    def _batch(self, count: int) -> list[Any]:
         self._left -= count
-        yield array_header(1 + count) + pack(self._name)
+        runs = []
         while count:
-            self._run = self._run or next(self._runs)
-            parts = self._run[:count]
-            del self._run[:count]
-            count -= len(parts)
-            yield from pieces(parts, self._pack)
+            run = self._run or next(self._runs)
+            runs.append(run[:count])
+            self._run = run[count:]
+            count -= len(runs[-1])
+            pause()
+        parts = tables.joined(runs) if self._has_tables else chain.from_iterable(runs)
+        return [TABLE, self._name, *parts.saved()] if isinstance(parts, Table) else [self._name, *parts]
+
+
+def without_table(batch: list[Any]) -> list[Any]:
+    """Return a batch as encoding 2 would have it."""
+    return [batch[1], *tables.restored(*batch[2:])] if batch[0] == TABLE else batch
 
 
 def _joined(batch: Iterable[bytes]) -> Iterator[bytes]:
@@ -220,7 +243,7 @@ def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wa
     """
     reader = Reader(chunks)
     match reader.read():
-        case {"version": int(version), "now_ms": int(now_ms), **more} if more.get("encoding", 2) == 2:
+        case {"version": int(version), "now_ms": int(now_ms), **more} if more.get("encoding", 2) in (2, 3):
             is_first = "encoding" not in more
         case _:
             raise ValueError("the snapshot was not written by a typed machine, or comes from a later release")
@@ -240,7 +263,9 @@ def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wa
     name = ""
     try:
         while (batch := reader.read()) != []:
-            name, *parts = batch[1:] if batch[0] == LINKED else batch
+            if batch[0] == TABLE and (batch[1] not in fields or batch[1] in (unread or ())):
+                batch = without_table(batch)
+            name, *parts = batch[1:] if batch[0] in (LINKED, TABLE) else batch
             if name == ROWS:
                 objects.rows += parts
             elif unread and name in unread:
@@ -254,7 +279,10 @@ def read(chunks: Iterable[bytes], fields_for: Callable[[int, dict[Any, Any]], Wa
             else:
                 if name not in collected:
                     collected[name] = fields[name].kind.begin()
-                fields[name].kind.add(collected[name], parts, encoding)
+                if batch[0] == TABLE:
+                    fields[name].kind.add_table(collected[name], tables.restored(*parts), encoding)
+                else:
+                    fields[name].kind.add(collected[name], parts, encoding)
             objects.complete(encoding)
             del batch, parts
             dispose(reader.large)

@@ -43,7 +43,7 @@ def pieces(values: list[Any], pack: Callable[[Any], bytes]) -> Iterator[bytes]:
 def _opened(value: Any, pack: Callable[[Any], bytes]) -> tuple[bytes, Iterable[list[Any]]]:
     """Return the first bytes of a value, and its contents in new lists."""
     if type(value) is Long:
-        return (map_header if value.is_map else array_header)(len(value)), value.lists()
+        return (map_header if value.is_map else array_header)(len(value)), map(list, value.write_runs())
     if type(value) is list:
         return array_header(len(value)), [value.copy()]
     if type(value) is dict:

@@ -12,12 +12,13 @@ from typing import Annotated, Any
 from zoneinfo import ZoneInfo
 
 import msgpack
+import pydantic
 import pytest
 
 from quorate import Machine, Refused, Since, command
 
 FOLDER = Path(__file__).parent / "typed"
-LEVELS = {1: 4, 2: 5}
+LEVELS = {1: 4, 2: 5, 3: 7}
 
 
 @dataclass
@@ -65,6 +66,34 @@ def test_golden_requests_produce_the_golden_replies_and_snapshot(encoding):
     restored.restore([expected[1]])
     assert played(restored, []) == [[], expected[1]]
     assert (restored.waiting[0] is restored.by_id[1]) == (encoding > 1)
+
+
+class Customer(pydantic.BaseModel):
+    name: str
+    is_new: bool = True
+
+
+class Ledger(Machine):
+    customers: dict[int, Customer]
+    orders: list[Order]
+    version = 2
+
+
+def ledger():
+    machine = Ledger()
+    machine.customers = {1: Customer(name="ann"), 2: Customer(name="bob", is_new=False)}
+    machine.orders = [Order(Decimal(at), datetime(2026, 7, 1), tags={"a"}) for at in range(20)]
+    return machine
+
+
+def test_golden_tables_are_written_and_read():
+    golden = (FOLDER / "tables").read_bytes()
+    machine = ledger()
+    restored = Ledger()
+    restored.restore([golden])
+
+    assert (restored.customers, restored.orders) == (machine.customers, machine.orders)
+    assert b"".join(machine.snapshot()) == b"".join(restored.snapshot()) == golden
 
 
 if __name__ == "__main__":

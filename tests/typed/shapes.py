@@ -37,6 +37,9 @@ class Parcel:
 class Account(pydantic.BaseModel):
     name: str
     closed: datetime | None = None
+
+
+class Regional(Account):
     region: Annotated[str, Since(2)] = "eu"
 
 
@@ -78,7 +81,7 @@ def parcel(at):
 
 
 def account(at):
-    return Account(name=str(at), closed=moment(at)) if at % 3 else Account(name="", region="us")
+    return Account(name=str(at), closed=moment(at)) if at % 3 else Account(name="")
 
 
 def indexed(numbers):
@@ -97,6 +100,12 @@ SHAPES = {
     "dict": (dict[str, Order], orders),
     "rich records": (list[Parcel], lambda numbers: list(map(parcel, numbers))),
     "models": (deque[Account], lambda numbers: deque(map(account, numbers))),
+    "later fields": (
+        list[Regional],
+        lambda numbers: [Regional(name="") if at % 99 else Regional(name="", region="us") for at in numbers],
+    ),
+    "records as keys": (dict[Point, Point], lambda numbers: {Point(at, ("", 0)): Point(0, ("", at)) for at in numbers}),
+    "optional records": (list[Order | None], lambda numbers: [order(at) if at % 2 else None for at in numbers]),
     "tuples": (tuple[Point, ...], lambda numbers: tuple(Point(at, ("\ud800", at)) for at in numbers)),
     "typed dicts": (list[Line], lambda numbers: [{"count": at, "text": ""} if at else {"text": ""} for at in numbers]),
     "in a record": (Book | None, lambda numbers: Book(orders(numbers))),
@@ -138,5 +147,5 @@ def filled(shape, count):
 
 
 def checksums(machine):
-    """Return a checksum of the snapshot, and those of the fields that replicas compare."""
-    return [crc32(b"".join(machine.snapshot())), machine.__quorate__.by_field()[1]]
+    """Return a checksum of the snapshot in encoding 2, and those of the fields that replicas compare."""
+    return [crc32(b"".join(machine.__quorate__.trial())), machine.__quorate__.by_field()[1]]

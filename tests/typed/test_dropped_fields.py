@@ -246,6 +246,32 @@ def test_class_that_cannot_read_kept_data_objects():
     assert not isinstance(refusal.value, ValueError)
 
 
+def test_long_collections_come_back_from_being_set_aside():
+    full = """
+@dataclass
+class Order:
+    id: int = 0
+    note: list[int] = field(default_factory=list)
+
+class Shop(Machine):
+    legacy: dict[int, Order]
+    live: list[Order]
+
+    @command
+    def place(self, id: int) -> None:
+        self.live += [Order(at) for at in range(300)]
+        self.live[0].note += range(300)
+        self.legacy = {at: Order(at) for at in range(300)}
+"""
+    rollout = with_order(full)
+    old = rollout.holder
+    expected = repr((old.legacy, old.live))
+    rollout.switch(rollout.start(dropping(lean(full))))
+    rollout.switch(old)
+
+    assert repr((old.legacy, old.live)) == expected
+
+
 def test_data_that_is_set_aside_keeps_its_cycles_and_long_chains():
     full = """
 @dataclass(eq=False)

@@ -3,6 +3,7 @@
 import gc
 import json
 import sys
+from binascii import crc32
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import make_dataclass
 from functools import partial
@@ -16,11 +17,12 @@ from quorate import Machine, WrongState
 from quorate.actors.runtime import disposal, slices
 from quorate.typed import snapshots, streams
 from quorate.typed.hooks import first_difference
+from quorate.typed.packing import pack
 from tests.typed import generated
 from tests.typed.calls import copy, saved
 from tests.typed.shapes import SHAPES, Order, checksums, filled
 
-pytestmark = pytest.mark.contract("T1")
+pytestmark = pytest.mark.contract("T1", "N11")
 
 # Written by 9974a9a0, which encoded one value at a time. Released members compare these, so they must never change.
 GOLDEN = json.loads((Path(__file__).parents[1] / "golden/typed/shapes.json").read_text())
@@ -48,6 +50,29 @@ def test_bytes_are_those_of_earlier_releases(shape, monkeypatch):
 
     assert first_difference({"value": machine.value}, vars(restored)) == ""
     assert checksums(machine) == sliced(partial(checksums, restored), 3) == GOLDEN[f"{shape}, {FEW}"]
+    assert sliced(partial(saved, restored), 3) == saved(machine)
+
+
+@pytest.mark.contract("M10")
+@pytest.mark.parametrize("shape", ["dict", "models", "tuples", "typed dicts"])
+def test_records_are_tables_only_from_level_7(shape):
+    machine = filled(shape, FEW)
+    with_tables = saved(machine)
+    machine.__quorate__.use_level(6)
+    restored = copy(machine)
+
+    assert crc32(saved(machine)) == crc32(saved(restored)) == GOLDEN[f"{shape}, {FEW}"][0]
+    assert len(with_tables) < len(saved(machine))
+    restored.__quorate__.use_level(7)
+    assert saved(restored) == with_tables
+
+
+@pytest.mark.parametrize("columns", [{}, [], {"cents": [1], "note": []}, {"cents": [1], "note": "a"}, {"cents": [1]}])
+def test_malformed_table_is_rejected(columns):
+    heading = {"version": 1, "now_ms": 0, "encoding": 3}
+
+    with pytest.raises(ValueError, match="in the snapshot, value"):
+        filled("dict", 0).restore(map(pack, [heading, [snapshots.TABLE, "value", columns, None, ["key"]], []]))
 
 
 @pytest.mark.parametrize("seed", range(0, 40, 10))
@@ -72,6 +97,7 @@ def changes_of_heap(work):
 def test_no_step_handles_the_whole_state(shape, monkeypatch):
     monkeypatch.setattr(streams, "WINDOW_BYTES", 1000)
     monkeypatch.setattr(disposal, "RUN_ITEMS", 100)
+    monkeypatch.setattr(snapshots, "MAX_PARTS", 100)
     machine = filled(shape, MANY)
     captures = []
     chunks = []
@@ -86,6 +112,7 @@ def test_no_step_handles_the_whole_state(shape, monkeypatch):
         assert len(changes) > MANY // 300
         assert max(changes) < MANY * 0.75
 
+    monkeypatch.undo()
     assert max(map(len, chunks)) < 2 * snapshots.BATCH_BYTES
     assert checksums(machine) == GOLDEN[f"{shape}, {MANY}"]
 

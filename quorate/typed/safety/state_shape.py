@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 
 from ..carried import Carried
 from ..packing import pack_state, unpacker
-from ..records import UNSET
 from ..runs import paced
+from ..tables import UNSET
 from .parts import COLLECTIONS, UNKNOWN, empty_of, type_of
 from .schema import FIELDS, OPTIONAL, VARYING, Difference, Key, Part, Restriction, Schema, difference
 
