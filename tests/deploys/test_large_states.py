@@ -1,12 +1,17 @@
 """Deploys and heals of a state that takes longer than an election timeout to walk."""
 
+import errno
+import threading
 import traceback
 
 import pytest
 
 from quorate import MemberNotReady, QuorateError
 from quorate.actors.runtime import slices
+from quorate.actors.storage import notes_file
 from quorate.raft.events.tracer import Tracer
+from quorate.raft.membership import Configuration
+from quorate.raft.snapshot import Snapshot
 from quorate.typed.releases import switching
 from quorate.typed.releases.entries import Seal, encode
 from quorate.typed.releases.in_force import Digest
@@ -65,6 +70,10 @@ def bank(monkeypatch):
     assert set(blocking) == {None}
 
 
+def claims_of(replay):
+    return {"ready": not replay.why_not_ready(), "offered": replay.rollout._report().is_offered}
+
+
 def expect_total(bank, total):
     hosts = bank.service.cluster.hosts
     bank.service.expect("T5", lambda: {each.machine.inner.total for each in hosts} - {total}, 60)
@@ -92,14 +101,18 @@ def test_rolling_deploy_needs_one_fence(bank, source, total, monkeypatch):
 
 
 @pytest.mark.parametrize("source", [BANK + MIGRATE, DOUBLED + MIGRATE], ids=["own state", "fetched state"])
-def test_member_is_not_ready_while_its_migrate_may_yet_fail(bank, source, no_idle_snapshots):
+def test_member_is_not_ready_while_its_migrate_may_yet_fail(bank, source, no_idle_snapshots, monkeypatch):
     bank.call("deposit", 0)
     bank.service.run(0.2)
     follower = next(id for id in ALL if id != bank.service.cluster.leader().id)
     bank.stop(crashes=True, only=follower)
+    host = bank.service.cluster.host(follower)
+    claims = spy_on(monkeypatch, ReplicaCopy, "discard", lambda _: claims_of(host.replay))
 
     with pytest.raises(QuorateError, match="ZeroDivisionError"):
         bank.start(source, follower)
+
+    assert claims == [{"ready": False, "offered": False}]
 
 
 @pytest.mark.contract("M16")
@@ -162,3 +175,22 @@ def test_abandoned_seal_leaves_no_digest_that_could_never_finish(sealing):
     steps.close()
 
     assert release.digest is None
+
+
+@pytest.mark.contract("M16")
+def test_loop_runs_while_the_disk_holds_up_a_diverged_state(tmp_path, monkeypatch):
+    has_paused = threading.Event()
+
+    def fail_late(disk, operations):
+        has_paused.wait(60)
+        raise OSError(errno.ENOSPC, "the disk is full")
+
+    monkeypatch.setattr(notes_file, "perform", fail_late)
+    snapshot = Snapshot(1, 1, 0, Configuration.unknown())
+    steps = slices.steps(lambda: notes_file.NotesFile(tmp_path).keep_state(snapshot, [b"state"]))
+
+    next(steps)
+    has_paused.set()
+
+    with pytest.raises(OSError, match="the disk is full"):
+        list(steps)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import msgpack
 
 from quorate.actors.log import logger
+from quorate.actors.runtime.slices import pause
 from quorate.raft.errors import StateDiffers
 from quorate.raft.members.checksum_comparison import LAYOUT_BYTES, RESULTS, STATE
 
@@ -104,6 +105,7 @@ class Checksums:
         checksum = 0
         for chunk in self.replies():
             checksum = crc32(chunk, checksum)
+            pause()
         return checksum.to_bytes(4)
 
     def check_state(self, index: int, table: bytes) -> None:

@@ -11,7 +11,7 @@ from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.log import Log
 from quorate.raft.machines.sessions import SnapshotSessionMachine
 
-from .second_replay import isolate
+from .second_replay import discard, isolate
 
 
 class ReplicaCopy:
@@ -63,9 +63,8 @@ class ReplicaCopy:
 
     def discard(self) -> None:
         """Free the copy's state."""
-        assert self.replica.typed is not None
         self._chunks = None
-        self.replica.typed.discard()
+        discard(self.replica)
 
     def _restore(self) -> None:
         chunks = self._chunks

@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
+from quorate.actors.runtime.disposal import dispose
 from quorate.actors.runtime.slices import pause
 from quorate.raft.entries import Entry
+from quorate.raft.machines.kv import tables_of
 from quorate.raft.machines.protocols import TypedMachine
 from quorate.raft.machines.sessions import SnapshotSessionMachine
 
@@ -74,7 +76,7 @@ class SecondReplay:
         spare = self._spare
         self._spare = None
         if spare is not None:
-            _typed(spare).discard()
+            discard(spare)
 
     def _catch_up(self) -> SnapshotSessionMachine:
         if self._spare is None:
@@ -100,6 +102,17 @@ def isolate(spare: SnapshotSessionMachine) -> None:
     typed.silence()
     typed.checksums.judge = lambda *verdict: False  # type: ignore[method-assign]
     spare.state.is_outdated = lambda index, stamp_ms: True
+
+
+def discard(spare: SnapshotSessionMachine) -> None:
+    """Free a spare replica's state and store, in slices."""
+    try:
+        _typed(spare).discard()
+    finally:
+        if spare.side is not None and spare.side.is_used:
+            tables = tables_of(spare.side.store)
+            spare.side.restore(None)
+            dispose(tables)
 
 
 def _typed(spare: SnapshotSessionMachine) -> TypedMachine:
