@@ -7,9 +7,7 @@ another time after any pause.
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-    from typing import Any
-
+    from ..machines.protocols import ChangeLock, Steps
     from ..node import Node
 
 
@@ -29,10 +27,10 @@ class SlicedWork:
         self.due_ms = 0
         self._node = node
         self.slicer = slicer
-        self._steps: "Generator[None, None, None] | None" = None
-        self._lock: "Any" = None
+        self._steps: "Steps | None" = None
+        self._lock: "ChangeLock | None" = None
 
-    def begin(self, work: "Callable[[], object]", lock=None) -> None:
+    def begin(self, work, lock: "ChangeLock | None" = None) -> None:
         """Run the first slice of `work`, which for a small state is all of it. An exception stops the node.
 
         Args:

@@ -5,7 +5,7 @@ Only type checkers read this module, so it may use `typing`, which MicroPython l
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import Any, Protocol
 
@@ -176,6 +176,17 @@ class EntryMachine(Protocol):
     """A layer around the sessions. `raft.driver.ports.StateMachine` describes it, and its optional methods."""
 
     def apply(self, entry: Entry) -> object: ...
+
+
+Steps = Generator[None, None, None]  # see `raft.driver.ports.Slicer`
+
+
+class ChangeLock(Protocol):
+    """What the driver needs of `quorate.actors.supervision.state_lock.StateLock`."""
+
+    def begin_change(self) -> bool: ...
+
+    def end_change(self, is_complete: bool) -> None: ...
 
 
 class ReplicatedSchema(Protocol):
