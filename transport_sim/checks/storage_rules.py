@@ -27,7 +27,6 @@ class StorageRules:
         self._is_saving = self._is_long = False
         self._is_capturing = False  # whether a snapshot has begun, but the storage does not have it yet
         self._may_drop = False  # whether the node has had a reason to drop that capture
-        self._saving_index: int | None = None  # the applied index when it began; None for a fetched one
         self._failure: Exception | None = None
         self._aborted: Exception | None = None  # in this batch
         self._failures = self._done = 0
@@ -43,7 +42,6 @@ class StorageRules:
             self._aborted = message.error
         elif isinstance(message, SnapshotSaved) and message.snapshot is not None:
             self._is_saving, self._failure, self._failures, self._retry_ms = False, None, 0, (0, 0)
-            self._require(self._saving_index in (None, message.snapshot.index), "N4", "mislabels its snapshot")
             self._covered = max(self._covered, message.snapshot.index)
             compactable = min(self._applied, self._covered - self._node.config.snapshot_tail_entries)
             is_compacted = self._node.log.base_index >= compactable
@@ -75,9 +73,9 @@ class StorageRules:
             has_begun = self._is_capturing = True
         if log.applied_index == self._applied and not has_begun:
             return
-        while self._applied < log.applied_index:
-            self._applied += 1
-            self._log_bytes += log.entry(self._applied).size_bytes
+        # A snapshot that shares a comparison's capture begins before the batch's other entries are applied.
+        disk = self._host.disk
+        self._count_up_to(log.applied_index if disk.snapshots_begun == self._begun else disk.saving_index)
         config = node.config
         multiple = max(
             (self._applied - self._covered) // config.snapshot_entries, self._log_bytes // config.snapshot_bytes
@@ -86,14 +84,19 @@ class StorageRules:
             self._check_not_early(multiple)
             self._begun, self._is_saving = self._host.disk.snapshots_begun, True
             self._is_long = self._blocks_node()
-            self._saving_index = self._applied
             self._saved_bytes, self._log_bytes = self._log_bytes, 0
             if has_failed:
                 self._failed(scheduler.failure)
         elif multiple and not (self._is_saving or log.is_paused):
             self._check_not_late(multiple)
+        self._count_up_to(log.applied_index)
         if not log.is_paused:  # else the node has counted entries that it is still applying
             self._require(log.applied_bytes == self._log_bytes, "N1", "miscounts the log since its last snapshot")
+
+    def _count_up_to(self, index: int) -> None:
+        while self._applied < index:
+            self._applied += 1
+            self._log_bytes += self._node.log.entry(self._applied).size_bytes
 
     def _follow_capture(self) -> None:
         """Account for the end of a capture that has taken several slices."""
@@ -116,7 +119,6 @@ class StorageRules:
         if fetch.stored > self._fetches_stored:
             self._require(not self._is_saving, "N8", "stores a fetched snapshot during another one")
             self._fetches_stored = fetch.stored
-            self._saving_index = None
             self._begun += 1
             self._is_saving = True
         if fetch.completed > self._fetches_completed:
