@@ -10,10 +10,7 @@ from .requests import Read, ReadAll
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any
-
     from ..node import Node
-    from ..snapshot import Snapshot
     from .requests import Backup
 
 RESTORING = "this node is restoring its state machine from a snapshot"
@@ -27,12 +24,12 @@ class MachineReads:
 
     Attributes:
         ready: reads and backups that may be served, in order.
-        shared: on a server, the `SharedSnapshots` that serves the backups.
+        add_backup: serves a backup. A server replaces it by that of its `SharedSnapshots`.
     """
 
     def __init__(self, node: "Node", machine, is_late) -> None:
         self.ready = []  # type: ignore[var-annotated]
-        self.shared: "Any" = None
+        self.add_backup = self._back_up
         self._node = node
         self._machine = machine
         self._is_late = is_late
@@ -78,14 +75,12 @@ class MachineReads:
         try:
             if self._node.snapshots.restoring is not None:
                 raise ReadFailed(RESTORING)
-            if isinstance(read, Read):
-                result = self._machine.read(read.query)
-            else:
-                described = self._described()
-                if self.shared is not None:
-                    self.shared.add_backup(read, self.capture)
-                    return
-                result = (described, self.capture())
+            if not isinstance(read, Read):
+                if not self._node.snapshots.present().configuration.members:
+                    raise ReadFailed("this node does not know the membership yet")
+                self.add_backup(read, self.capture)
+                return
+            result = self._machine.read(read.query)
         except Exception as error:
             # The state machine is unchanged. Stopping the node would let one bad query stop one member after another.
             read.reply(error, None)
@@ -105,11 +100,8 @@ class MachineReads:
         for read in ready:
             fail(read, reason)
 
-    def _described(self) -> "Snapshot":
-        described = self._node.snapshots.present()
-        if not described.configuration.members:
-            raise ReadFailed("this node does not know the membership yet")
-        return described
+    def _back_up(self, backup: "Backup", capture) -> None:
+        backup.reply(None, (self._node.snapshots.present(), capture()))
 
 
 def _answer(read: ReadAll, answers: "list[object]") -> None:

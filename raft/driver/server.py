@@ -43,7 +43,8 @@ class SharingActor(RaftActor):
     def __init__(self, lock, *args, **features) -> None:
         super().__init__(*args, **features)
         self._backlog = Backlog(self.node, features["snapshots"], self._clock)
-        self.shared = self._reads.shared = SharedSnapshots(self.node, self._storage, features["snapshots"])
+        self.shared = SharedSnapshots(self.node, self._storage, features["snapshots"])
+        self._reads.add_backup = self.shared.add_backup
         self._lock = lock
         self._held: "list[Propose | ProposeAll]" = []  # until a new cluster has its feature level
 
@@ -214,7 +215,7 @@ class TypedActor(SharingActor):
         duties.append(self.idle_snapshots)
         super().__init__(lock, node, *ports, snapshots=snapshots, duties=duties, **features)
         self._reads: CertainReads = reads
-        reads.shared = self.shared
+        reads.add_backup = self.shared.add_backup
 
     @property
     def is_working(self) -> bool:

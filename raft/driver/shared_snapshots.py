@@ -13,9 +13,6 @@ from .machine_reads import RESTORING
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-    from typing import Any
-
     from ..node import Node
     from ..snapshot import Snapshot
     from .requests import Backup
@@ -32,13 +29,21 @@ _COMPARISON_KINDS = (bytes([COMPARE]), bytes([EXPECT]), bytes([CHECK]))
 class _Request:
     """A backup or a copy that waits. From `until_ms` on, it does without the stored snapshot."""
 
-    def __init__(self, min_index: int, capture: "Callable[[], Iterable[bytes]]", reply, until_ms: int) -> None:
+    def __init__(self, min_index: int, capture, reply, until_ms: int, announce=None) -> None:
         self.min_index = min_index
         self.capture = capture
         self.reply = reply
         self.until_ms = until_ms
         self.is_backup = False
-        self.announce: "Callable[[Snapshot], object] | None" = None
+        self.announce = announce
+
+
+class _Check:
+    """A stored snapshot that is being verified, and its unread chunks."""
+
+    def __init__(self, snapshot: "Snapshot", content) -> None:
+        self.snapshot = snapshot
+        self.chunks = iter(content)
 
 
 class SharedSnapshots:
@@ -51,21 +56,20 @@ class SharedSnapshots:
 
     def __init__(self, node: "Node", storage, scheduler: "SnapshotScheduler") -> None:
         self.waiting: "list[_Request]" = []
-        self.on_unreadable: "Callable[[Exception], object]" = lambda error: None
+        self.on_unreadable = lambda error: None
         self._node = node
         self._storage = storage
         self._scheduler = scheduler
-        self._check: "tuple[Snapshot, Iterator[bytes]] | None" = None  # a stored snapshot, and its unread chunks
-        self._capturing: "Callable[[], Iterable[bytes]] | None" = None
+        self._check: "_Check | None" = None
+        self._capturing: object = None  # the function that is capturing the state
 
-    def add_backup(self, backup: "Backup", capture: "Callable[[], Iterable[bytes]]") -> None:
+    def add_backup(self, backup: "Backup", capture) -> None:
         """Serve a backup that has been confirmed like a linearizable read."""
-        request = _Request(self._last_write(), capture, backup.reply, self._node.now + BACKUP_WAIT_MS)
+        request = _Request(self._last_write(), capture, backup.reply, self._node.now + BACKUP_WAIT_MS, backup.announce)
         request.is_backup = True
-        request.announce = backup.announce
         self.waiting.append(request)
 
-    def add_copy(self, min_index: int, capture: "Callable[[], Iterable[bytes]]", reply, now: int) -> None:
+    def add_copy(self, min_index: int, capture, reply, now: int) -> None:
         """Ask for a snapshot that covers an entry. At the time of the reply, the log has all that follow it."""
         min_index = min(min_index, self._node.log.applied_index)
         self.waiting.append(_Request(max(min_index, 1), capture, reply, now + COPY_WAIT_MS))
@@ -103,7 +107,7 @@ class SharedSnapshots:
             return now + 1
         return min(request.until_ms for request in self.waiting)
 
-    def _take(self, is_wanted: "Callable[[_Request], bool]") -> "list[_Request]":
+    def _take(self, is_wanted) -> "list[_Request]":
         taken = [request for request in self.waiting if is_wanted(request)]
         self.waiting = [request for request in self.waiting if not is_wanted(request)]
         if not self.waiting:
@@ -159,10 +163,10 @@ class SharedSnapshots:
 
     def _is_checked(self, snapshot: "Snapshot") -> bool:
         """Read more of a stored snapshot; return whether that was all. A stream that has begun cannot start again."""
-        if self._check is None or self._check[0] is not snapshot:
-            self._check = (snapshot, iter(self._storage.read_snapshot(snapshot)))
+        if self._check is None or self._check.snapshot is not snapshot:
+            self._check = _Check(snapshot, self._storage.read_snapshot(snapshot))
         size_bytes = 0
-        for chunk in self._check[1]:
+        for chunk in self._check.chunks:
             size_bytes += len(chunk)
             if size_bytes >= CHECK_BYTES:
                 return False
@@ -171,14 +175,14 @@ class SharedSnapshots:
 
     # A snapshot that is not stored
 
-    def _begin_capture(self, capture: "Callable[[], Iterable[bytes]]") -> None:
+    def _begin_capture(self, capture) -> None:
         work = self._scheduler.work
         if work is None:
             self._capture(capture)
         else:
             work.begin(lambda: self._capture(capture))
 
-    def _capture(self, capture: "Callable[[], Iterable[bytes]]") -> None:
+    def _capture(self, capture) -> None:
         """Capture the state. It stands still meanwhile, so this also serves the requests that arrive until the end."""
         snapshot = self._node.snapshots.present()
         self._capturing = capture
@@ -190,7 +194,7 @@ class SharedSnapshots:
             return
         finally:
             self._capturing = None
-        first: "list[Any]" = []
+        first: "list[object]" = []
         for request in self._take(lambda request: request.capture == capture):
             request.reply(None, (snapshot, _shared(chunks, first)))
 
@@ -201,7 +205,7 @@ class SharedSnapshots:
                 request.announce = None
 
 
-def _shared(chunks: "Iterator[bytes]", link: "list[Any]") -> "Iterator[bytes]":
+def _shared(chunks, link):
     """Yield chunks that several readers share. Each chunk is kept until the slowest reader has had it.
 
     Args:

@@ -114,7 +114,8 @@ class Feed:
         if self.is_throttled or self._is_waiting:
             return None
         if self._snapshot is not None:
-            return next(self._snapshot, None)
+            # While the node captures its state, commands wait. Restores would take the CPU from it.
+            return None if self._node.log.is_paused else next(self._snapshot, None)
         if self._restores != _restores(self._sessions):  # the copy has the state that a transfer has replaced
             self._restores = _restores(self._sessions)
             self.follow(NO_COPY)
