@@ -39,7 +39,7 @@ def test_every_phase_is_measured():
     found = json.loads(python("-m", "bench.peers", "typed", "--records=1250", "--rounds=1", "--json"))
 
     phases = found["typed_dataclass_1250"]["phases"]
-    assert phases.keys() == {*IN_ORDER, "switch"}
+    assert phases.keys() == {*IN_ORDER, "switch", "last replica"}
     assert all(each["writes"] and each["stall"]["cpu_s"] and each["peak_bytes"] for each in phases.values())
     assert phases["snapshots"]["counts"]["SnapshotTaken"] >= 3
     assert phases["snapshots"]["counts"]["capture"] >= 3
@@ -64,7 +64,7 @@ def test_only_an_acknowledged_write_ends_a_pause():
         return {"writes": writes, "counts": {}, "stall": (), "rss_bytes": 1, "peak_bytes": 1}
 
     phase = Phase()
-    phase.add([("n1", report((0, 1, ""), (1, 6, "Unavailable"))), ("n2", report((0, 2, ""), (5, 9, "")))], 0, 10)
+    phase.record([("n1", report((0, 1, ""), (1, 6, "Unavailable"))), ("n2", report((0, 2, ""), (5, 9, "")))], 0, 10)
 
     assert (phase.pause_s, phase.slowest_write_s, phase.errors) == (7, 5, ["Unavailable"])
 

@@ -47,8 +47,8 @@ class Phase:
         """The campaigns that raised the term, won or lost, except those that a leader asked for."""
         return self.counts["vote"]
 
-    def add(self, reports: list[tuple[str, dict[str, Any]]], began_s: float, ended_s: float) -> None:
-        """Add a period, given the names of its members and what `ReplicaHost.take` has returned."""
+    def record(self, reports: list[tuple[str, dict[str, Any]]], began_s: float, ended_s: float) -> None:
+        """Fill in the figures, given the names of the members and what `ReplicaHost.take` has returned."""
         acknowledged_s = [began_s, ended_s]
         for name, report in reports:
             self.counts.update(report["counts"])
@@ -62,8 +62,8 @@ class Phase:
                     self.errors.append(error)
                 else:
                     acknowledged_s.append(answered_s)
-        self.pause_s = max(self.pause_s, *(after - before for before, after in pairwise(sorted(acknowledged_s))))
-        self.seconds += ended_s - began_s
+        self.pause_s = max(after - before for before, after in pairwise(sorted(acknowledged_s)))
+        self.seconds = ended_s - began_s
 
 
 @dataclass

@@ -108,13 +108,13 @@ class Fleet:
 
     @contextmanager
     def measuring(self, name: str, *, settles: bool = True) -> Iterator[Phase]:
-        """Add to a phase all that the members have recorded by the end of the block, so that nothing falls between two.
+        """Measure a phase. It gets all that the members have recorded since the last, so that no stall is missed.
 
         Args:
             settles: whether the phase lasts until the work that it has caused is over.
         """
         began_s = time.monotonic()
-        phase = self.life.phases.get(name, Phase())
+        phase = Phase()
         yield phase
         if settles:
             self._wait_until_steady()
@@ -122,7 +122,7 @@ class Fleet:
             now_s = time.monotonic()  # a pause that spanned two phases would count as two shorter ones
             self.wait_for_each("a write", lambda each: each["written_s"] > now_s)
         self._reports += [(member, each.ask("take")) for member, each in self.replicas.items()]
-        phase.add(self._reports, began_s, time.monotonic())
+        phase.record(self._reports, began_s, time.monotonic())
         self._reports = []
         self.life.phases[name] = phase
 

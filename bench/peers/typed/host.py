@@ -18,11 +18,12 @@ from bench.probe import peak_rss_bytes, rss_bytes
 from quorate import Member, QuorateError, ReadFailed
 from quorate.actors.runtime import background, slices
 
-from .insides import Insides
+from .insides import Insides, has_own_copy
 from .shop import Shop, new_orders
 from .stalls import StallMeter
 
 THINK_S = 0.01
+READ_INTERVAL_S = 0.1
 FILL_TIMEOUT_S = 60
 MIN_FILL_COMMANDS = 1250  # more than the log keeps behind a snapshot, so that a new replica needs the snapshot
 MAX_RECORDS_PER_COMMAND = 1000
@@ -117,7 +118,15 @@ class WorkerHost:
         self._member.start()
 
     def read(self) -> tuple[int, int]:
-        return _local_count(self._member)
+        """Keep reading until this process has its own copy. Until then, the member's owner answers."""
+        failures = 0
+        while True:
+            is_own = has_own_copy(self._member)
+            count, failed = _local_count(self._member)
+            failures += failed
+            if is_own:
+                return count, failures
+            time.sleep(READ_INTERVAL_S)
 
 
 class CodecHost:

@@ -13,6 +13,12 @@ from quorate.typed.replica import Replica
 POLL_S = 0.05
 
 
+def has_own_copy(worker: Member[Any]) -> bool:
+    """Whether an attached process answers local reads itself."""
+    process: Any = worker._lifecycle.current()
+    return process.attachment is not None and process.attachment.readable is not None
+
+
 class Insides:
     """Counts a member's events, and brings its periodic work forward. Create and use it on the member's loop."""
 

@@ -97,7 +97,7 @@ def deploy(fleet: Fleet) -> None:
     with fleet.measuring("switch"):
         fleet.start(second, release=2)
         fleet.wait_for_each("the new code to answer", lambda each: each["answered_by"] == 2)
-    with fleet.measuring("deploy"):
+    with fleet.measuring("last replica"):
         fleet.stop(third)
         fleet.start(third, release=2)
         fleet.wait_until_ready(third)

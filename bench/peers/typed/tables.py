@@ -34,7 +34,7 @@ def of_phases(size: Size, life: Life, *, explains: bool) -> Iterator[str]:
 
 
 def of_sizes(lives: Mapping[Size, Life]) -> Iterator[str]:
-    header = ["a member with", "steady memory", "per record", "ready after a restart", "workers' failed first reads"]
+    header = ["a member with", "steady memory", "per record", "ready after a restart", "workers' failed reads"]
     header += ["a switch's pause", "its peak memory"]
     rows = []
     for size, life in lives.items():
