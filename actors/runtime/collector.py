@@ -18,11 +18,12 @@ from itertools import islice
 from types import FunctionType, MethodType, ModuleType
 from typing import Any
 
-from gevent import get_hub
+import gevent
 
 from .forks import on_fork
 
 POLL_S = 0.2
+IDLE_POLL_S = 1.0  # while the states are small and the loop has little to do
 WORK_S = 0.1  # the loop's CPU time between two collections, which bounds how much a state can change meanwhile
 SLOW_S = 0.005  # the survivors of a faster collection stay unfrozen
 LARGE_REFERENCES = 300_000  # about 50,000 records, which add 10 ms to a collection
@@ -59,14 +60,13 @@ class Collector:
     def watching(self, states: States) -> Iterator[None]:
         """Watch the state machines that a function returns, from this thread's loop."""
         # Not `gc.callbacks`: they run in the host's threads, where they would swallow a Ctrl-C.
-        timer: Any = get_hub().loop.timer(POLL_S, POLL_S, ref=False)
-        timer.start(self._poll)
+        polling = gevent.spawn(self._poll)
         watched = self._watched  # a forked child has another list
         watched.append(states)
         try:
             yield
         finally:
-            timer.close()
+            polling.kill(block=False)
             watched.remove(states)
             if not self._watched:
                 self._release()
@@ -105,9 +105,14 @@ class Collector:
         self._release()
 
     def _poll(self) -> None:
-        if time.thread_time() - self._tended_cpu_s >= WORK_S:
-            self.tend()
-            self._tended_cpu_s = time.thread_time()
+        is_active = True
+        while True:
+            gevent.sleep(POLL_S if is_active else IDLE_POLL_S, ref=False)
+            has_worked = time.thread_time() - self._tended_cpu_s >= WORK_S
+            if has_worked:
+                self.tend()
+                self._tended_cpu_s = time.thread_time()
+            is_active = has_worked or self._restores > 0 or self._references >= LARGE_REFERENCES
 
     def _measure(self, blocks: int) -> None:
         states = [state for watched in self._watched for state in watched()]

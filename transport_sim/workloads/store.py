@@ -226,7 +226,7 @@ class CheckedStore:
         return self._store.used_bytes
 
     @property
-    def quota_bytes(self) -> int:
+    def quota_bytes(self) -> int | None:
         return self._store.quota_bytes
 
     def use_version(self, version: int) -> None:
