@@ -30,7 +30,7 @@ WORKERS = (
     _bug("no entries are held for a restore", "owner", "self._feed.hold()", "pass", _SCRIPTED),
     _bug("entries are held without a limit", "copies", " and self._held_bytes < MAX_HELD_BYTES", "", _SCRIPTED),
     _bug("a copy is sent more than it can take", "copies", "if self.is_throttled or ", "if ", _COPIES),
-    _bug("a copy repeats old comparisons", "copies", "stamp_ms: self.is_replaying", "stamp_ms: False", _COPIES),
+    _bug("a copy repeats old comparisons", "copies", "stamp_ms: not self.was_current", "stamp_ms: False", _COPIES),
     _bug("an old restore ends a new snapshot", "copies", "if number == self._number:", "if True:", _COPIES),
     _bug("the youngest process runs the jobs", "owner", "chosen = min(", "chosen = max("),
     _bug("a report counts as contact", "owner", "current_ms=node.current_ms", "current_ms=self.readiness.at_ms"),

@@ -114,6 +114,21 @@ def test_slow_restore_holds_few_chunks_and_delays_no_call(site, monkeypatch):
     until_copied([reader])
 
 
+def test_restores_wait_while_the_owner_captures_its_state(site, monkeypatch):
+    monkeypatch.setattr(copies, "MESSAGE_BYTES", 200)
+    write(site, bytes(30_000))
+    [reader] = start_readers(site, 1)
+    reader.site.traps["restore"] = lambda _: site.runtime.node.parts.behaviour.work.begin(capture)
+
+    def capture():
+        site.host.slicer.linger(5000)
+
+    site.service.run(4)
+
+    assert reader.process.attachment._download.received_bytes < 5000
+    until_copied([reader])
+
+
 def test_end_of_an_earlier_restore_does_not_cut_the_next_snapshot_off(site, monkeypatch):
     monkeypatch.setattr(copies, "MESSAGE_BYTES", 200)
     write(site, bytes(5000))

@@ -451,6 +451,8 @@ class Attachment(MemberConnections, Receiver):
         node = self.node
         copy = self.copy
         is_current = copy is not None and not copy.is_replaying and copy.index >= node.applied_index
+        if copy is not None and is_current:
+            copy.was_current = True
         is_serving = not node.is_removed and not node.yield_reason
         self.readable = copy if is_current and is_serving else None
         node.signals.batch.fire()  # only now: a write that this lets return may be followed by a local read

@@ -113,9 +113,10 @@ class Feed:
         """Return the next message, or None while there is none."""
         if self.is_throttled or self._is_waiting:
             return None
+        if self._node.log.is_paused and self.is_holding:
+            return None  # commands wait for the node's capture, from which copies that catch up would take the CPU
         if self._snapshot is not None:
-            # While the node captures its state, commands wait. Restores would take the CPU from it.
-            return None if self._node.log.is_paused else next(self._snapshot, None)
+            return next(self._snapshot, None)
         if self._restores != _restores(self._sessions):  # the copy has the state that a transfer has replaced
             self._restores = _restores(self._sessions)
             self.follow(NO_COPY)
@@ -300,6 +301,7 @@ class Copy:
         queued_bytes: about their size in memory.
         owner_index: see `Download`.
         is_replaying: whether it has yet to reach that entry, and to agree with the owner there.
+        was_current: whether it has ever caught up with the owner. Until then it computes no digest.
     """
 
     def __init__(self, machine: Any, sessions: SessionMachine, download: Download, slicer: Slicer) -> None:
@@ -308,6 +310,7 @@ class Copy:
         self.index = download.index
         self.owner_index = download.owner_index
         self.is_replaying = self.index < self.owner_index
+        self.was_current = False
         self.store = machine if isinstance(machine, KeyValue) else None
         self.state_lock = StateLock()
         self.unapplied: deque[Sequence[Any]] = deque()
@@ -318,7 +321,7 @@ class Copy:
         self._expected = download.expected if self.is_replaying else ()  # the owner's checksums at a later entry
         self._level = FEATURE_LEVEL  # that of the entry which is being applied
         sessions.follow_levels(lambda index: self._level)
-        sessions.state.is_outdated = lambda index, stamp_ms: self.is_replaying
+        sessions.state.is_outdated = lambda index, stamp_ms: not self.was_current
         sessions.skipped = download.skipped
         if sessions.typed is not None:
             sessions.typed.silence()  # the owner logs the commands that fail
