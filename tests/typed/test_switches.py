@@ -82,6 +82,7 @@ def test_retry_after_a_switch_gets_the_refusal_of_the_code_that_applied_it(shop)
     shop.cluster.run(3000)
 
     shop.deploy(reworded, "n2")
+    shop.cluster.run_until(lambda: shop.cluster.leader() in ("n2", "n3"), what="a leader with the new code")
     shop.cluster.elect("n3")
 
     assert b"closed" in first.value
