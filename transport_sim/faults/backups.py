@@ -26,7 +26,8 @@ def check_backup(cluster: Cluster, host: Host, error: Exception | None, result: 
 def _restore(cluster: Cluster, source: str, release: type[Any], index: int, content: bytes) -> None:
     """Restore a backup into a new replica, which compares its state with the others like any replica."""
     machine: Any = cluster.setting.application.machine(f"a backup from {source}", make=release)
-    with_sessions(machine, cluster.setting.limits, make_store=lambda: machine.side).restore([content])
+    sessions: Any = with_sessions(machine, cluster.setting.limits, make_store=lambda: machine.side)
+    sessions.restore([content])
     if machine.commands != cluster.checker.commands_up_to(index):
         raise InvariantError("N11", f"the backup of entry {index} from {source} holds the state of another entry")
     cluster.situations.reach("typed-backup-restored")

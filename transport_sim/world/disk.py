@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 
 from quorate.actors.storage.policy import ALWAYS, NEVER, SyncPolicy
+from quorate.actors.storage.transfers import StoredContent
 from quorate.raft.driver.actor import ChunkRead, DownloadChecked, Persisted, SnapshotSaved, SpaceLeft, StorageBroke
 from quorate.raft.driver.ports import Storage
 from quorate.raft.driver.snapshot_schedule import SnapshotAborted
@@ -23,7 +24,6 @@ from quorate.raft.storage.store import changes_members
 
 from .checker_state import InvariantError
 from .delays import Delays, DiskSpeed
-from .restorer import in_parts
 from .rng import RandomSource
 from .scheduler import Scheduler
 
@@ -31,6 +31,15 @@ __all__ = ["DamagedStorage", "DiskSpeed", "SimDisk", "torn"]
 
 KEPT_BACK_BYTES = 1_000
 """Extra space for entries that are not commands."""
+
+PARTS = 5
+"""Approximate number of chunks in which a snapshot is read."""
+
+
+def in_parts(content: bytes) -> StoredContent:
+    """Split a snapshot's content into chunks, as a storage would return it."""
+    size = len(content) // PARTS + 1
+    return StoredContent((content[at : at + size] for at in range(0, len(content), size)), len(content))
 
 
 class DamagedStorage(Exception):

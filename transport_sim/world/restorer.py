@@ -6,22 +6,13 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any
 
-from quorate.actors.storage.transfers import StoredContent
 from quorate.raft.driver.ports import Slicer
 from quorate.raft.driver.restoring import MachineRestored
 
+from .disk import PARTS
 from .machine import Machine
 from .scheduler import Scheduler
 from .slicer import SimSlicer
-
-PARTS = 5
-"""Approximate number of chunks in which a snapshot is read."""
-
-
-def in_parts(content: bytes) -> StoredContent:
-    """Split a snapshot's content into chunks, as a storage would return it."""
-    size = len(content) // PARTS + 1
-    return StoredContent((content[at : at + size] for at in range(0, len(content), size)), len(content))
 
 
 class SimRestorer:

@@ -29,9 +29,8 @@ from quorate.raft.storage.snapshots import PART, SAVED_PART, is_snapshot, receiv
 
 from .byte_disk import ByteDisk
 from .checker_state import InvariantError
-from .disk import Space
+from .disk import Space, in_parts
 from .disk_worker import RETRY_US, Job
-from .restorer import in_parts
 from .scheduler import Scheduler
 
 if TYPE_CHECKING:
