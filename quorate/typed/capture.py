@@ -12,6 +12,7 @@ from .carried import PARTS, Carried
 from .containers import Items, OneOf
 from .encoding import Encoding, Misfit
 from .kinds import reachable
+from .packing import Link
 from .records import Field, initial
 from .references import Rows, Survey
 from .scalars import Datetimes
@@ -24,6 +25,8 @@ class Capture:
     Attributes:
         alarms: see `Alarms.saved`.
     """
+
+    SMALL = (Link, tuple)  # for `dispose`: each shared object or alarm adds some of these
 
     def __init__(self, machine: object, specification: Specification, alarms: Alarms, carried: Carried) -> None:
         self.alarms = alarms.saved()

@@ -55,7 +55,7 @@ class Survey:
         self.shared: set[int] = set()
         self._seen: set[int] = set()
         self._records = records
-        self._walked = _CONTAINERS.union(records)
+        self._walked = [*sorted(_CONTAINERS, key=repr), *records]  # ordered, so that simulated runs repeat
         self._walks_keys = walks_keys
 
     def walk(self, root: Any) -> None:
@@ -74,11 +74,11 @@ class Survey:
             pause()
 
     def _by_class(self, values: list[Any]) -> dict[type, list[Any]]:
-        classes = dict.fromkeys(map(type, values))  # unlike a set, in the same order in every process
+        classes = set(map(type, values))
         return {
             cls: values if len(classes) == 1 else [value for value in values if type(value) is cls]
-            for cls in classes
-            if cls in self._walked
+            for cls in self._walked
+            if cls in classes
         }
 
     def _visit(self, cls: type, values: list[Any], is_only_path: bool) -> list[tuple[Iterator[Any], bool]]:

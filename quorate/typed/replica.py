@@ -421,7 +421,7 @@ class Replica:
             garbage = [self._capture]
             self._capture = None
             self._shares_capture = False
-        dispose(garbage)
+        dispose(garbage, Capture.SMALL)
 
     @contextmanager
     def replacing(self, machine: Replicated) -> Iterator[None]:
@@ -453,7 +453,7 @@ class Replica:
         chunks = capture.chunks(heading, encoding)
         garbage = [capture]
         del capture
-        dispose(garbage)
+        dispose(garbage, Capture.SMALL)
         return chunks
 
     def _heading(self, capture: Capture, is_exact: bool) -> dict[str, Any]:
