@@ -56,12 +56,17 @@ def _linked(plain: Any, encoding: Encoding) -> Any:
     return _ROWS.take(plain, encoding) if type(plain) is _Row else plain
 
 
+def _is_same(one: object, other: object) -> bool:
+    """Whether two values have the same encoding. Equality is not enough, since 0 equals False."""
+    return one == other and repr(one) == repr(other)
+
+
 class Carried:
     """What one restore has found.
 
     Attributes:
         fields: for each of the machine's fields, the parts of its value, or a shared object.
-        values: the values of records' fields, by their owner in the class's schema and their name.
+        values: the values that occur in records' fields, by their owner in the class's schema and their name.
         source: the rows of the snapshot, while it is being read.
     """
 
@@ -69,8 +74,9 @@ class Carried:
         self.fields: dict[str, Any] = {}
         self.values: dict[tuple[str, str], list[Any]] = {}
         self.source: list[list[Any]] = []
-        # Holds each instance, so that its id stays its own.
-        self._records: dict[int, tuple[object, dict[str, Any]]] = {}
+        self._records: dict[int, dict[str, Any]] = {}  # by the id of each instance
+        self._instances: list[object] = []  # held, so that their ids stay their own
+        self._last_kept: dict[str, dict[str, Any]] = {}  # by owner
         self._rows: dict[int, _Row] = {}
 
     @property
@@ -92,14 +98,20 @@ class Carried:
 
     def keep(self, record: object, owner: str, names: Collection[str], plain: dict[str, Any]) -> None:
         """Keep some fields of a record that has been read from `plain`."""
-        if kept := {name: self._detached(plain[name]) for name in names if name in plain}:
-            self._records[id(record)] = record, kept
+        kept = {name: self._detached(plain[name]) for name in names if name in plain}
+        if not kept:
+            return
+        # A new field has its default in most records, and a dict for each would double the state.
+        if not _is_same(kept, self._last_kept.get(owner)):
+            self._last_kept[owner] = kept
             for name, value in kept.items():
                 self.values.setdefault((owner, name), []).append(value)
+        self._records[id(record)] = self._last_kept[owner]
+        self._instances.append(record)
 
     def of(self, record: object, encoding: Encoding) -> dict[str, Any]:
         """Return the encoded fields that were kept for a record."""
-        _, kept = self._records.get(id(record), (None, {}))
+        kept = self._records.get(id(record), {})
         return {name: _linked(value, encoding) for name, value in kept.items()}
 
     def _detached(self, plain: Any) -> Any:
