@@ -128,10 +128,13 @@ class StateComparison:
     def _comparison_ms(self, now: int) -> "int | None":
         """Return when to propose a comparison, or to ask the leader for one."""
         state, node = self._state, self._node
-        is_wanted = state.suspect_index is not None
+        # A provisional replica would skip the comparison, and ask again.
+        is_wanted = state.suspect_index is not None and (state.typed is None or state.typed.release.is_certain)
         if node.leading is None and not is_wanted:  # the common case on a follower
             self._written_ms = None
             return None
+        if node.log.is_paused:
+            return None  # the last comparison may still be waiting, or capturing the state
         index = node.log.applied_index
         is_prompt = (state.every_ms or state.is_urgent) and node.features.level >= PROMPT_LEVEL
         if is_wanted:

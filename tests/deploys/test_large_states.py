@@ -10,9 +10,10 @@ from quorate import MemberNotReady, QuorateError
 from quorate.actors.runtime import slices
 from quorate.actors.storage import notes_file
 from quorate.raft.events.tracer import Tracer
+from quorate.raft.machines.state_digest import StateDigest
 from quorate.raft.membership import Configuration
 from quorate.raft.snapshot import Snapshot
-from quorate.typed.releases import switching
+from quorate.typed.releases import rollout, switching
 from quorate.typed.releases.entries import Seal, encode
 from quorate.typed.releases.in_force import Digest
 from quorate.typed.replica import Replica
@@ -96,7 +97,7 @@ def test_rolling_deploy_needs_one_fence(bank, source, total, monkeypatch):
 
     expect_total(bank, total)
     assert len(fences) == 1
-    assert len(copies) == (3 if MIGRATE in source else 0)  # at two starts and as leader, but not behind the fence
+    assert len(copies) == (5 if MIGRATE in source else 0)  # on two members at the start and the seal, and as leader
     assert not [each for each in copies if hasattr(each.replica.typed._machine, "payments")]
 
 
@@ -113,6 +114,49 @@ def test_member_is_not_ready_while_its_migrate_may_yet_fail(bank, source, no_idl
         bank.start(source, follower)
 
     assert claims == [{"ready": False, "offered": False}]
+
+
+@pytest.mark.contract("M16")
+def test_provisional_replica_asks_for_no_comparisons(bank, monkeypatch):
+    bank.stop(only="n3")
+    bank.start(DOUBLED, "n3")
+    monkeypatch.setattr(rollout.Rollout, "_fetch_deadline", lambda *_: None)
+    bank.call("deposit", 5)
+    bank.service.cluster.host("n3").replay.sessions.state.suspect()
+    comparisons = spy_on(monkeypatch, StateDigest, "command", lambda _: None)
+
+    bank.service.run(10)
+
+    assert len(comparisons) <= 2  # for the restart and the deposit
+
+
+@pytest.mark.contract("M16")
+def test_comparisons_do_not_pile_up_behind_other_work(bank, monkeypatch):
+    leader = bank.service.cluster.leader().replay
+    bank.service.expect("N11", lambda: leader.work.is_busy or leader.sessions.state.is_running)
+    comparisons = spy_on(monkeypatch, StateDigest, "command", lambda _: None)
+    leader.work.begin(lambda: [slices.pause() for _ in range(3000 // REST_MS)])
+    leader.sessions.state.suspect()
+
+    bank.service.expect("M16", lambda: leader.sessions.state.suspect_index is not None)
+
+    assert len(comparisons) == 1
+
+
+@pytest.mark.parametrize("is_large", [False, True])
+def test_comparison_of_a_large_state_gives_way_to_a_stop(bank, is_large, monkeypatch):
+    if is_large:
+        monkeypatch.setattr(rollout, "LARGE_BYTES", 0)
+    cluster = bank.service.cluster
+    follower = next(each for each in cluster.hosts if each is not cluster.leader()).replay
+    state = follower.sessions.state
+    compared_index = state.index
+
+    follower.rollout.leave()
+    state.suspect()
+    bank.service.expect("M16", lambda: state.index == compared_index or follower.work.is_busy or state.is_running)
+
+    assert (state.value is None) == is_large
 
 
 @pytest.mark.contract("M16")

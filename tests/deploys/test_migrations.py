@@ -82,6 +82,22 @@ def test_member_refuses_a_migrate_that_fails_on_its_state(source, problem, crash
         expect(bank, 2, 1001)
 
 
+def test_lone_leader_saves_all_of_its_trial_however_long_that_takes(monkeypatch, errors):
+    allows = Migration.allows
+    with new_bank(1) as bank:
+
+        def slowly_after_a_deposit(migration, clock, commands, now):
+            deposit_nothing(bank, migration._node, now)
+            return allows(migration, SimpleNamespace(now_ms=count(now, 60_000).__next__), commands, now)
+
+        bank.start(BANK)
+        monkeypatch.setattr(Migration, "allows", slowly_after_a_deposit)
+        roll(bank, FRAGILE.replace("100 // each.size", "'half'"), "n1")
+        bank.service.expect("T4", lambda: not errors)
+
+        assert "cannot be saved: Bank: shares" in errors[0]
+
+
 @pytest.fixture
 def almost_deployed():
     """Three members. The last one is down, and the others have passed their trials."""

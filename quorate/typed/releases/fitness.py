@@ -52,7 +52,7 @@ class Fitness:
         """
         is_certain = self._release.is_certain
         problem = self._typed.objection() if is_certain else ""
-        if not problem and (self._migration.is_untried or (seal_index and self._migration.is_worth_repeating)):
+        if not problem and (seal_index or self._migration.is_untried):
             problem = self._migration.problem()
         if problem:
             error = SchemaDiffers(self._typed.name, [problem])

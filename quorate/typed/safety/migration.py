@@ -36,7 +36,6 @@ if TYPE_CHECKING:
 
 RETRY_PAUSE = 10  # election timeouts after a failed trial; a command may have corrected the data by then
 RETRY_RATIO = 20  # a trial slows the leader down, so it waits this many times as long on top of that
-SAVE_MS = 50  # for which the leader tries to save the migrated copy; the earlier trials have saved all of it
 
 NEVER_RUNS = "migrate never runs, because the class is at version 1; set version = 2 to convert the state"
 
@@ -101,13 +100,11 @@ class Migration:
 
     Attributes:
         work: the actor's, which it sets.
-        is_worth_repeating: whether writes should wait for another `problem`; not after a slow one that found none.
     """
 
     work: SlicedWork
 
     def __init__(self, node: Node, sessions: SessionMachine, make_spare: Callable[[], SnapshotSessionMachine]) -> None:
-        self.is_worth_repeating = True
         self._node = node
         self._sessions = sessions
         self._make_spare = make_spare
@@ -155,7 +152,6 @@ class Migration:
         release = self._sessions.typed.release
         if not self._needs_trial() or release.is_lost:
             return ""
-        began_ms = self._node.now
         copy = self._copy()
         try:
             copy.capture()
@@ -166,7 +162,6 @@ class Migration:
         if problem and self._sessions.typed.release.is_lost:
             return ""  # the state was contradicted during a pause
         self._is_tried = True
-        self.is_worth_repeating = bool(problem) or self._node.now - began_ms < self._timeout_ms
         return problem
 
     def _needs_trial(self) -> bool:
@@ -225,10 +220,11 @@ class Migration:
         assert node.leading is not None
         stamp_ms = node.leading.log_time_ms(now)
         began_ms = clock.now_ms()
+        has_followers = len(node.configuration.members) > 1  # a lone member has no leadership to lose
 
         def begin_slice() -> Callable[[], bool]:
-            until_ms = clock.now_ms() + SAVE_MS
-            return lambda: clock.now_ms() > until_ms
+            until_ms = clock.now_ms() + self._timeout_ms // 4
+            return lambda: has_followers and clock.now_ms() > until_ms
 
         def migrate() -> None:
             assert copy.replica.typed is not None
@@ -238,10 +234,9 @@ class Migration:
             for index, command in enumerate(commands, node.log.last_index + 1):
                 copy.replica.apply(Entry(index, node.term, COMMAND, command, stamp_ms))
             with closing(slices.steps(lambda: _try_to_save(copy.replica), begin_slice)) as steps:
-                next(steps, None)
+                next(steps, None)  # one slice must do; the trial at the seal has saved the whole state
 
         problem = _problem_of(migrate, copy.replica)
-        has_followers = len(node.configuration.members) > 1
         self._has_stalled |= has_followers and clock.now_ms() - began_ms > self._timeout_ms // 2
         return problem
 
