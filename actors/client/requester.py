@@ -270,6 +270,8 @@ class Requester:
             return stopped[0].advice
         if any(isinstance(answer, NoSpace) for answer in answers.values()):
             return "the leader accepts it as soon as its disk has space"
+        if any(isinstance(answer, Overloaded) for answer in answers.values()):
+            return "the cluster is overloaded, and the request had no effect"
         here = [answer for answer in answers.values() if not isinstance(answer, MemberRemoved)]
         followed = {answer.leader if isinstance(answer, NotLeader) else None for answer in here}
         leader = followed.pop() if len(followed) == 1 else None

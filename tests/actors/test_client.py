@@ -77,6 +77,14 @@ def test_error_for_a_leader_with_a_full_disk_does_not_blame_the_network(leadersh
     assert str(caught.value).endswith("; the leader accepts it as soon as its disk has space")
 
 
+@pytest.mark.contract("R7")
+def test_error_for_an_overloaded_leader_does_not_blame_the_network(leadership):
+    members = Members(n1=[Overloaded(10, 5)])
+
+    with pytest.raises(Unavailable, match="; the cluster is overloaded, and the request had no effect$"):
+        Requester(lambda: MEMBERS, members.submit, leadership).call(b"", 0.2)
+
+
 @pytest.mark.parametrize(
     ("other", "is_lost"), [(NotLeader("n1"), True), (MemberRemoved(), True), (NodeStopped("n3"), False)]
 )
