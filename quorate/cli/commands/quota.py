@@ -96,12 +96,13 @@ def _size(text: str, alternative: str) -> int:
 @click.option("--machine", is_flag=True, help="Set the quota of the typed machine, not that of the store.")
 @asks
 def set_quota(client: Client, timeout: float, as_json: bool, size: int | None, machine: bool) -> None:
-    """Set the quota to SIZE, or remove it with "none".
+    """Set a quota to SIZE, or remove it with "none".
 
     SIZE is a number of bytes, or has a unit: KiB, MiB, GiB and TiB are powers of 1024; kB, MB, GB and TB are powers of
     1000. Each member needs several times the quota in memory; see "Store quota" in docs/operate.md.
 
-    A quota below the store's size deletes nothing: the store refuses to grow until it fits again.
+    The quota is the store's, unless you pass --machine. One below the current size deletes nothing: the store refuses
+    to grow, and a typed machine refuses commands that are not marked frees=True, until the data fits again.
 
     If the cluster uses keys, this needs a key with the admin role.
     """
@@ -111,7 +112,8 @@ def set_quota(client: Client, timeout: float, as_json: bool, size: int | None, m
         tell(as_json, {"quota": size}, text)
         return
     client.cluster.set_quota(size, timeout)
-    tell(as_json, {"quota": size}, "the store has no quota" if size is None else f"the quota is {format_size(size)}")
+    text = "the store has no quota" if size is None else f"the store's quota is {format_size(size)}"
+    tell(as_json, {"quota": size}, text)
 
 
 @command.command("set-eviction-budget", short_help="Set how much space the evictable keys may take.")
