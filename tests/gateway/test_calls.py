@@ -6,11 +6,12 @@ import pytest
 from click.testing import CliRunner
 from jsonschema import Draft202012Validator
 
+from quorate import Client
 from quorate.cli.main import cli
 from quorate.gateway import calls
 from tests.gateway.served import connect, one_member, problem, served
 from tests.support.daemons import Daemon, free_ports
-from tests.support.waiting import until
+from tests.support.waiting import T, until
 
 SHOP, LATER_SHOP = ("--machine", "tests.gateway.shop:Shop"), ("--machine", "tests.gateway.shop:LaterShop")
 LAMP = {"label": "lamp", "parts": [{"label": "bulb", "parts": []}]}
@@ -56,6 +57,28 @@ def test_machine_errors_say_whether_the_call_had_an_effect(shop, name):
     assert (refused.json()["refusal"], refused.json()["detail"]) == ("Taken", f"{name} is taken")
     assert problem(shop.post("/v1/call/item", json={"key": "missing"})) == (409, "query-failed", "none")
     assert problem(shop.post("/v1/call/crash")) == (500, "command-failed", "applied")
+
+
+@pytest.mark.contract("N13")
+def test_full_machine_refuses_commands_until_one_frees_space(tmp_path):
+    with (
+        one_member(tmp_path, "--machine", "tests.typed.machines:Archive") as daemon,
+        Client(daemon.client_address) as client,
+        served(daemon.client_address) as url,
+        connect(url) as http,
+    ):
+        client.cluster.set_machine_quota(10_000, T)
+        assert http.post("/v1/call/add", json={"size": 20_000}).is_success
+        until(lambda: client.status(T)[0].node["sizes"]["machine"]["full"])
+        refused = http.post("/v1/call/add", json={"size": 1})
+
+        assert problem(refused) == (409, "refused", "none")
+        assert refused.json()["refusal"] == "StateTooLarge"
+        assert "quorate quota set --machine SIZE" in refused.json()["detail"]
+        assert http.post("/v1/call/count").json() == 1
+
+        assert http.post("/v1/call/clear").is_success
+        until(lambda: http.post("/v1/call/add", json={"size": 1}).is_success)
 
 
 def test_command_whose_validators_protect_the_members_is_refused(tmp_path):
