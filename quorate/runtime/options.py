@@ -494,7 +494,7 @@ OPTIONS = (
         "N",
         "Take a snapshot after this many log entries. Unless you set this or snapshot-bytes explicitly, "
         "a large state is snapshotted less often: when the log reaches half the size of the state, or at the latest "
-        "eight times either default.",
+        "eight times either default. Slow commands then also bring a snapshot forward, to keep restarts short.",
     ),
     Option(
         "snapshot-bytes",
