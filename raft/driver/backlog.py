@@ -11,7 +11,9 @@ if TYPE_CHECKING:
     from ..node import Node
     from .snapshot_schedule import SnapshotScheduler
 
-MAX_WAIT_S = 1  # well below a call's default timeout
+# Clients wait 3 s for an answer. A lower limit would starve callers that could be served in time, since one that backs
+# off loses its turn to those that call again at once.
+MAX_WAIT_S = 2.5
 MIN_ENTRIES = 4  # may always wait, so that replicating and applying overlap
 REVIEW_S = 0.25  # of applying; long enough that one hiccup does not make all commands look slow
 MIN_REPLAY_S = 2
@@ -68,7 +70,7 @@ class Backlog:
         limit = max(MIN_ENTRIES, int(MAX_WAIT_S / entry_s))
         waiting = log.last_index - log.applied_index
         room = max(0, limit - waiting)
-        if room >= len(commands) or all(map(_is_for_store, commands)):  # a slow machine must not make leases expire
+        if room >= len(commands):
             return len(commands), None
         text = (
             f"{waiting + room} commands of about {1000 * entry_s:.2f} ms each wait to be applied, and the limit is "
@@ -77,6 +79,6 @@ class Backlog:
         size_bytes = log.pending_bytes + log.unapplied_bytes
         return room, Overloaded.received(text, {"pending_bytes": size_bytes, "limit_bytes": size_bytes})
 
-
-def _is_for_store(command: object) -> bool:
-    return type(command) is bytes and command[:1] in STORE_KINDS
+    def is_exempt(self, command: object) -> bool:
+        """Whether to append a command that `admit` has refused: a slow machine must not make leases expire."""
+        return type(command) is bytes and command[:1] in STORE_KINDS and not self._is_full

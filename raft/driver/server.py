@@ -67,9 +67,16 @@ class SharingActor(RaftActor):
         if refusal is None:
             super()._propose(proposal, now)
             return
-        if count:
-            super()._propose(ProposeAll(commands[:count], proposal.reply), now)
-        proposal.settle(refusal, None, count, len(commands))
+        passes = [place < count or self._backlog.is_exempt(each) for place, each in enumerate(commands)]
+        start = 0
+        for stop in range(1, len(commands) + 1):
+            if stop < len(commands) and passes[stop] == passes[start]:
+                continue
+            if passes[start]:
+                super()._propose(_part_of(proposal, start, stop), now)
+            else:
+                proposal.settle(refusal, None, start, stop)
+            start = stop
 
     def _must_hold(self, now: int) -> bool:
         return self.node.configuration.feature_level == BASE_LEVEL and holds_commands(self.node, now)
@@ -383,6 +390,15 @@ class TypedActor(SharingActor):
         self.work.advance()
         if self._blocking_queries is not None and self.node.log.applied_index != applied_index:
             self._blocking_queries.settle(True)
+
+
+def _part_of(proposal: "Propose | ProposeAll", first: int, end: int) -> ProposeAll:
+    """Return a proposal of some of the commands, whose replies go to their places in the whole."""
+
+    def reply(error, results, start: int, stop: int) -> None:
+        proposal.settle(error, results, first + start, first + stop)
+
+    return ProposeAll(proposal.commands[first:end], reply)
 
 
 def _may_raise(machine, clock):

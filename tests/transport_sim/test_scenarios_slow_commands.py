@@ -2,7 +2,10 @@
 
 import pytest
 
+from quorate.raft.driver.requests import ProposeAll
 from quorate.raft.errors import Overloaded
+from quorate.raft.machines import kv_commands
+from quorate.raft.machines.session_commands import StoreBytes, plain
 from tests.support.scenario import Scenario
 
 
@@ -35,7 +38,7 @@ def flood(cluster, milliseconds, size=0):
 
 
 @pytest.mark.contract("R7")
-def test_leader_refuses_at_once_what_would_wait_for_more_than_a_second():
+def test_leader_refuses_at_once_what_it_could_not_answer_in_time():
     with Scenario(3, election_timeout_ms=1000) as cluster:
         cluster.elect("n1")
         speed_up = slow_down(cluster, "n1", 20)
@@ -45,16 +48,34 @@ def test_leader_refuses_at_once_what_would_wait_for_more_than_a_second():
 
         log = cluster.node("n1").log
         refusals = [each.error for each in requests if each.error]
-        assert 45 <= log.last_index - log.applied_index <= 50
-        assert len(refusals) > 240
+        assert 120 <= log.last_index - log.applied_index <= 125
+        assert len(refusals) > 165
         assert {type(each) for each in refusals} == {Overloaded}
         assert "commands of about 20.00 ms each wait to be applied" in str(refusals[-1])
 
         cluster.expect_settled(*requests)
-        cluster.expect_success(*[cluster.propose() for _ in range(40)])  # fewer at once
+        cluster.expect_success(*[cluster.propose() for _ in range(100)])  # fewer at once
         speed_up()
         cluster.expect_success(*flood(cluster, 500))
-        cluster.expect_success(*[cluster.propose() for _ in range(100)])
+        cluster.expect_success(*[cluster.propose() for _ in range(200)])
+
+
+@pytest.mark.contract("R7")
+def test_store_is_served_even_in_a_batch_with_commands_that_are_refused():
+    with Scenario(3, election_timeout_ms=1000) as cluster:
+        cluster.elect("n1")
+        slow_down(cluster, "n1", 200)
+        flood(cluster, 1000)
+        put = plain(StoreBytes(kv_commands.put(b"key", b"value")))
+        errors = {}
+
+        def reply(error, results, start, stop):
+            errors[start, stop] = error and type(error)
+
+        cluster.host("n1")._ask(ProposeAll([plain(b"a"), put, put, plain(b"b"), plain(b"c")], reply))
+        cluster.run_until(lambda: sum(stop - start for start, stop in errors) == 5, 60_000)
+
+        assert errors == {(0, 1): Overloaded, (1, 2): None, (2, 3): None, (3, 5): Overloaded}
 
 
 @pytest.mark.contract("R7")
