@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.seeds import first_seed
 from tests.typed.rollouts import new_shop
 
 pytestmark = pytest.mark.contract("N11")
@@ -62,6 +63,25 @@ def test_installed_snapshot_cancels_a_capture(shop):
 
     assert cluster._cluster.situations.reached["install-between-slices"] == 1
     assert not follower.slicer.is_resting
+
+
+def test_member_recovers_from_a_write_that_is_torn_during_a_capture():
+    def tears(seed):
+        with new_shop(seed=seed) as shop:
+            cluster = shop.cluster
+            begin_long_capture(shop, "n3").disk.tearing = 1.0
+            cluster.slow_snapshots("n3", 0)
+            cluster.stall_disk("n3", 500)
+            cluster.expect_success(*[cluster.propose() for _ in range(10)])
+            shop.call("pay", 100)
+
+            cluster.crash("n3")
+            cluster.restart("n3")
+
+            cluster.run_until(lambda: shop.machine("n3").total == 180)
+            return cluster.faults["torn-write"]
+
+    first_seed(tears)
 
 
 def test_crash_and_end_of_the_run_leave_no_work_suspended():
