@@ -427,6 +427,7 @@ class Process:
                 break
             if had_replayed and self.state is asked:  # a new owner may still have been replaying
                 return answer.value
+            await self.launcher.loop.sleep(10 * READ_POLL_S)  # or the questions would slow that replay down
         self.has_caught_up = False  # until the next report
         raise self._no_answer()
 
