@@ -3,6 +3,7 @@
 import tracemalloc
 from collections import defaultdict
 from dataclasses import dataclass
+from datetime import date
 from functools import partial
 
 import pytest
@@ -11,6 +12,7 @@ from pydantic import BaseModel
 from quorate import Machine
 from quorate.actors.runtime import slices
 from quorate.typed.quota import meter, size
+from tests.typed.calls import copy
 
 pytestmark = pytest.mark.contract("N13")
 
@@ -85,6 +87,26 @@ def test_shared_record_counts_once():
     by_id = orders(500)
     alone_bytes = hooks_of(orders=by_id).count_size()
     assert hooks_of(orders=by_id, unpaid=list(by_id.values())).count_size() == alone_bytes + 8 * 500
+
+
+@dataclass(frozen=True)
+class Plan:
+    since: date
+    features: tuple[str, ...]
+    prices: list[int]
+
+
+class Tenants(Machine):
+    plans: list[Plan]
+
+
+@pytest.mark.parametrize("count", [10, slices.RUN_ITEMS + 1])
+def test_restore_does_not_change_the_size_although_it_copies_immutable_values(count):
+    machine = Tenants()
+    machine.plans = [Plan(date(2020, 1, 1), ("mail", "chat"), [5, 50])] * count
+    restored = copy(machine)
+    assert machine.__quorate__.count_size() == restored.__quorate__.count_size()
+    assert machine.__quorate__.estimate_size() == restored.__quorate__.estimate_size()
 
 
 def test_values_that_contradict_their_annotations_do_not_stop_the_member():

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 from quorate.actors.runtime.slices import in_runs
 
+from ..containers import PLAIN
 from ..records import Field, Models, Record
 from ..scalars import Plain
 
@@ -40,7 +41,6 @@ _MODEL = (440, 16)  # pydantic keeps a dict and a set for each
 _NUMBER_BYTES = 32
 _OTHER_BYTES = 80  # such as a datetime, a Decimal or a UUID
 
-_SCALARS = frozenset((type(None), bool, int, float, str, bytes))
 _ONE_OWNER = max(map(sys.getrefcount, [[]])) + 1  # the references to an item of a run that the state holds once
 
 
@@ -54,20 +54,23 @@ class Estimate(NamedTuple):
 def count(fields: Iterable[Any], records: Mapping[type, Record]) -> int:
     """Return the size of these values. This visits every object, and pauses; see `slices`."""
     size_bytes = 0
-    shared: set[int] = set()
-    pending = [in_runs(fields)]
+    seen: set[int] = set()
+    pending = [(in_runs(fields), True)]  # runs, and whether the objects that hold them are visited only once
     while pending:
-        run = next(pending[-1], None)
+        runs, is_only_path = pending[-1]
+        run = next(runs, None)
         if run is None:
             pending.pop()
             continue
         classes = set(map(type, run))
-        if not classes <= _SCALARS and max(map(sys.getrefcount, run)) > _ONE_OWNER:
-            run = _unseen(run, shared)
-        for cls, group in [(classes.pop(), run)] if len(classes) == 1 else _by_class(run):
+        is_only_visit = classes <= PLAIN or (is_only_path and max(map(sys.getrefcount, run)) <= _ONE_OWNER)
+        for cls, alike in [(classes.pop(), run)] if len(classes) == 1 else _by_class(run):
+            counts_once = _counts_once(cls, records)
+            group = _unseen(alike, seen) if counts_once and not is_only_visit else alike
             size_bytes += _own_bytes(cls, group, records)
             pick = _copies if cls is defaultdict else chain.from_iterable
-            pending += [in_runs(items) for items, _ in _contents(cls, group, records, pick)]
+            for items, _ in _contents(cls, group, records, pick):
+                pending.append((in_runs(items), is_only_visit or counts_once))
     return size_bytes
 
 
@@ -81,7 +84,10 @@ def estimate(fields: Iterable[Any], records: Mapping[type, Record]) -> Estimate:
         if not pending:
             break
         sample, weight = pending.popleft()
-        for cls, group in _by_class(_unseen(sample, seen)):
+        for cls, alike in _by_class(sample):
+            group = _unseen(alike, seen) if _counts_once(cls, records) else alike
+            if not group:
+                continue
             size_bytes += weight * _own_bytes(cls, group, records)
             for items, total in _contents(cls, group, records, _ends):
                 if picked := list(items):
@@ -90,13 +96,18 @@ def estimate(fields: Iterable[Any], records: Mapping[type, Record]) -> Estimate:
     return Estimate(int(size_bytes), is_complete and not pending)
 
 
+def _counts_once(cls: type, records: Mapping[type, Record]) -> bool:
+    """Whether an instance with several owners counts once. A restore gives each owner a copy of an immutable one."""
+    if cls in records:
+        return records[cls].is_mutable or records[cls].is_recursive  # or a cycle would never end
+    return issubclass(cls, (dict, list, deque, set))
+
+
 def _unseen(values: list[Any], seen: set[int]) -> list[Any]:
-    """Leave out the objects that were counted before. Scalars count each time, since a restore copies them."""
+    """Leave out the objects that were counted before."""
     found = []
     for value in values:
-        if type(value) in _SCALARS:
-            found.append(value)
-        elif id(value) not in seen:
+        if id(value) not in seen:
             seen.add(id(value))
             found.append(value)
     return found
