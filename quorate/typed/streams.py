@@ -84,7 +84,7 @@ class Reader:
         return len(self._buffer) >= size_bytes
 
     def _scanner(self, size_bytes: int) -> Any:
-        scanner = msgpack.Unpacker(max_buffer_size=size_bytes)
+        scanner = msgpack.Unpacker(read_size=size_bytes, max_buffer_size=0)  # a limit would also reject longer values
         scanner.feed(self._buffer[:size_bytes])
         return scanner
 

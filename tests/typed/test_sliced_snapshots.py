@@ -12,6 +12,7 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
+from msgpack import fallback
 
 from quorate import Machine, WrongState
 from quorate.actors.runtime import disposal, slices
@@ -65,6 +66,14 @@ def test_records_are_tables_only_from_level_7(shape):
     assert len(with_tables) < len(saved(machine))
     restored.__quorate__.use_level(7)
     assert saved(restored) == with_tables
+
+
+@pytest.mark.parametrize("value", ["x" * 100, list(range(100)), dict.fromkeys(map(str, range(100)))], ids=type)
+def test_long_value_is_read_without_the_c_extension_of_msgpack(value, monkeypatch):
+    monkeypatch.setattr("msgpack.Unpacker", fallback.Unpacker)
+    monkeypatch.setattr(streams, "WINDOW_BYTES", 40)
+
+    assert streams.Reader([pack(value)]).read() == value
 
 
 @pytest.mark.parametrize("columns", [{}, [], {"cents": [1], "note": []}, {"cents": [1], "note": "a"}, {"cents": [1]}])
