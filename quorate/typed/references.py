@@ -54,6 +54,7 @@ class Survey:
     def __init__(self, records: Mapping[type, Record], walks_keys: bool) -> None:
         self.shared: set[int] = set()
         self._seen: set[int] = set()
+        self._visits: Counter[int] = Counter()  # of the instances of frozen recursive classes
         self._records = records
         self._walked = [*sorted(_CONTAINERS, key=repr), *records]  # ordered, so that simulated runs repeat
         self._walks_keys = walks_keys
@@ -88,6 +89,8 @@ class Survey:
         if not is_only_visit and (cls in _MUTABLE or (record is not None and record.is_mutable)):
             values = _unseen(values, self._seen, self.shared)
             is_only_visit = True
+        elif not is_only_visit and record is not None and record.is_recursive:
+            values = list(filter(self._may_visit, values))
         contents: list[Iterator[Any]]
         if record is not None:
             record.check_attributes(values)
@@ -98,6 +101,11 @@ class Survey:
         else:
             contents = [chain.from_iterable(values)]
         return [(each, is_only_visit) for each in contents]
+
+    def _may_visit(self, value: Any) -> bool:
+        """A second visit shows that a frozen record's contents are shared. More would never end in a cycle."""
+        self._visits[id(value)] += 1
+        return self._visits[id(value)] <= 2
 
 
 def _unseen(values: list[Any], seen: set[int], shared: set[int]) -> list[Any]:

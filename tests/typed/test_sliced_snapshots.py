@@ -5,9 +5,9 @@ import json
 import sys
 from binascii import crc32
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import make_dataclass
+from dataclasses import dataclass, make_dataclass
 from functools import partial
-from itertools import chain, pairwise
+from itertools import chain, islice, pairwise
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -218,3 +218,30 @@ def test_one_capture_serves_every_form_that_it_can(shape, captures, monkeypatch)
     assert list(map(b"".join, begun)) == expected
     assert snapshots.capture.call_count == captures
     assert saved(machine) != expected[2]
+
+
+@dataclass(frozen=True)
+class Folder:
+    parent: "Folder | None"
+    files: list[str]
+
+
+class Drive(Machine):
+    folders: list[Folder]
+
+
+def test_cycle_of_frozen_records_is_reported():
+    machine = Drive()
+    root = Folder(None, [])
+    object.__setattr__(root, "parent", root)
+    machine.folders = [root]
+
+    with pytest.raises(WrongState, match="folders"):
+        list(islice(steps(partial(saved, machine)), 1000))
+
+
+def test_list_in_a_shared_frozen_record_stays_shared():
+    machine = Drive()
+    machine.folders = [Folder(Folder(None, []), [])] * 3
+
+    assert len({id(folder.parent.files) for folder in copy(machine).folders}) == 1
