@@ -407,7 +407,7 @@ class Attachment(MemberConnections, Receiver):
             try:
                 if checksums:
                     copy.expect(checksums)
-                has_work_left = copy.advance(rows)
+                has_work_left = copy.advance(rows, is_owner_paused=self.node.is_paused)
             except CopyInDoubt:
                 self._follow_afresh(copy.index)
             except Exception as error:

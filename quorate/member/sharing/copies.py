@@ -358,8 +358,8 @@ class Copy:
             vars(self.store).clear()
             dispose(parts)
 
-    def advance(self, rows: Sequence[Sequence[Any]] = ()) -> bool:
-        """Queue entries, and work for one slice unless a reader has the state; return whether work is left.
+    def advance(self, rows: Sequence[Sequence[Any]], *, is_owner_paused: bool) -> bool:
+        """Queue entries, and work for one slice unless a reader has the state; return whether to call again soon.
 
         Raises:
             StateDiffers, CopyInDoubt: see `expect`. Also raises what the machine does.
@@ -367,6 +367,8 @@ class Copy:
         self.unapplied += rows
         for *_, data, _ in rows:
             self.queued_bytes += ROW_BYTES + len(data)
+        if is_owner_paused and not self.was_current:
+            return False  # as in `Feed.next_message`: a few queued commands may take seconds
         if self.unapplied and self.state_lock.begin_change():
             is_complete = False
             try:

@@ -318,6 +318,7 @@ class Owner:
             term=node.term,
             leases_ticks=self.leases_ticks,
             parents=self.parents,
+            is_paused=node.log.is_paused,
         )
 
 

@@ -74,6 +74,7 @@ class View:
         tenure: the token and the expiry time of the member's tenure, and whether the receiver may run jobs in it.
         granted: the last token with which the receiver was allowed to run jobs.
         leases_ticks, parents: see `Owner`.
+        is_paused: whether commands wait while the node works on its whole state.
     """
 
     edition: Sequence[Any] = ()
@@ -103,6 +104,7 @@ class View:
     term: int = 0
     leases_ticks: bool = False
     parents: Sequence[int] = ()
+    is_paused: bool = False
 
 
 class Receiver:
