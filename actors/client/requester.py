@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 from quorate.actors.errors import NodeStopped, Unavailable
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import PendingResult, Tasks, TimedOut, run
+from quorate.raft.driver.backlog import MAX_WAIT_S, TOO_SLOW
 from quorate.raft.errors import (
     ChangeInProgress,
     MemberRemoved,
@@ -46,6 +47,12 @@ RECHECK_S = 1.0  # until a leader that has refused a request is asked again
 
 # Transient refusals: the leader must finish another operation first.
 _BUSY = (TransferInProgress, TermNotCommitted, ChangeInProgress)
+
+
+def _is_too_late(refusal: Exception, deadline: Deadline) -> bool:
+    """Whether a retry would time out in the leader's backlog, and so turn a refusal into an unknown outcome."""
+    has_time = deadline.left_s >= min(MAX_WAIT_S, deadline.timeout_s / 2)
+    return not has_time and deadline.in_doubt is None and TOO_SLOW in str(refusal)
 
 
 def attempt_timeout_s(deadline: Deadline) -> float:
@@ -150,9 +157,11 @@ class Requester:
             seen = self.leadership.version
             try:
                 return await self._try_each_member(request, deadline, answers)
-            except (NoSpace, Overloaded):
+            except (NoSpace, Overloaded) as refusal:
                 back_off = back_off or Pause(deadline)
                 await self.loop.sleep(back_off.take_s())
+                if _is_too_late(refusal, deadline):
+                    raise self._unavailable("the leader could not apply the request", deadline, answers) from None
             except _BUSY:
                 moment = moment or Pause(deadline, SOON_S)
                 await self.leadership.wait(seen, moment.take_s())

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from .requests import Propose
 
 NEVER_MS = 1 << 62
-MAX_HELD = 10_000  # requests that wait for a switch of code; the clients of any more try again
+MAX_HELD = 10_000  # requests that wait for a switch of code or a slow start; the clients of any more try again
 
 
 class SharingActor(RaftActor):
@@ -39,6 +39,7 @@ class SharingActor(RaftActor):
     """
 
     __slots__ = ("_backlog", "shared")  # see `TypedActor`
+    starts_slowly = False  # see `backlog.py`
 
     def __init__(self, lock, *args, **features) -> None:
         super().__init__(*args, **features)
@@ -64,6 +65,12 @@ class SharingActor(RaftActor):
     def _propose_what_fits(self, proposal: "Propose | ProposeAll", now: int) -> None:
         commands = proposal.commands
         count, refusal = self._backlog.admit(commands)
+        room = self._backlog.start_slowly(count) if self.starts_slowly else count
+        if room < count:
+            if room:
+                super()._propose(_part_of(proposal, 0, room), now)
+            self._held.append(_part_of(proposal, room, len(commands)))
+            return
         if refusal is None:
             super()._propose(proposal, now)
             return
@@ -85,6 +92,8 @@ class SharingActor(RaftActor):
         held, self._held = self._held, []
         for proposal in held:
             self._propose(proposal, now)
+        if not self._held:
+            self._backlog.held_index = None
 
     def on_drained(self) -> None:
         """End the batch. Held proposals are appended first if they may be, and refused if it ends the leadership."""
@@ -188,6 +197,7 @@ class TypedActor(SharingActor):
         "meter",
         "work",
     )
+    starts_slowly = True
 
     def __init__(self, lock, node: Node, *ports, snapshots: SnapshotScheduler, duties, slicer=None, **features) -> None:
         # A member without a typed machine loads none of these.
@@ -259,6 +269,8 @@ class TypedActor(SharingActor):
         super()._propose(proposal, now)
 
     def _must_hold(self, now: int) -> bool:
+        if self._held and self._backlog.held_index == self.node.log.applied_index:
+            return True
         if self._rollout.open_term == self.node.term and self._in_force.is_authoritative:
             return False
         return super()._must_hold(now) or not self._rollout.may_append()
@@ -392,13 +404,23 @@ class TypedActor(SharingActor):
             self._blocking_queries.settle(True)
 
 
+class _ShiftedReply:
+    """The reply for a part of a proposal, which may be divided again and again."""
+
+    def __init__(self, settle, offset: int) -> None:
+        self.settle = settle
+        self.offset = offset
+        if type(settle) is _ShiftedReply:
+            self.settle = settle.settle
+            self.offset += settle.offset
+
+    def __call__(self, error, results, start: int, stop: int) -> None:
+        self.settle(error, results, self.offset + start, self.offset + stop)
+
+
 def _part_of(proposal: "Propose | ProposeAll", first: int, end: int) -> ProposeAll:
     """Return a proposal of some of the commands, whose replies go to their places in the whole."""
-
-    def reply(error, results, start: int, stop: int) -> None:
-        proposal.settle(error, results, first + start, first + stop)
-
-    return ProposeAll(proposal.commands[first:end], reply)
+    return ProposeAll(proposal.commands[first:end], _ShiftedReply(proposal.settle, first))
 
 
 def _may_raise(machine, clock):

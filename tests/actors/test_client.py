@@ -11,6 +11,7 @@ from quorate.actors.errors import NodeStopped, Unavailable
 from quorate.actors.runtime.gevent_actor import GeventFuture
 from quorate.actors.runtime.loop import run
 from quorate.actors.supervision.leadership import Leadership
+from quorate.raft.driver.backlog import TOO_SLOW
 from quorate.raft.errors import (
     ChangeInProgress,
     EntryTooLarge,
@@ -220,6 +221,29 @@ def test_read_that_runs_out_of_time_reports_the_members_refusal(leadership):
         run(Requester(lambda: MEMBERS, members.submit, leadership).read(b"", Deadline(0.09), "n1"))
 
     assert caught.value.attempts == {"n1": str(TooManyReads(5, 4))}
+
+
+@pytest.mark.contract("R7")
+@pytest.mark.parametrize(
+    ("refusals", "left_s", "is_retried"),
+    [
+        ([Overloaded(1, 1, TOO_SLOW)], 2, False),
+        ([Overloaded(1, 1, TOO_SLOW)], 3, True),
+        ([Overloaded(1, 1)], 2, True),
+        ([OutcomeUnknown("leadership was lost"), Overloaded(1, 1, TOO_SLOW)], 2, True),
+    ],
+    ids=["late", "in time", "other cause", "in doubt"],
+)
+def test_command_is_not_retried_only_to_time_out_in_the_backlog(leadership, refusals, left_s, is_retried):
+    members = Members(n1=[*refusals, "done"])
+    deadline = Deadline(10, 0, lambda: 10 - left_s)
+    call = Requester(lambda: MEMBERS, members.submit, leadership).ask(b"", deadline, once=True)
+
+    if is_retried:
+        assert run(call) == "done"
+    else:
+        with pytest.raises(Unavailable, match=TOO_SLOW):
+            run(call)
 
 
 def test_unanswered_read_raises_unavailable_not_outcome_unknown(leadership):

@@ -103,7 +103,7 @@ def page():
         "a value": size(kv_commands.MAX_VALUE_BYTES),
         "a command or the schema of your own state machine": f"{size(config.max_entry_bytes)} (`max_entry_bytes`)",
         "uncommitted commands": f"{size(config.max_uncommitted_bytes)} (`max_uncommitted_bytes`)",
-        "commands that wait to be applied": "as many bytes again, and one second's work at the leader",
+        "commands that wait to be applied": "as many bytes again, and 2.5 s of work at the leader",
         "keys that one `prefix` or `range` returns": f"{kv_ranges.MAX_LIMIT:,}, or {size(kv_ranges.MAX_ANSWER_BYTES)}",
         "a transaction": f"{kv_transactions.MAX_PARTS} conditions and as many operations in each list, "
         f"{size(kv_transactions.MAX_TRANSACTION_BYTES)}; its gets return {size(kv_transactions.MAX_ANSWER_BYTES)}",

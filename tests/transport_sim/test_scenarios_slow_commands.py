@@ -2,10 +2,13 @@
 
 import pytest
 
+from quorate import Machine, command
+from quorate.raft.driver.backlog import FIRST_WINDOW
 from quorate.raft.driver.requests import ProposeAll
-from quorate.raft.errors import Overloaded
+from quorate.raft.errors import NotLeader, OutcomeUnknown, Overloaded
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.session_commands import StoreBytes, plain
+from tests.deploys.releases import Releases
 from tests.support.scenario import Scenario
 
 
@@ -105,6 +108,59 @@ def test_slow_follower_takes_no_more_entries_than_it_can_apply():
         assert log.last_index - log.applied_index < 40
         speed_up()
         cluster.run_until(lambda: log.applied_index == cluster.node("n1").log.applied_index)
+
+
+class Journal(Machine):
+    numbers: list[int]
+
+    @command
+    def add(self, number: int) -> None:
+        self.numbers.append(number)
+
+
+@pytest.fixture
+def typed():
+    with Scenario(3, machine=Releases(Journal), election_timeout_ms=1000, snapshot_entries=10_000) as cluster:
+        cluster.elect("n1")
+        cluster.run(5000)  # the feature level rises
+        yield cluster
+
+
+def burst(cluster, numbers):
+    return [cluster.propose(payload=Journal._typed.calls["add"].encode((each,), {})) for each in numbers]
+
+
+@pytest.mark.contract("R7")
+def test_first_burst_of_slow_commands_is_refused_as_soon_as_their_pace_is_known(typed):
+    slow_down(typed, "n1", 50)
+
+    requests = burst(typed, range(400))
+    typed.run(500)
+
+    assert {type(each.error) for each in requests[60:]} == {Overloaded}
+    typed.expect_success(*requests[:50])
+
+
+@pytest.mark.contract("R7")
+def test_bursts_of_quick_commands_are_applied_whole_and_in_order(typed):
+    requests = burst(typed, range(150))
+    typed.run(1)
+    requests += burst(typed, range(150, 200))
+
+    typed.expect_success(*requests)
+
+    assert typed.host("n1").machine.inner.numbers == list(range(200))
+
+
+@pytest.mark.contract("R7")
+def test_leader_that_steps_down_refuses_the_part_of_a_burst_that_it_holds(typed):
+    typed.isolate("n1")
+    requests = burst(typed, range(100))
+
+    typed.expect_settled(*requests)
+
+    errors = [type(each.error) for each in requests]
+    assert errors == [OutcomeUnknown] * FIRST_WINDOW + [NotLeader] * (100 - FIRST_WINDOW)
 
 
 @pytest.mark.contract("N14")
