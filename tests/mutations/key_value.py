@@ -41,7 +41,7 @@ KEY_VALUE = (
     ),
     _in_store("leases of one moment expire at once", "kv", "expire(now_ms, is_paced)", "expire(now_ms)", LARGE),
     _in_store("side store misses a level", "sessions", "self._timed_store.__quorate_level__(level)", "pass", LARGE),
-    _in_store("lease expires a millisecond early", "kv_leases", "return until_ms + 1  #", "return until_ms  #"),
+    _in_store("lease expires a millisecond early", "kv_leases", "if until_ms >= now_ms or", "if until_ms > now_ms or"),
     _in_store(
         "expired lease leaves a key behind",
         "kv",

@@ -234,3 +234,16 @@ def test_replicas_refuse_the_same_commands_under_faults(monkeypatch):
     for seed in seeds:
         Simulation(seed, (3, 5, 1)[seed % 3], seconds=4, machine=Shelves, clients=[hoard, hoard]).run().check()
     assert seen["recoveries"] >= len(seeds)
+
+
+def test_count_that_meets_a_changed_collection_is_repeated(shop, monkeypatch):
+    disturbed = Mock(side_effect=RuntimeError("dictionary changed size during iteration"))
+    with monkeypatch.context() as patch:
+        patch.setattr(size, "count", disturbed)
+        shop.call("stock", 0, 200, 1000)
+        shop.cluster.run(NOTICE_MS)
+    assert disturbed.called
+
+    shop.cluster.run(meter.ROUTINE_REST * meter.MIN_COUNT_MS)
+
+    assert is_full(shop)

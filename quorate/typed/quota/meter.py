@@ -124,7 +124,13 @@ class Meter:
 
     def _count(self, estimated_bytes: int, is_early: bool) -> None:
         began_ms = self._node.now
-        size_bytes = self._state.count_size()
+        try:
+            size_bytes = self._state.count_size()
+        except RuntimeError:  # a query has changed a collection during a pause, which is for a comparison to judge
+            self._counted_ms = self._node.now
+            self._took_ms = max(MIN_COUNT_MS, self._took_ms)
+            self._rest = ROUTINE_REST
+            return
         tolerance_bytes = TOLERANCE * self._limit_bytes
         if not is_early or abs(size_bytes - self._counted_bytes) > tolerance_bytes:
             self._rest = 0
