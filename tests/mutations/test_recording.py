@@ -23,7 +23,7 @@ def hunted(monkeypatch, tmp_path, without_bug):
     """Which seeds are tried; those from 25 on find the bug."""
     tried = []
 
-    def ask_hunter(_, edits, seeds):
+    def ask_hunter(_, edits, seeds, *expected):
         if not edits:
             return without_bug
         tried.extend(seeds)
