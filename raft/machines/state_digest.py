@@ -36,6 +36,7 @@ class StateDigest:
 
     Attributes:
         is_possible: whether the states of this machine can be compared.
+        is_running: whether a digest is being computed. Every batch reads it.
         index: the log index of the last comparison, 0 for none.
         value: the digest, 64 bits; None until it is computed.
         every_entries: the number of entries between comparisons of a small state.
@@ -52,6 +53,7 @@ class StateDigest:
 
     def __init__(self, snapshot: "Callable[[], Iterable[bytes]] | None") -> None:
         self.is_possible = snapshot is not None
+        self.is_running = False
         self.index = 0
         self.value: int | None = None
         self.every_entries = EVERY_ENTRIES
@@ -70,11 +72,6 @@ class StateDigest:
         self._checksum = 0
         self._size_bytes = 0
         self._expected: int | None = None
-
-    @property
-    def is_running(self) -> bool:
-        """Whether a digest is being computed."""
-        return self._chunks is not None
 
     @property
     def pause_entries(self) -> int:
@@ -103,8 +100,9 @@ class StateDigest:
         Args:
             comparable: returns the layout and the content to use instead of a snapshot, see `Hooks.comparable`.
         """
+        self.cancel()
         self.index = index
-        self.value = self._expected = self._layout = self._chunks = None
+        self.value = self._expected = self._layout = None
         self._checksum = self._size_bytes = 0
         self.size_factor = 1
         if self.suspect_index is not None and index > self.suspect_index:
@@ -113,13 +111,17 @@ class StateDigest:
         if self._snapshot is not None:
             try:
                 self._layout, content = (None, self._snapshot()) if comparable is None else comparable()
-                self._chunks = iter(content)
+                self._continue_with(iter(content))
             except Exception:  # a failing `snapshot` is reported when a real snapshot is due
-                self._chunks = None
+                return
+
+    def _continue_with(self, chunks: "Iterator[bytes] | None") -> None:
+        self._chunks = chunks
+        self.is_running = chunks is not None
 
     def cancel(self) -> None:
         """Drop a digest that is being computed."""
-        self._chunks = None
+        self._continue_with(None)
 
     def advance(self) -> bool:
         """Hash the next chunk of the state; return whether it was the last.
@@ -127,7 +129,8 @@ class StateDigest:
         Raises:
             StateDiffers: this member has diverged from the majority and must stop.
         """
-        chunks, self._chunks = self._chunks, None
+        chunks = self._chunks
+        self._continue_with(None)
         assert chunks is not None
         until = self._size_bytes + PIECE_BYTES
         try:
@@ -136,7 +139,7 @@ class StateDigest:
                 self._size_bytes += len(chunk)
                 self.size_factor = self._size_bytes // EVERY_BYTES or 1
                 if self._size_bytes >= until:
-                    self._chunks = chunks
+                    self._continue_with(chunks)
                     return False
         except Exception:  # as above
             return False
