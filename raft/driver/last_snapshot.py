@@ -33,6 +33,8 @@ class LastSnapshot:
         self._wake = wake
         self._index = 0  # the end of the log when the stop began
         self._until_ms = 0  # when to stop waiting for its commit
+        self._declined = (0, 0, 0)  # the term, the previous index and the commit of the last append that gave nothing
+        self._declined_ms = 0
 
     def is_allowed(self) -> bool:
         """Whether the state may be saved. Snapshots below `PROMPT_LEVEL` lose shared references."""
@@ -66,7 +68,21 @@ class LastSnapshot:
         self.is_stopping = self._scheduler.is_last = False
 
     def on_append(self, message: Append, now: int) -> None:
-        self._node.step(self.admitted(message), now)
+        if self.is_repeat(message):
+            return
+        admitted = self.admitted(message)
+        is_next = admitted is not message and self._node.log.term_at(message.prev_index) == message.prev_term
+        if is_next and message.entries and not admitted.entries:
+            self._declined = _news_in(message)
+            self._declined_ms = now
+        self._node.step(admitted, now)
+
+    def is_repeat(self, message: Append) -> bool:
+        """Whether to ignore an append. Each acknowledgement without progress makes a probing leader send it again."""
+        node = self._node
+        if not self.is_stopping or message.problem() or not message.entries:
+            return False
+        return _news_in(message) == self._declined and node.now < self._declined_ms + node.config.heartbeat_interval_ms
 
     def admitted(self, message: Append) -> Append:
         """Return the part of an append that the node gets: while it is stopping, no new command."""
@@ -89,3 +105,7 @@ class LastSnapshot:
         shorter.incarnation = message.incarnation
         shorter.cluster = message.cluster
         return shorter
+
+
+def _news_in(message: Append) -> "tuple[int, int, int]":
+    return message.term, message.prev_index, min(message.commit, message.prev_index)

@@ -187,3 +187,22 @@ def test_sole_member_ends_its_session_and_stops_at_once():
         start(site, Tally)
         until_ready(service)
         assert site.runtime.supervisor.status().sessions == 0
+
+
+def test_new_leader_does_not_flood_a_follower_that_saves_its_last_snapshot():
+    with Scenario(3, machine=Releases(Tally), snapshot_entries=10_000, max_append_entries=1) as cluster:
+        cluster.elect("n1")
+        cluster.run(2_000)
+        follower = cluster.host("n2")
+        write(cluster)
+        cluster.slow_snapshots("n2", 1_000)
+        assert follower.take_last_snapshot()
+        write(cluster)
+        delivered = cluster.delivered
+
+        cluster.expect_success(cluster.transfer("n3"))
+        cluster.run(300)
+
+        assert cluster.delivered - delivered < 200
+        cluster.run_until(lambda: not follower.take_last_snapshot())
+        follower.stop()

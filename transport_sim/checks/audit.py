@@ -90,7 +90,9 @@ class Audit:
             self._follow_bootstrap(host)
         if type(message) is AppendAccepted or type(message) is SnapshotReceived:
             self._health.answers(host, message)
-        if type(message) is Append and host.stopping is not None:  # the rules apply to the part that it takes
+        if type(message) is Append and host.stopping is not None and host.stopping.is_repeat(message):
+            receive(message)  # as if it were lost
+        elif type(message) is Append and host.stopping is not None:  # the rules apply to the part that it takes
             self._rules[host.id].handle(host.stopping.admitted(message), lambda _: receive(message))
         else:
             self._rules[host.id].handle(message, receive)
