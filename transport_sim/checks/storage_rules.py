@@ -34,6 +34,11 @@ class StorageRules:
         self._fetch = cast("StateFetch | None", host.node.extensions.get(StateChunk))
         self._fetches_stored = self._fetches_completed = 0
         self._waiting_since_ms: int | None = None
+        self._was_allowed = False
+        host.disk.on_saving = self._note_saving
+
+    def _note_saving(self) -> None:
+        self._was_allowed = self._is_allowed()  # a later entry of the batch may make the state provisional
 
     def reported(self, message: object) -> None:
         """Check a node that has handled one of `REPORTS`."""
@@ -131,7 +136,8 @@ class StorageRules:
         node, config = self._node, self._node.config
         is_free = not self._is_saving and node.now >= self._retry_ms[0] and node.snapshots.installing is None
         self._require(is_free, "N8", "begins a snapshot during another one, or during its backoff")
-        self._require(self._is_allowed(), "T5", "takes a snapshot with a class that may yet be refused")
+        is_allowed = self._is_allowed() if self._host.disk.snapshots_begun == self._begun else self._was_allowed
+        self._require(is_allowed, "T5", "takes a snapshot with a class that may yet be refused")
         self._require(not self._host.machine.gave_provisional, "T5", "saves a provisional state")
         is_requested = self._covered < node.snapshots.goal
         self._require(multiple or is_requested, "N1", "takes a snapshot before the threshold")

@@ -115,6 +115,7 @@ class SimDisk(Storage):
         self.has_just_failed = False
         self.tearing = 0.0
         self.snapshots_begun = 0
+        self.on_saving: Callable[[], None] = lambda: None
         self.saving_index = 0  # of the last of them
         self.format()
 
@@ -358,6 +359,7 @@ class SimDisk(Storage):
 
     def save_snapshot(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> None:
         """Store a snapshot; this takes about as long as ten writes."""
+        self.on_saving()
         self.snapshots_begun += 1
         self.saving_index = snapshot.index
         done_us = self._scheduler.now_us + self._rng.long_tailed(self.speed.least_us, 10 * self.speed.usual_us)

@@ -445,6 +445,8 @@ class SnapshotMachine(Machine):
         if self.typed is not None:
             if self.typed.schema.is_lacking or not self.typed.release.is_certain:
                 return
+            if self.typed.schema.schema is None and not self.has_first_code:
+                return  # a later class has its own fields until it meets the first schema, before any command
             contents, fields = self.typed.afresh(self._measure, SNAPSHOT, self.typed.by_field)
         state: bytes = self._measure(COMPARISON, digest, contents)
         self._agreement.reached(self._owner, self._position, len(self.commands), state, restored, fields)
