@@ -15,6 +15,7 @@ from typing import Any, ClassVar, NamedTuple, Protocol
 from quorate.actors.errors import SchemaDiffers
 from quorate.actors.log import logger
 from quorate.actors.runtime.disposal import dispose
+from quorate.actors.runtime.slices import can_pause
 from quorate.raft.features import FEATURE_LEVEL, RELEASE_LEVEL, SCHEMA_LEVEL
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import KeyValue
@@ -475,12 +476,22 @@ class Replica:
         return heading
 
     def restore(self, machine: Replicated, chunks: Iterable[bytes]) -> None:
-        """Restore the state from a snapshot. If this raises, the state is unchanged."""
-        with self.replacing(machine):
-            self._restore(machine, chunks)
-
-    def _restore(self, machine: Replicated, chunks: Iterable[bytes]) -> None:
+        """Restore the state from a snapshot. If this raises, the state is unchanged; but see `_make_room`."""
         state, unreadable = self._load_readable(machine, chunks)
+        with self.replacing(machine):
+            self._restore(machine, state, unreadable)
+
+    def _make_room(self, machine: Replicated) -> None:
+        """Free the fields before a member restores them in slices, since CPython would keep the memory of both states.
+
+        Such a member serves no reads until it has finished, and stops if it fails.
+        """
+        if can_pause() and self.has_history:
+            with self.replacing(machine):
+                self._carried = Carried()
+                _set_fields(machine, {})
+
+    def _restore(self, machine: Replicated, state: _State, unreadable: list[str]) -> None:
         found = state.contents
         heading = state.heading
         # A running replica objects to a switch instead: if it stopped, the code in force might lose its quorum.
@@ -588,6 +599,7 @@ class Replica:
         """
         heading: dict[str, Any] = {}
         unreadable = set(skipped)
+        is_restore = schema is None
 
         def fields_for(version: int, more: dict[str, Any]) -> snapshots.Wanted:
             nonlocal schema
@@ -598,6 +610,8 @@ class Replica:
                 raise ValueError("the snapshot's schema is malformed") from error
             if isinstance(chunks, snapshots.Rereadable) and not schema.is_lacking:
                 chunks.stop_keeping()  # only `_ValueIsUnknown` leads to another attempt
+            if is_restore and not schema.is_lacking:  # else it may need present values; see `_load_readable`
+                self._make_room(machine)
             stored = view or schema.stored
             fields = {snapshots.ALARMS: stored.alarms, **stored.fields}
             readable = {name: field for name, field in fields.items() if name not in unreadable}

@@ -3,6 +3,7 @@
 import gc
 import json
 import sys
+import weakref
 from binascii import crc32
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, make_dataclass
@@ -245,3 +246,33 @@ def test_list_in_a_shared_frozen_record_stays_shared():
     machine.folders = [Folder(Folder(None, []), [])] * 3
 
     assert len({id(folder.parent.files) for folder in copy(machine).folders}) == 1
+
+
+@dataclass
+class Ticket:
+    number: int
+
+
+class Tickets(Machine):
+    tickets: list[Ticket]
+
+
+@pytest.mark.parametrize("is_sliced", [True, False])
+def test_only_a_sliced_restore_frees_the_old_state_first(is_sliced, monkeypatch):
+    monkeypatch.setattr(streams, "WINDOW_BYTES", 400)
+    machine = Tickets()
+    machine.tickets = [Ticket(number) for number in range(MANY)]
+    old = weakref.ref(machine.tickets[0])
+    *first, last = machine.snapshot()
+
+    def chunks():
+        yield from first
+        assert (old() is None) == is_sliced
+        yield last
+
+    if is_sliced:
+        sliced(partial(machine.restore, chunks()), slices.RUN_ITEMS)
+    else:
+        machine.restore(chunks())
+
+    assert len(machine.tickets) == MANY
