@@ -253,7 +253,7 @@ class Deploys(Workload):
     def check(self):
         self._flush()
         self.service.run(ALARM_MS / 1000 + self.service.timeout_s)
-        self._wait(lambda: self._have_all_applied() and not self._has_alarms())  # alarms wait for sliced work too
+        self._wait(lambda: self._have_all_applied() and self.leader().machine.inner.due_ms() is None)
         for id in self.ids:
             assert self._is_ready(id), self._why_not_ready(id)
             self.model.check(self.design, self.host(id).machine.inner)
