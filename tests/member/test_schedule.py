@@ -84,7 +84,8 @@ def test_failing_job_keeps_its_schedule_across_a_restart_and_shows_in_the_status
     assert "no paper" in line_with(logged, "the job job raised")
     (shown,) = status[0].node["schedules"]
     assert datetime.fromisoformat(shown["last"]) in ticks
-    assert f"schedule job (every 0.2 s): last {shown['last']} (failed)" in str(_report(status, False).renderables[2])
+    report = "\n".join(map(str, _report(status, False).renderables))
+    assert f"schedule job (every 0.2 s): last {shown['last']} (failed)" in report
 
 
 def test_cancelled_tick_runs_again(tmp_path):
