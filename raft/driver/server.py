@@ -47,7 +47,7 @@ class SharingActor(RaftActor):
         self.shared = SharedSnapshots(self.node, self._storage, features["snapshots"])
         self._reads.add_backup = self.shared.add_backup
         self._lock = lock
-        self._held: "list[Propose | ProposeAll]" = []  # until a new cluster has its feature level
+        self._held: "list[Propose | ProposeAll]" = []  # for a first feature level, a switch of code or a slow start
 
     def _propose(self, proposal: "Propose | ProposeAll", now: int) -> None:
         if self.node.yield_reason:

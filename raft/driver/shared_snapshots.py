@@ -183,7 +183,7 @@ class SharedSnapshots:
             work.begin(lambda: self._capture(capture))
 
     def _capture(self, capture) -> None:
-        """Capture the state. It stands still meanwhile, so this also serves the requests that arrive until the end."""
+        """Capture the state. Nothing is applied meanwhile, so this also serves requests that arrive during it."""
         snapshot = self._node.snapshots.present()
         self._capturing = capture
         try:

@@ -1,4 +1,4 @@
-"""Work that needs the whole state of a typed machine to stand still, such as capturing a snapshot (contract N11).
+"""Work that needs the whole state of a typed machine as of one entry, such as capturing a snapshot (contract N11).
 
 It runs for one slice in each batch. Meanwhile the node applies nothing, but does everything else: it sends heartbeats,
 votes, appends and commits entries, serves reads, and runs its duties. The node may therefore have another role and
