@@ -94,7 +94,7 @@ def test_slow_idle_snapshots_cost_no_leadership(cluster):
     write(cluster)
     cluster.run(2_000)  # the members learn how slow a snapshot is
     index = write(cluster)
-    cluster.run_until(lambda: min(covered(cluster)) >= index, 200 * stall_ms)
+    cluster.run_until(lambda: min(covered(cluster)) >= index, 100 * stall_ms)
     assert cluster.node("n1").leads(term)
 
 
