@@ -125,7 +125,7 @@ def test_get_with_keys_only_leaves_out_the_values(shell):
 
 
 def test_full_store_refuses_writes_and_names_the_remedy(shell):
-    assert shell("quota", "set", "1KiB") == "the store's quota is 1.0 KiB\n"
+    assert shell("quota", "set", "1KiB") == "the quota is 1.0 KiB\n"
     shell("put", "k", "x" * 351)
     assert shell("quota", "show") == "size:   512 B\nquota:  1.0 KiB (50% used)\nkeys:   1\nleases: 0\n"
 

@@ -112,7 +112,7 @@ def set_quota(client: Client, timeout: float, as_json: bool, size: int | None, m
         tell(as_json, {"quota": size}, text)
         return
     client.cluster.set_quota(size, timeout)
-    text = "the store has no quota" if size is None else f"the store's quota is {format_size(size)}"
+    text = "the store has no quota" if size is None else f"the quota is {format_size(size)}"
     tell(as_json, {"quota": size}, text)
 
 
