@@ -41,6 +41,10 @@ class MemberDispatcher(BackgroundDispatcher[MemberLinks]):
     def leaves_work_to_others(self) -> bool:
         return self._lifecycle.leaves_work_to_others()
 
+    def has_failed(self) -> bool:
+        process = self._lifecycle.process
+        return process is not None and process.failure is not None
+
     def begin_exit(self) -> None:
         self._lifecycle.begin_exit()
 

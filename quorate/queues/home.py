@@ -30,6 +30,11 @@ class Home:
         """Whether the caller is in a forked child, where this loop does not run."""
         return self._process is not this_process()
 
+    @property
+    def has_failed(self) -> bool:
+        """Whether the client is a member that has failed. Any thread may ask."""
+        return self._calls._dispatcher.has_failed()
+
     def connect(self) -> AsyncKeyValueCalls:
         """Return the client's calls for this loop."""
         return self._calls if self._connect is None else self._connect()._async

@@ -89,11 +89,12 @@ class Pool:
                     raise
                 get_hub().handle_system_error(type(interruption), interruption)  # raises it in the main greenlet
                 continue
-            self._submit(worker, job, error, is_stopping=consumer.group.is_stopping)
+            # A member logs its own failure. A traceback from each job whose call it has failed would bury the cause.
+            was_cut_off = consumer.home.has_failed or (consumer.group.is_stopping and job.lost)
+            self._submit(worker, job, error, was_cut_off=was_cut_off)
             del job, error  # the next job may be long in coming
 
-    def _submit(self, worker: Worker, job: Job[Any], error: BaseException | None, *, is_stopping: bool) -> None:
-        was_cut_off = is_stopping and job.lost
+    def _submit(self, worker: Worker, job: Job[Any], error: BaseException | None, *, was_cut_off: bool) -> None:
         if error is not None and not was_cut_off:
             attempt = f"attempt {job.attempt} of {self.policy.attempts}"
             what = f"job {job.id} of the queue {self.policy.name!r}"

@@ -155,7 +155,7 @@ class MemberConnections(ABC):
             for connection in list(self._connections.values()):
                 connection.abandon(CHANGE, f"{self.member} was removed before it got an answer")
 
-    def disconnect(self, why: str = "the client was closed") -> None:
+    def disconnect(self, why: str = "the member was closed, or has failed") -> None:
         """Fail all pending requests."""
         connections = self._connections
         self._connections = {}  # first, since the callback of a failed request may ask for a new connection

@@ -174,6 +174,7 @@ mail.worker()(lambda job: member.put("poison", ""))
 
     work.expect_exit(1)
     assert "a bug" in work.output.splitlines()[-1]
+    assert "OutcomeUnknown" not in work.output
 
 
 @pytest.mark.extended

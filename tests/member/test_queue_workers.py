@@ -11,7 +11,19 @@ from queue import SimpleQueue
 
 import pytest
 
-from quorate import AsyncClient, AsyncMember, AsyncQueue, Client, JobLost, LastVoter, LocalCluster, Member, Queue
+from quorate import (
+    AsyncClient,
+    AsyncMember,
+    AsyncQueue,
+    Client,
+    JobLost,
+    LastVoter,
+    LocalCluster,
+    Machine,
+    Member,
+    Queue,
+    command,
+)
 from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("Q5")
@@ -70,6 +82,34 @@ def test_leave_drains_the_workers_and_resumes_them_if_it_fails(tmp_path):
             member.leave(T)
         assert attempts.get(timeout=T) == 1
     until(lambda: not worker_threads())
+
+
+class Fragile(Machine, stop_on_error=True):
+    @command
+    def explode(self) -> None:
+        raise RuntimeError("boom")
+
+
+def test_failure_of_the_member_is_not_logged_as_a_failure_of_its_jobs(tmp_path, caplog):
+    with Member(Fragile, dev=True, data_dir=tmp_path) as member:
+        queue, errors = Queue(member, "q", ttl=600), []
+        queue.put(1, timeout=T)
+
+        @queue.worker(concurrency=1)
+        def work(job):
+            try:
+                member.calls.explode(timeout=T)
+            except Exception as error:
+                errors.append(error)
+                raise
+
+        consumers = member._dispatcher.workforce._shift()._group.active
+        until(lambda: errors and not any(each.has_jobs for each in list(consumers)))
+    until(lambda: not worker_threads())
+
+    assert "boom" in caplog.text
+    assert "of the queue 'q' raised" not in caplog.text
+    assert "client was closed" not in str(errors[0])
 
 
 def test_guest_runs_no_workers(tmp_path):

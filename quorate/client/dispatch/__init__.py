@@ -140,6 +140,10 @@ class Dispatcher(Generic[L]):
         """Whether declared workers should claim nothing for now, because other processes are better placed."""
         return False
 
+    def has_failed(self) -> bool:
+        """Whether the calls go to an embedded member that has failed."""
+        return False
+
     def begin_exit(self) -> None:
         """Begin any other grace period, as the interpreter exits, so that it overlaps that of the workers."""
 
