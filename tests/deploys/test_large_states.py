@@ -3,6 +3,7 @@
 import errno
 import threading
 import traceback
+import weakref
 
 import pytest
 
@@ -187,6 +188,16 @@ def test_work_on_the_state_extends_a_start_up_to_a_limit(bank, max_work_s, is_re
         return True
 
     assert result(worker, becomes_ready(), 30) == is_ready
+
+
+def test_abandoned_digest_is_freed_without_a_garbage_collection():
+    digest = Digest(compiled(BANK)().__quorate__, 2)
+    reference = weakref.ref(digest)
+    assert digest.state is None
+
+    del digest
+
+    assert reference() is None
 
 
 @pytest.fixture

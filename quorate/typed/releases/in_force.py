@@ -58,28 +58,28 @@ class Digest:
         self.mark_index = mark_index
         self.state: bytes | None = None
         self.results = state.checksums.results_table() + state.checksums.of_replies()
-        self._steps = self._read(state)
+        self._layout = state.layout
+        self._fields: dict[str, int] = {}
+        # This must not refer back to the digest: in a cycle, an abandoned capture would stay frozen with the state.
+        self._chunks = by_field(state.trial(), self._fields)
         self.advance()
 
     def advance(self) -> None:
         """Read the next chunk."""
-        next(self._steps, None)
+        if self.state is not None:
+            return
+        try:
+            next(self._chunks)
+        except StopIteration:
+            self.state = fields_table(self._layout, self._fields)
+        except Exception:  # a trial reports why the state cannot be saved
+            self.state = b""
 
     def finish(self) -> bytes:
         """Read the rest, and return `state`."""
         while self.state is None:
             self.advance()
         return self.state
-
-    def _read(self, state: State) -> Iterator[bytes]:
-        layout = state.layout
-        fields: dict[str, int] = {}
-        try:
-            yield from by_field(state.trial(), fields)
-        except Exception:  # a trial reports why the state cannot be saved
-            self.state = b""
-        else:
-            self.state = fields_table(layout, fields)
 
 
 class ReleaseInForce:
