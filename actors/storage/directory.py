@@ -113,6 +113,7 @@ class DirectoryStorage:
         self._needed_bytes = 2 * segment_bytes + (1 << 20)  # a segment, its spare, and the small files
         self._limits = limits
         self._disk: RealDisk | None = None
+        self._preloaded: Store | None = None
         self._worker = Worker()
         self._latency = DiskLatency()
         self._latency_alone = DiskLatency(alone=True)
@@ -139,6 +140,14 @@ class DirectoryStorage:
             with needing_space(self.directory, self._needed_bytes):
                 self._disk = RealDisk(self.directory)
         return self._disk
+
+    def preload(self) -> None:
+        """Lock the directory, and read its data for the next `load` while the loop runs. Raises what `load` does."""
+        disk = self.lock()
+        with needing_space(self.directory, self._needed_bytes):
+            if store.exists(disk) and self.policy is not NEVER:
+                read_identity(disk).check(self._node, self._is_witness)  # before anything is repaired
+                self._preloaded = self._worker.wait_for(partial(Store, disk, self._segment_bytes))
 
     def load(self) -> Restored:
         """Return the durable state. A directory without a member's data is initialized for this member.
@@ -168,7 +177,8 @@ class DirectoryStorage:
             delete_stored(disk)  # including leftovers of an interrupted deletion
             incarnation = 1 + secrets.randbelow(MAX_INCARNATION)
             store.create(disk, Identity(self._node, incarnation, self._is_witness, self._first), self._segment_bytes)
-        self.store = Store(disk, self._segment_bytes)
+        self.store = self._preloaded or Store(disk, self._segment_bytes)
+        self._preloaded = None
         self.skipped = skipped.read(self.directory)
         if self._limits is not None and first_limits.FILE not in disk.names():
             # The limits must be stored before any entry that depends on them. If they do not fit, neither does a log.
@@ -243,6 +253,7 @@ class DirectoryStorage:
         """Close and unlock the directory; it can be loaded again later."""
         self.close()
         self._worker.stop()
+        self._preloaded = None
         if self._disk is not None:
             self._disk.close()
             self._disk = None

@@ -145,6 +145,7 @@ class Lifecycle:
         self._forked_from: int | None = None  # the pid of the process whose open member this one has inherited
         self._is_cancelled = False  # whether `cancel_start` has been called since `starting`
         self._starting: dict[object, Any] = {}  # a lock for each process, since an inherited one may be held
+        self._joining_in: object = None  # the process in which `start` is waiting for the member's launch
         self._launcher: RealLauncher | None = None
         self._task: Stop | None = None  # runs `_run`; a forked child must keep it from being collected
         self._has_ended: Event | None = None  # set when that task has returned
@@ -313,10 +314,13 @@ class Lifecycle:
             process.moved.add(partial(_expect_guests, process))
             self._changes.open(process)
             if not is_implicit:  # otherwise an error becomes the member's failure
+                self._joining_in = this_process()
                 process.join()
         except BaseException:
             rendezvous.close()
             raise
+        finally:
+            self._joining_in = None
 
         if settings.switch_interval_us:
             sys.setswitchinterval(settings.switch_interval_us / 1e6)
@@ -435,6 +439,8 @@ class Lifecycle:
 
     def _start_at_first_use(self, started_here: list[object]) -> None:
         """Start the member, unless another thread has done so."""
+        while self._joining_in is this_process():
+            gevent.sleep(ATTACH_POLL_S)
         if not self.is_here:
             self.start(is_implicit=True)
             started_here.append(self.process)

@@ -128,7 +128,9 @@ def _claim(settings: Settings, ports: Ports, has_metrics: bool, resources: ExitS
     resources.callback(disk.release)
     resources.callback(disk.settle)
     if settings.is_embedded:
-        disk.lock()  # a daemon has taken the port too, but this error says what to do
+        # Its loop has other work. No port is open yet, so nothing reaches a half-built member meanwhile; and if a
+        # daemon has both the port and the directory, this error says what to do.
+        disk.preload()
 
     book = address_book(settings, ports.directory, beginning.first)
     peers = ports.connect(network, book, keys.boards, tracing)

@@ -53,8 +53,8 @@ class Disk(Storage, Protocol):
     def hangs_s(self) -> float:
         """Seconds for which writes have been pending without any completing."""
 
-    def lock(self) -> object:
-        """Keep other members out before `load` does; raise `DirectoryInUse` if one is there."""
+    def preload(self) -> None:
+        """Keep other members out, and do the slow part of `load` while the loop runs. Raises what `load` does."""
 
     def settle(self) -> None:
         """Sync all writes, once the node is down."""

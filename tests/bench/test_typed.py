@@ -61,7 +61,7 @@ def test_stall_includes_another_thread_that_holds_the_gil():
 
 def test_only_an_acknowledged_write_ends_a_pause():
     def report(*writes):
-        return {"writes": writes, "counts": {}, "stall": (), "opening": (), "rss_bytes": 1, "peak_bytes": 1}
+        return {"writes": writes, "counts": {}, "stall": (), "rss_bytes": 1, "peak_bytes": 1}
 
     phase = Phase()
     phase.record([("n1", report((0, 1, ""), (1, 6, "Unavailable"))), ("n2", report((0, 2, ""), (5, 9, "")))], 0, 10)
@@ -74,8 +74,7 @@ def test_only_an_acknowledged_write_ends_a_pause():
     [
         ({"switch": Phase(counts=Counter(transfer=1), errors=["Unavailable"], peak_bytes=9000)}, 10, []),
         ({"switch": Phase(counts=Counter(vote=1))}, 10, ["no election"]),
-        ({"restart": Phase(stall=Stall(0.151))}, 10, ["running member"]),
-        ({"restart": Phase(opening=Stall(0.151))}, 10, ["opening"]),
+        ({"restart": Phase(stall=Stall(0.151))}, 10, ["no stall"]),
         ({"workers": Phase(errors=["Unavailable"])}, 10, ["no failed write"]),
         ({"deploy": Phase(peak_bytes=2001)}, 10, ["peak"]),
         ({"fill": Phase(rss_bytes={"n1": 1600})}, 10, ["memory per record"]),

@@ -10,6 +10,7 @@ import socket
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import gevent
 import pytest
@@ -35,6 +36,7 @@ from quorate import (
     query,
 )
 from quorate.actors.runtime import background
+from quorate.raft.storage import store
 from tests.member.members import QUICK, Flags, T, async_running, create, leader_of, running, runtime_of
 from tests.support.daemons import free_ports
 from tests.support.forked import in_a_fork
@@ -332,3 +334,60 @@ def test_close_ends_the_wait_for_the_name(tmp_path, names, logged):
         until(lambda: "waits for its name" in str(logged))
         member.close()
         assert isinstance(started.exception(T), MemberClosed)
+
+
+@pytest.fixture
+def slow_recovery(monkeypatch):
+    """A function that holds up the next reading of a directory, and returns events for its beginning and its end."""
+    has_begun, may_end = threading.Event(), threading.Event()
+    recover = store.recover
+
+    def held(disk):
+        has_begun.set()
+        may_end.wait(T)
+        return recover(disk)
+
+    def hold():
+        monkeypatch.setattr(store, "recover", held)
+        return has_begun, may_end
+
+    yield hold
+    may_end.set()
+
+
+@pytest.mark.contract("N11")
+def test_loop_serves_others_while_a_starting_member_reads_its_directory(tmp_path, slow_recovery):
+    with Member(dev=True, data_dir=tmp_path / "large") as member:
+        member.put("k", "v", timeout=T)
+    with Member(dev=True, data_dir=tmp_path / "other") as other, closing(member), ThreadPoolExecutor() as pool:
+        has_begun, may_end = slow_recovery()
+        started = pool.submit(member.start)
+        assert has_begun.wait(T)
+
+        other.put("k", "v", timeout=T / 2)
+
+        may_end.set()
+        started.result(T)
+        assert member.get("k", timeout=T) == b"v"
+
+
+@pytest.mark.contract("H1")
+def test_first_use_during_a_start_does_not_start_the_member_again(tmp_path, slow_recovery):
+    with Member(dev=True, data_dir=tmp_path) as member:
+        member.put("k", "v", timeout=T)
+    lifecycle = member._lifecycle
+    lifecycle.defer()  # as in a forked child
+    started_again = []
+    with closing(member), ThreadPoolExecutor() as pool:
+        has_begun, may_end = slow_recovery()
+        started = pool.submit(member.start)
+        assert has_begun.wait(T)
+
+        use = background.call(lambda: gevent.spawn(lifecycle._start_at_first_use, started_again))
+        background.call(gevent.sleep, T)  # lets it begin
+        may_end.set()
+        background.call(use.get, T)
+
+        started.result(T)
+        assert started_again == []
+        assert member.get("k", timeout=T) == b"v"

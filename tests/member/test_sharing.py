@@ -19,6 +19,22 @@ def refuse(*arguments):
     raise RuntimeError("can't create new thread at interpreter shutdown")
 """
 
+# Reads its directory only once the member is being closed.
+SLOW_TO_RECOVER = f"""{TALLY}
+import time
+from quorate.raft.storage import store
+
+recovering = []
+
+def held(disk, recover=store.recover):
+    recovering.append(disk)
+    while not member._lifecycle.process.is_over:
+        time.sleep(0.01)
+    return recover(disk)
+
+store.recover = held
+"""
+
 # Counts the snapshots, and takes none because of a pause in the writes.
 COUNTING = """
 from unittest.mock import patch
@@ -68,6 +84,18 @@ def test_exiting_process_that_can_start_no_thread_leaves_the_takeover_to_another
     worker()
 
     assert exiting(ADD) == 1
+
+
+@pytest.mark.contract("H10")
+def test_process_that_closes_during_its_takeover_leaves_the_member_to_another(worker):
+    owner, closing = worker(), worker(SLOW_TO_RECOVER)
+    assert closing(ADD) == 1
+    owner.close()
+    closing.until("len(recovering) > 0")
+
+    assert closing("member.close(), member.failure") == (None, None)
+
+    assert worker()(ADD) == 2
 
 
 @pytest.mark.contract("H10", "H2")

@@ -251,7 +251,7 @@ class _Disk:
         self.read_chunk = disk.read_chunk
         self.read_snapshot = disk.read_snapshot
 
-    def lock(self) -> None:
+    def preload(self) -> None:
         if self._host.actor is not None:
             raise InvariantError("H10", f"{self._host.id} launches a member that still runs")
 

@@ -27,7 +27,6 @@ class Phase:
     """One phase. Counts are sums over the members, and the other figures are those of the worst one.
 
     Attributes:
-        opening: the stall in which a member opens its directory. It is kept apart, or it would hide the others.
         pause_s: the longest time in which no member acknowledged a write.
         errors: one for each failed write.
         rss_bytes: each member's memory at the end.
@@ -36,7 +35,6 @@ class Phase:
     seconds: float = 0.0
     counts: Counter[str] = field(default_factory=Counter)
     stall: Stall = field(default_factory=Stall)
-    opening: Stall = field(default_factory=Stall)
     pause_s: float = 0.0
     slowest_write_s: float = 0.0
     writes: int = 0
@@ -55,7 +53,6 @@ class Phase:
         for name, report in reports:
             self.counts.update(report["counts"])
             self.stall = max(self.stall, Stall(*report["stall"]))
-            self.opening = max(self.opening, Stall(*report["opening"]))
             self.rss_bytes[name] = report["rss_bytes"]
             self.peak_bytes = max(self.peak_bytes, report["peak_bytes"])
             for sent_s, answered_s, error in report["writes"]:
@@ -90,10 +87,7 @@ class Life:
         return min(self.phases["fill"].rss_bytes.values())
 
     def as_object(self) -> dict[str, Any]:
-        phases = {
-            name: vars(each) | {"stall": each.stall._asdict(), "opening": each.opening._asdict()}
-            for name, each in self.phases.items()
-        }
+        phases = {name: vars(each) | {"stall": each.stall._asdict()} for name, each in self.phases.items()}
         return vars(self) | {"phases": phases}
 
 

@@ -20,7 +20,7 @@ from quorate.actors.runtime import background, slices
 
 from .insides import Insides, has_own_copy
 from .shop import Shop, new_orders
-from .stalls import Stall, StallMeter
+from .stalls import StallMeter
 
 THINK_S = 0.01
 READ_INTERVAL_S = 0.1
@@ -39,14 +39,12 @@ class ReplicaHost:
         self._insides = background.call(partial(Insides, self._member))
         self._stalls = background.call(partial(StallMeter, samples_stacks=samples_stacks))
         self._writes: list[tuple[float, float, str]] = []
-        self._opening = Stall()
         self._written_s = 0.0
         self._answered_by = 0
         self._is_draining = threading.Event()
         self._writer = threading.Thread(target=self._write, daemon=True)
 
     def start(self) -> None:
-        background.spawn(self._measure_opening)
         self._member.start()
         self._writer.start()
 
@@ -90,18 +88,12 @@ class ReplicaHost:
         report = {
             "writes": writes,
             "stall": background.call(self._stalls.take),
-            "opening": self._opening,
             "counts": background.call(self._insides.take_counts),
             "rss_bytes": rss_bytes(),
             "peak_bytes": peak_rss_bytes(os.getpid()),
         }
-        self._opening = Stall()
         Path("/proc/self/clear_refs").write_text("5")  # resets the peak
         return report
-
-    def _measure_opening(self) -> None:
-        self._insides.wait_until_open()
-        self._opening = self._stalls.take()
 
     def _write(self) -> None:
         self._member.wait_until_ready()

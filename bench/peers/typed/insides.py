@@ -37,11 +37,6 @@ class Insides:
         self._counts = Counter()
         return counts
 
-    def wait_until_open(self) -> None:
-        """Wait until the member has opened its directory. It restores its state afterwards."""
-        while self._member._lifecycle.runtime is None:
-            gevent.sleep(0.001)
-
     def status(self) -> dict[str, Any]:
         actor = self._actor
         digest = actor._sessions.state

@@ -12,7 +12,7 @@ from .targets import Verdict
 
 
 def of_phases(size: Size, life: Life, *, explains: bool) -> Iterator[str]:
-    header = [str(size), "takes", "elections, transfers", "longest stall", "opening", "failed writes"]
+    header = [str(size), "takes", "elections, transfers", "longest stall", "failed writes"]
     header += ["longest pause", "slowest write", "snapshots taken, saved", "memory after, peak"]
     rows = [
         [
@@ -20,7 +20,6 @@ def of_phases(size: Size, life: Life, *, explains: bool) -> Iterator[str]:
             f"{phase.seconds:.1f} s",
             f"{phase.elections}, {phase.counts['transfer']}",
             _ms(phase.stall.cpu_s),
-            _ms(phase.opening.cpu_s) if phase.opening.cpu_s else "",
             f"{len(phase.errors):,} of {phase.writes:,}",
             f"{phase.pause_s:.2f} s",
             f"{phase.slowest_write_s:.2f} s",

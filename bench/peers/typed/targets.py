@@ -24,7 +24,6 @@ class Verdict(NamedTuple):
 def judge(lives: Mapping[Size, Life], codecs: Mapping[Size, Codecs]) -> Iterator[Verdict]:
     elections = {}
     stalls_ms = {}
-    openings_ms = {}
     failures = {}
     peaks = {}
     for size, life in lives.items():
@@ -32,15 +31,12 @@ def judge(lives: Mapping[Size, Life], codecs: Mapping[Size, Codecs]) -> Iterator
             where = f"{size}, {name}"
             elections[where] = phase.elections
             stalls_ms[where] = 1000 * phase.stall.cpu_s
-            if phase.opening.cpu_s:
-                openings_ms[where] = 1000 * phase.opening.cpu_s
             if name in WITHOUT_FAILURES:
                 failures[where] = len(phase.errors)
             if name != "switch":
                 peaks[where] = phase.peak_bytes / life.steady_bytes
     yield from _at_most(0, "no election", elections)
-    yield from _at_most(MAX_STALL_MS, f"no stall above {MAX_STALL_MS} ms in a running member", stalls_ms)
-    yield from _at_most(MAX_STALL_MS, f"no stall above {MAX_STALL_MS} ms while opening a directory", openings_ms)
+    yield from _at_most(MAX_STALL_MS, f"no stall above {MAX_STALL_MS} ms", stalls_ms)
     yield from _at_most(0, "no failed write in snapshots, comparisons, backups or the start of workers", failures)
     yield from _at_most(MAX_PEAK, f"outside a switch, peak : steady memory within {MAX_PEAK}", peaks)
     for step in ("snapshot", "restore"):

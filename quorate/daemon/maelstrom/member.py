@@ -103,7 +103,7 @@ class _NoDirectory(MemoryFiles):
 class _NoDisk(MemoryStorage):
     hangs_s = 0.0
 
-    def lock(self) -> None:
+    def preload(self) -> None:
         pass
 
     def settle(self) -> None:
