@@ -91,10 +91,22 @@ def outputs(makes: Sequence[Callable[[], Any]], steps: Sequence[Step], probes: C
             else:
                 attrgetter(method)(machine)(argument)
             if number in probes:
-                typed = Capabilities(machine).typed
-                yield b"".join(chunks_of(machine.snapshot() if typed is None else typed.comparable()[1]))
+                yield _state(makes, machine)
     except Exception as error:
         yield f"{type(error).__name__}: {error}".encode()
+
+
+def _state(makes: Sequence[Callable[[], Any]], machine: Any) -> bytes:
+    """Return the state in the form that replicas compare."""
+    if Capabilities(machine).typed is None:
+        return b"".join(chunks_of(machine.snapshot()))
+    typed = machine.__quorate__
+    if typed.schema.is_lacking:  # from an adopted replay until its switch; this class's form would omit some fields
+        codes = [make().__quorate__.release.own_code for make in makes]
+        if typed.release.code in codes:
+            in_force = Restart(codes.index(typed.release.code), b"".join(machine.snapshot()), ())
+            typed = restarted(makes, in_force).__quorate__
+    return b"".join(typed.comparable()[1])
 
 
 def _encoded(encode: Callable[[Any], Any], result: object) -> bytes:
