@@ -22,7 +22,8 @@ from .specification import Specification
 TYPED = "()"  # ends the method's name in an alarm whose one argument holds all arguments, encoded by their annotations
 
 # The encodings of a `Packed`. A schema says which fields all members have; until there is one, `Since` marks do.
-_BY_MARKS = [replace(VALUE_2, version=1, has_unset=each) for each in (False, True)]
+# A new alarm carries no data, but like a snapshot it gets the blanks of the fields that the class lacks.
+_BY_MARKS = [replace(VALUE_2, version=1, has_unset=False), replace(VALUE_2, version=1, carried=Carried())]
 _BY_SCHEMA = [replace(each, version=sys.maxsize) for each in _BY_MARKS]
 
 MAX_ALARMS = 1_000_000

@@ -59,6 +59,14 @@ class Field(NamedTuple):
         return self.since_in(encoding) > 1
 
 
+class Blank(NamedTuple):
+    """What a new record stores in a field that its class lacks, from the version that added the field on."""
+
+    name: str
+    plain: Any
+    since: int
+
+
 class _Layout:
     """One ordering of a record's fields."""
 
@@ -111,7 +119,7 @@ class Named(Composite):
         self.all_fields: Sequence[Field] = ()  # also those that are not in force
         self.carried: Sequence[str] = ()
         self.shown: dict[str, Field] = {}
-        self.blanks: dict[str, Any] = {}
+        self.blanks: Sequence[Blank] = ()
         self.ignored: dict[str, bytes | None] = {}  # the fields in force that the class lacks, with their defaults
 
     def restrict(self, pending: Collection[str]) -> None:
@@ -147,7 +155,12 @@ class Named(Composite):
             encoding.carried.keep(value, self.owner, self.carried, plain)
 
     def _kept(self, value: Any, encoding: Encoding) -> dict[str, Any]:
-        return {} if encoding.carried is None else self.blanks | encoding.carried.of(value, encoding)
+        if encoding.carried is None:
+            return {}
+        return self._with_blanks(encoding.carried.of(value, encoding), encoding.version)
+
+    def _with_blanks(self, kept: dict[str, Any], version: int) -> dict[str, Any]:
+        return {name: plain for name, plain, since in self.blanks if since <= version} | kept
 
     def _can_take_together(self, values: Sequence[Any], encoding: Encoding) -> bool:
         return (
@@ -402,6 +415,11 @@ class Models(Record):
         """Reject instances with attributes other than their fields."""
         if self.is_mutable and not {len(self.all_fields)}.issuperset(map(len, map(vars, values))):
             raise Unacceptable(f"has a {self.text} with an attribute that is not a field of it")
+
+    def _with_blanks(self, kept: dict[str, Any], version: int) -> dict[str, Any]:
+        whole = super()._with_blanks(kept, version)
+        whole[UNSET] = [*kept.get(UNSET, ()), *(whole.keys() - kept.keys())]
+        return whole
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
         written = super().write_inline(taken[0], encoding)

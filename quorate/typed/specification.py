@@ -20,8 +20,8 @@ from .encoding import VALUE_2, Misfit
 from .errors import InvalidMachine
 from .failures import UnknownCommandLog
 from .kinds import Kind, reachable
-from .packing import unpack, unpacker
-from .records import Field, Named, Record
+from .packing import unpack_state, unpacker
+from .records import Blank, Field, Named, Record
 from .requests import Declared, Requests
 from .safety.bytecode import ANYTHING, alarm_methods, names_by_method
 from .safety.schema import ALARM, COMMANDS, FIELDS, OPTIONAL, VARYING, Extraction, Key, Restriction
@@ -218,13 +218,16 @@ class Specification:
     def _restrict(self, restriction: Restriction) -> None:
         defaults = dict(restriction.defaults)
         types = dict(restriction.types)
-        blanks = sorted(restriction.blanks)
 
         def pending(owner: str) -> set[str]:
             return {name for each, name in restriction.pending if each == owner}
 
         def carried(owner: str) -> list[str]:
             return sorted(name for each, name in restriction.carried if each == owner)
+
+        def blanks(owner: str) -> list[Blank]:
+            found = sorted(restriction.blanks)
+            return [Blank(name, unpack_state(packed), since) for (each, name), packed, since in found if each == owner]
 
         def shown(owner: str, fields: Iterable[Field]) -> dict[str, Field]:
             return {each.name: retyped(owner, each) for each in fields if (owner, each.name) in restriction.shown}
@@ -241,7 +244,7 @@ class Specification:
                     kind.owner = owner
                     kind.carried = carried(owner)
                     kind.shown = shown(owner, kind.all_fields)
-                    kind.blanks = {name: unpack(value) for (each, name), value in blanks if each == owner}
+                    kind.blanks = blanks(owner)
                     kind.ignored = {name: default for (each, name), default in restriction.ignored if each == owner}
                     kind.all_fields = [_as_in_force(retyped(owner, each), defaults, owner) for each in kind.all_fields]
                 kind.restrict(pending(owner))

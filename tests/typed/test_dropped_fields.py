@@ -1,5 +1,7 @@
 """The state follows the code in force, and loses only the data that all replicas name."""
 
+from itertools import product
+
 import pytest
 
 from quorate import InvalidMachine, NeedsVersion, SchemaDiffers, UnknownCommand
@@ -9,7 +11,7 @@ from quorate.typed.json_snapshots import snapshot_as_json
 from quorate.typed.packing import pack, unpack
 from quorate.typed.safety.compatibility import Compatibility
 from tests.typed.lockstep import Rollout, started
-from tests.typed.releases import release
+from tests.typed.releases import release, request
 
 pytestmark = pytest.mark.contract("T4")
 
@@ -305,6 +307,43 @@ REMINDING = (
     FULL.replace("return self", "self.alarm(10, self.remind, self.orders[0]); return self")
     + "    def remind(self, order: Order) -> None: self.orders.append(order)\n"
 )
+
+
+NOTES = [
+    "note: str",
+    'note: str = "none"',
+    "note: date | None = None",
+    "note: tuple[int, ...] = ()",
+    "note: Place = Place()",
+    'note: Annotated[str, Since(2)] = "none"',
+]
+PLACE = """
+@dataclass(frozen=True)
+class Place:
+    town: str = ""
+    number: int = 1
+"""
+
+
+@pytest.mark.contract("T5")
+@pytest.mark.parametrize(("form", "note"), [*product(FORMS, NOTES[:2]), *product(FORMS[:1], NOTES[2:])])
+def test_classes_with_and_without_a_field_set_the_same_data_aside_after_a_replay(form, note):
+    full = PLACE + REMINDING.replace(FORMS[0], form).replace('note: str = ""', note)
+    rollout = Rollout(full)
+    old = rollout.holder
+    replaying = rollout.start(dropping(lean(full)))
+    replaying.apply(request(replaying, "place", 1))
+    rollout.holder = replaying  # its replay is adopted
+
+    rollout.switch(replaying)
+
+    assert list(old.snapshot()) == list(replaying.snapshot())
+    rollout.switch(old)
+    old.pass_time(10)
+    expected = rollout.value("Order(id=1)" if "=" in note or "TypedDict" in form else "Order(id=1, note='')")
+    assert old.orders == [expected] * 2
+    if "BaseModel" in form:
+        assert old.orders[0].model_fields_set == {"id"}
 
 
 def test_pending_alarm_gets_its_dropped_field_back():

@@ -138,7 +138,7 @@ class Restriction(NamedTuple):
         ignored: the default of each part that the class lacks. A request may carry that value.
         carried: the fields whose data passes through snapshots unread.
         shown: those of them that the class has. A restore also decodes their data, for its queries.
-        blanks: for each of them that is required, the value in a record that this class has made.
+        blanks: for the carried fields in force, the value in a record that this class has made, and their `since`.
         narrows: whether to reject the values that `types` lack.
     """
 
@@ -148,7 +148,7 @@ class Restriction(NamedTuple):
     ignored: frozenset[tuple[Key, bytes | None]] = frozenset()
     carried: frozenset[Key] = frozenset()
     shown: frozenset[Key] = frozenset()
-    blanks: frozenset[tuple[Key, bytes]] = frozenset()
+    blanks: frozenset[tuple[Key, bytes, int]] = frozenset()
     narrows: bool = False
 
 

@@ -8,7 +8,7 @@ agreement enough.
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import count
 from typing import Any, NamedTuple
 
@@ -133,7 +133,7 @@ class StateFit:
             types=frozenset((types_aside | found.earlier_types()).items()),
             carried=frozenset(place for _, place in self._carried),
             shown=shown,
-            blanks=_empties({place: shape.schema.part(key) for key, place in self._carried if key not in shape.aside}),
+            blanks=frozenset(_blanks(shape, self._carried)),
         )
         self.of_results = Restriction(frozenset(difference(shape.live, own, sys.maxsize, relates=True).only_added()))
 
@@ -171,6 +171,20 @@ def _empties(fields: Mapping[Key, Part]) -> frozenset[tuple[Key, bytes]]:
     return frozenset((key, pack_state(each)) for key, each in empties.items() if each is not UNKNOWN)
 
 
+def _blanks(shape: StateShape, carried: Iterable[tuple[Key, Key]]) -> Iterator[tuple[Key, bytes, int]]:
+    """Yield the items of `Restriction.blanks`.
+
+    Omitting a default would not do. A class that has the field would fill it in, and later set other data aside.
+    """
+    for key, place in carried:
+        if key[0] == FIELDS or key in shape.aside:
+            continue
+        part = shape.schema.part(key)
+        plain = empty_of(part) if part.default is None else _initial(shape.schema, key)
+        if plain is not UNKNOWN:
+            yield place, pack_state(plain), part.since
+
+
 def _initial(schema: Schema, key: Key) -> Any:
     """Return the encoded value that a field starts with, or `UNKNOWN`."""
     part = schema.part(key)
@@ -188,7 +202,8 @@ def _initial(schema: Schema, key: Key) -> Any:
     if stored.head not in _RECORDS or type(plain) is not dict:
         return plain
     omitted = {name: _initial(schema, (stored.owner, name)) for name in schema.parts[stored.owner] if name not in plain}
-    return {name: each for name, each in omitted.items() if each is not UNKNOWN} | plain
+    whole = {name: each for name, each in omitted.items() if each is not UNKNOWN} | plain
+    return {name: whole[name] for name in sorted(whole, key=lambda name: (name == UNSET, name))}  # as in a snapshot
 
 
 def _without_unset(plain: Any) -> Any:
