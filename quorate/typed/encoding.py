@@ -171,6 +171,7 @@ class Encoding:
         is_lean: whether to omit every field that equals its default.
         has_unset: whether a pydantic model lists the fields that were not set explicitly.
         has_tables: whether a snapshot uses encoding 3.
+        is_local: whether a snapshot is written only to be read back at once; see `streams.Local`.
         is_sliced: whether a snapshot is being read, so that the work may pause; see `slices.py`.
         budget: divides the snapshot being captured into runs.
         rows: the shared objects of the snapshot being written.
@@ -191,6 +192,7 @@ class Encoding:
     is_lean: bool = False
     has_unset: bool = True
     has_tables: bool = False
+    is_local: bool = False
     is_sliced: bool = False
     budget: RunBudget | None = None
     rows: SharedObjects | None = None

@@ -319,7 +319,7 @@ class Replica:
         kinds = machine._typed.extraction.kinds
         if any(isinstance(kinds.get(owner, [None])[0], Named | OneOf) for owner, _ in activated):
             try:  # a restore resets the new fields of records, and gives values the types of the old alternatives
-                _set_fields(machine, self._read(machine, self.snapshot(machine), after)[0].values)
+                _set_fields(machine, self._read(machine, self.snapshot(machine, is_local=True), after)[0].values)
             except WrongState as error:
                 logger.error("new fields keep the values that were written early, so replicas may diverge: {}", error)
         for field in [machine._typed.fields[name] for owner, name in activated if owner == FIELDS]:
@@ -399,7 +399,7 @@ class Replica:
         assert after.state_fit is not None
         before = self.schema.state_fit
         view = machine._typed.restricted(after.state_fit.reading(before)) if before else after.stored
-        return self._load(machine, self.snapshot(machine), after, view)
+        return self._load(machine, self.snapshot(machine, is_local=True), after, view)
 
     def _warn(self, machine: Replicated) -> None:
         for warning in self.schema.warnings():
@@ -432,11 +432,16 @@ class Replica:
         records = machine._typed.records.items()
         dispose(before, small=[cls for cls, kind in records if all(each.is_immutable for each in kind.inner)])
 
-    def snapshot(self, machine: Replicated, is_exact: bool = True, is_trial: bool = False) -> Iterator[bytes]:
+    def snapshot(
+        self, machine: Replicated, is_exact: bool = True, is_trial: bool = False, is_local: bool = False
+    ) -> Iterator[bytes]:
         """Serialize the state. If `is_exact` is false, use the form that members compare to detect divergence.
 
         That form has no time zones and, outside recursive classes, no shared references. Correct replicas may differ in
         both respects, after restoring an encoding 1 snapshot, or if commands store a module constant.
+
+        A conversion passes `is_local`, so that the old state and the new share their strings. CPython would not return
+        the memory of a second copy.
         """
         capture = self._capture or Capture(machine, self.schema.stored, self.alarms, self._carried)
         if self._shares_capture:
@@ -444,7 +449,7 @@ class Replica:
         if is_trial and self.schema.schema is None:
             _check_calls(self.schema, capture.alarms)
         heading = self._heading(capture, is_exact)
-        encoding = replace(VALUE_2, has_zones=is_exact, is_exact=is_exact, version=self.version)
+        encoding = replace(VALUE_2, has_zones=is_exact, is_exact=is_exact, version=self.version, is_local=is_local)
         if self.is_first and not is_trial:
             encoding = VALUE_1
         elif is_exact:

@@ -26,11 +26,11 @@ from .containers import OrNone
 from .encoding import VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
 from .errors import WrongState
 from .kinds import Kind
-from .packing import Link, pack, pack_piece, pack_state
+from .packing import HasLong, Link, pack, pack_piece, pack_state
 from .records import Field, Named
 from .references import Objects
 from .runs import Budget, Long, drained
-from .streams import Reader, pieces
+from .streams import Local, Reader, pieces
 from .tables import Table, Written
 
 BATCH_BYTES = 64 << 10  # takes about a millisecond
@@ -119,18 +119,27 @@ class _Batches:
         self._runs: Iterator[Written] = parts.write_runs() if isinstance(parts, Long) else drained([parts])
         self._run: Written = []
         self._has_tables = encoding.has_tables
+        self._is_local = encoding.is_local
         self._pack = partial(pack_piece, is_first=encoding.is_first)
 
     def __iter__(self) -> Iterator[bytes]:
         count = FIRST_PARTS
         while True:
             size_bytes = 0
-            for chunk in _joined(pieces([self._batch(min(count, self._left))], self._pack)):
+            for chunk in self._packed(self._batch(min(count, self._left))):
                 size_bytes += len(chunk)
                 yield chunk
             if not self._left:
                 return
             count = min(MAX_PARTS, max(1, count * BATCH_BYTES // size_bytes // 2) * 2)
+
+    def _packed(self, batch: list[Any]) -> Iterable[bytes]:
+        if self._is_local:
+            with suppress(HasLong):
+                chunk = Local(self._pack(batch))
+                chunk.original = batch
+                return [chunk]
+        return _joined(pieces([batch], self._pack))
 
     def _batch(self, count: int) -> list[Any]:
         self._left -= count

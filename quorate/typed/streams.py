@@ -20,6 +20,36 @@ WINDOW_BYTES = 128 << 10  # holds a usual batch, and takes a few milliseconds to
 _ARRAYS = frozenset((*range(0x90, 0xA0), 0xDC, 0xDD))  # first bytes
 _MAPS = frozenset((*range(0x80, 0x90), 0xDE, 0xDF))
 _MAX_HEADER_BYTES = 5
+_REUSED = frozenset((type(None), bool, int, str, bytes))  # not float: `in` can tell one NaN from another
+
+
+class Local(bytes):
+    """One value, packed for a `Reader` in the same process, which reuses its strings and integers."""
+
+    original: Any
+
+
+def _reusing(copy: Any, original: Any) -> Any:
+    """Return an unpacked value, with the strings and integers of the one that was packed."""
+    cls = type(copy)
+    if cls is not type(original):
+        return copy
+    if cls is list:
+        return original.copy() if _REUSED.issuperset(map(type, original)) else list(map(_reusing, copy, original))
+    if cls is dict:
+        return dict(zip(copy, map(_reusing, copy.values(), original.values()), strict=True))
+    return original if cls in _REUSED else copy
+
+
+def _windows(chunks: Iterable[bytes], originals: dict[int, Any]) -> Iterator[bytes]:
+    """Cut chunks to size, and enter the value of each `Local` under its offset."""
+    offset = 0
+    for chunk in chunks:
+        if type(chunk) is Local and len(chunk) <= WINDOW_BYTES:
+            originals[offset] = chunk.original
+        offset += len(chunk)
+        for start in range(0, len(chunk), WINDOW_BYTES):
+            yield chunk[start : start + WINDOW_BYTES]
 
 
 def pieces(values: list[Any], pack: Callable[[Any], bytes]) -> Iterator[bytes]:
@@ -60,18 +90,19 @@ class Reader:
 
     def __init__(self, chunks: Iterable[bytes]) -> None:
         self.large: list[Any] = []
-        self._chunks = (
-            chunk[start : start + WINDOW_BYTES] for chunk in chunks for start in range(0, len(chunk), WINDOW_BYTES)
-        )
+        self._originals: dict[int, Any] = {}
+        self._chunks = _windows(chunks, self._originals)
         self._buffer = bytearray()
+        self._buffer_end = 0  # as an offset in the stream
 
     def is_at_end(self) -> bool:
         return not self._fill(1)
 
     def read(self) -> Any:
         """Return the next value; raise `ValueError` if it is malformed or incomplete."""
+        offset = self._buffer_end - len(self._buffer)
         try:
-            return self._values(1)[0]
+            return _reusing(self._values(1)[0], self._originals.pop(offset, None))
         except RecursionError:
             raise ValueError("the snapshot is nested too deeply") from None
         except msgpack.OutOfData:
@@ -81,6 +112,7 @@ class Reader:
         """Read until the buffer has a size; return False if the stream ends first."""
         while len(self._buffer) < size_bytes and (chunk := next(self._chunks, None)):
             self._buffer += chunk
+            self._buffer_end += len(chunk)
         return len(self._buffer) >= size_bytes
 
     def _scanner(self, size_bytes: int) -> Any:

@@ -1,6 +1,7 @@
 """The state follows the code in force, and loses only the data that all replicas name."""
 
 from itertools import product
+from operator import attrgetter, itemgetter
 
 import pytest
 
@@ -429,3 +430,22 @@ def test_drops_needs_feature_level_7():
 def test_drops_must_be_a_list():
     with pytest.raises(InvalidMachine, match="list of names"):
         started("class Shop(Machine, drops='legacy'): pass")
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_conversion_makes_no_second_copy_of_the_strings(form):
+    full = FULL.replace(FORMS[0], form)
+    rollout = with_order(full)
+    for id in range(2, 50):  # several batches
+        rollout.call("place", id)
+    rollout.fence = lambda: None
+    new = rollout.start(full.replace('note: str = ""', 'note: str = ""\n    coupon: str = ""'))
+    note = itemgetter("note") if "TypedDict" in form else attrgetter("note")
+    before = {replica: list(replica.orders) for replica in rollout.replicas}
+
+    rollout.switch(new)
+
+    for replica, orders in before.items():
+        for old, converted in zip(orders, replica.orders, strict=True):
+            assert converted is not old
+            assert note(converted) is note(old)
