@@ -37,6 +37,7 @@ class RealLauncher:
 
     Attributes:
         runtime: the last one that was launched.
+        is_launching: whether `launch` is in progress. It lets the loop run while it reads the directory.
     """
 
     def __init__(self, settings: Settings, ports: Ports, *, has_metrics: bool = False) -> None:
@@ -44,6 +45,7 @@ class RealLauncher:
         self.clock = ports.clock
         self.slicer = ports.copy_slicer
         self.runtime: MemberRuntime | None = None
+        self.is_launching = False
         self._settings = settings
         self._ports = ports
         self._has_metrics = has_metrics
@@ -91,6 +93,7 @@ class RealLauncher:
     def launch(self, on_down: Callable[[], object], may_accept_changes: bool, is_takeover: bool) -> MemberRuntime:
         settings = self._settings if may_accept_changes else replace(self._settings, accept_changes=())
         warn_if_only_loopback(settings)
+        self.is_launching = True
         try:
             with in_python_terms():
                 runtime = assemble(settings, self._ports, lambda _: on_down(), has_metrics=self._has_metrics)
@@ -98,6 +101,8 @@ class RealLauncher:
             raise in_use(error.directory, _UNSHARED) from None
         except CannotListen as error:
             raise explain_listen_error(error, settings) from None
+        finally:
+            self.is_launching = False
         self.runtime = runtime
         if is_takeover:
             runtime.membership.joining.note_takeover()

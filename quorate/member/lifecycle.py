@@ -447,6 +447,8 @@ class Lifecycle:
         if not self.settings.is_guest:  # whose calls do the waiting, without blocking an asyncio loop
             with suppress(Exception):  # it is the member's `failure`
                 self.wait_started(ATTACH_S)
+            while self._launcher is not None and self._launcher.is_launching:  # that limit is for other processes
+                gevent.sleep(ATTACH_POLL_S)
 
     async def _run(self, process: Process, rendezvous: OwnRendezvous, has_ended: Event) -> None:
         self._ports.at_exit.append(self._exit)

@@ -391,3 +391,21 @@ def test_first_use_during_a_start_does_not_start_the_member_again(tmp_path, slow
         started.result(T)
         assert started_again == []
         assert member.get("k", timeout=T) == b"v"
+
+
+@pytest.mark.contract("H1")
+def test_first_use_waits_until_its_own_process_has_read_the_directory(tmp_path, slow_recovery, monkeypatch):
+    with Member(dev=True, data_dir=tmp_path) as member:
+        member.put("k", "v", timeout=T)
+    # The wait for another process runs out as soon as this one has begun to read.
+    monkeypatch.setattr(member._lifecycle, "wait_started", lambda timeout_s: gevent.sleep(0))
+    member._lifecycle.defer()
+    with closing(member), ThreadPoolExecutor() as pool:
+        has_begun, may_end = slow_recovery()
+        used = pool.submit(lambda: member._lifecycle.started().has_started)
+        assert has_begun.wait(T)
+
+        time.sleep(0.2)
+        may_end.set()
+
+        assert used.result(T)
