@@ -354,7 +354,7 @@ class Consumer:
         await self._pause(error)
 
     async def _pause(self, error: Exception) -> None:
-        if self._takers and not self._has_warned:
+        if self._takers and not (self._has_warned or self.home.has_failed):
             self._has_warned = True
             logger.warning("still waiting for a job of the queue {!r}: {}", self.policy.name, error)
         if self._has_work():

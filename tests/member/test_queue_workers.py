@@ -108,7 +108,7 @@ def test_failure_of_the_member_is_not_logged_as_a_failure_of_its_jobs(tmp_path, 
     until(lambda: not worker_threads())
 
     assert "boom" in caplog.text
-    assert "of the queue 'q' raised" not in caplog.text
+    assert "of the queue 'q'" not in caplog.text
     assert "client was closed" not in str(errors[0])
 
 
