@@ -108,9 +108,9 @@ class Hooks:
         return size_bytes + size.ALARM_BYTES * len(self._replica.alarms)
 
     def offer(self) -> bytes:
-        """Return this class's schema and the users of its fields, for the `SWITCH` entry that puts it in force."""
+        """Return this class's part of a `StateShape`, for the `SWITCH` entry that puts it in force."""
         own = self._machine._typed
-        return pack_state([own.extraction.schema.plain(), own.field_users])
+        return pack_state([own.extraction.schema.plain(), own.field_users, own.extraction.stored_defaults])
 
     def switch(self, offer: bytes) -> None:
         """Give the state the shape of an offer; raise `ValueError`, and change nothing, if that is malformed."""

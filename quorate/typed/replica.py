@@ -334,12 +334,12 @@ class Replica:
             raise ValueError("a switch needs a schema")
         old = before.shape or StateShape(before.schema)
         try:
-            plain, users = next(unpacker([offer]), [])
+            plain, users, defaults = next(unpacker([offer]), [])
             offered = Schema.of(plain)
             offered.unlabelled()  # follows every reference
             # Before the first switch, a class that lacks a field may not have kept its data.
             new = old.switched(offered, before.schema) if before.shape else StateShape(offered)
-            new = new._replace(users={field: list(map(str, methods)) for field, methods in sorted(users.items())})
+            new = new.with_code(users, defaults)
             after = before.with_shape(new, self.version)
             found = state_difference(old.schema, new.schema)
             live = state_difference(old.live, offered)

@@ -174,7 +174,7 @@ def write_member(folder):
         member.calls.sell(timeout=T)
         # As after a crash, but without the space that the log has reserved.
         shutil.rmtree(FOLDER / "member", ignore_errors=True)
-        reserved = shutil.ignore_patterns("spare", "ballast", "lock", "socket")
+        reserved = shutil.ignore_patterns("spare", "ballast", "lock", "socket", "processes")
         for file in shutil.copytree(folder, FOLDER / "member", ignore=reserved).glob("*.wal"):
             file.write_bytes(file.read_bytes().rstrip(b"\0") + bytes(4096))
 

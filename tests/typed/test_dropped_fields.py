@@ -314,13 +314,19 @@ NOTES = [
     "note: str",
     'note: str = "none"',
     "note: date | None = None",
-    "note: tuple[int, ...] = ()",
-    "note: Place = Place()",
+    "note: tuple[Place, ...] = (Place(),)",
+    "note: Place | int = Place()",
+    "note: Place = field(default_factory=Place)",
+    "note: Model = Model(number=2)",
     'note: Annotated[str, Since(2)] = "none"',
 ]
 PLACE = """
 @dataclass(frozen=True)
 class Place:
+    town: str = ""
+    number: int = 1
+
+class Model(BaseModel, frozen=True):
     town: str = ""
     number: int = 1
 """
@@ -345,6 +351,8 @@ def test_classes_with_and_without_a_field_set_the_same_data_aside_after_a_replay
     assert old.orders == [expected] * 2
     if "BaseModel" in form:
         assert old.orders[0].model_fields_set == {"id"}
+    if "Model" in note:
+        assert old.orders[0].note.model_fields_set == {"number"}
 
 
 def test_pending_alarm_gets_its_dropped_field_back():
@@ -409,7 +417,16 @@ def test_json_form_of_a_snapshot_omits_what_is_set_aside():
     assert shown["fields"] == {"orders": [{"id": 1}]}
 
 
-@pytest.mark.parametrize("offer", [b"", pack(7), pack([[1, 1, {}], {}]), pack([[1, 1, {"fields": {"a": [1]}}], {}])])
+@pytest.mark.parametrize(
+    "offer",
+    [
+        b"",
+        pack(7),
+        pack([[1, 1, {}], {}, {}]),
+        pack([[1, 1, {"fields": {"a": [1]}}], {}, {}]),
+        pack([[1, 1, {"fields": {}, "commands": {}}], {}, {"Order": {"note": b"\xa5"}}]),
+    ],
+)
 def test_malformed_offer_changes_nothing(offer):
     machine = with_order().holder
     before = list(machine.snapshot())

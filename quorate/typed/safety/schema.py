@@ -12,19 +12,20 @@ import re
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from datetime import date
 from enum import Flag
-from functools import partial
+from functools import cached_property, partial
 from itertools import count
 from typing import Any, NamedTuple
 
 from ..containers import Items, Mapping, OneOf, OrNone, Row
 from ..description import Describer
-from ..encoding import LEAN, Misfit
+from ..encoding import LEAN, VALUE_2, Misfit
 from ..kinds import Kind
 from ..packing import pack_state
-from ..records import Field, Models, Named, TypedDicts
+from ..records import Field, Models, Named, Record, TypedDicts
 from ..requests import Declared
 from ..scalars import Choice, Member, Plain
 from ..type_names import canonical, written
@@ -182,6 +183,21 @@ class Extraction:
             self._parts[FIELDS][name] = self.part(kind, OPTIONAL)
         parts = {owner: dict(sorted(own.items())) for owner, own in sorted(self._parts.items())}
         self.schema = Schema(machine.version, machine.oldest, parts)
+
+    @cached_property
+    def stored_defaults(self) -> dict[str, dict[str, bytes]]:
+        """The constant defaults of records' fields, by owner and name, packed as a snapshot has them."""
+        encoding = replace(VALUE_2, version=self.schema.version)
+        found: dict[str, dict[str, bytes]] = {}
+        for owner, (kind, *_) in sorted(self.kinds.items()):
+            if not isinstance(kind, Record):
+                continue
+            for each in kind.fields:
+                if each.default is not None and self.schema.part((owner, each.name)).default != VARYING:
+                    with suppress(Exception):  # see `_default`
+                        packed = pack_state(each.kind.encode(each.default(), encoding))
+                        found.setdefault(owner, {})[each.name] = packed
+        return found
 
     def part(self, kind: Kind, default: bytes | None = None, since: int = 1) -> Part:
         """Describe a part of this kind, and add the owners that it refers to."""

@@ -13,7 +13,7 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from ..carried import Carried
-from ..packing import pack_state, unpacker
+from ..packing import pack_state, unpack_state, unpacker
 from ..runs import paced
 from ..tables import UNSET
 from .parts import COLLECTIONS, UNKNOWN, empty_of, type_of
@@ -35,22 +35,34 @@ class StateShape(NamedTuple):
         aside: those fields.
         kept: the fields that are or were set aside after all replicas had had them.
         users: for each of the machine's fields, the methods of the code in force that refer to it.
+        defaults: the `Extraction.stored_defaults` of the code in force.
     """
 
     schema: Schema
     aside: frozenset[Key] = frozenset()
     kept: frozenset[Key] = frozenset()
     users: Mapping[str, list[str]] = {}
+    defaults: Mapping[str, Mapping[str, bytes]] = {}
 
     @classmethod
     def of(cls, plain: Any) -> StateShape:
         """Rebuild a shape from `plain`."""
-        schema, aside, kept, users = plain
-        return cls(Schema.of(schema), frozenset(map(tuple, aside)), frozenset(map(tuple, kept)), users)
+        schema, aside, kept, users, defaults = plain
+        return cls(Schema.of(schema), frozenset(map(tuple, aside)), frozenset(map(tuple, kept)), users, defaults)
 
     def plain(self) -> list[Any]:
         """Return the shape as msgpack types."""
-        return [self.schema.plain(), sorted(map(list, self.aside)), sorted(map(list, self.kept)), self.users]
+        aside = sorted(map(list, self.aside))
+        kept = sorted(map(list, self.kept))
+        return [self.schema.plain(), aside, kept, self.users, self.defaults]
+
+    def with_code(self, users: Any, defaults: Any) -> StateShape:
+        """Return the shape with these parts of an offer. If they are malformed, every replica raises here."""
+        for of_owner in defaults.values():
+            for packed in of_owner.values():
+                unpack_state(packed)
+        users = {field: list(map(str, methods)) for field, methods in sorted(users.items())}
+        return self._replace(users=users, defaults=defaults)
 
     @property
     def live(self) -> Schema:
@@ -68,10 +80,10 @@ class StateShape(NamedTuple):
     def without(self, keys: Iterable[Key]) -> StateShape:
         """Return the shape after the data of some fields is discarded."""
         gone = set(keys)
-        return StateShape(self.schema.without(gone), self.aside - gone, self.kept - gone, self.users)
+        return self._replace(schema=self.schema.without(gone), aside=self.aside - gone, kept=self.kept - gone)
 
     def switched(self, offer: Schema, shared: Schema) -> StateShape:
-        """Return the shape under the next code, without its `users`."""
+        """Return the shape under the next code, without its `users` and `defaults`."""
         found = state_difference(self.schema, offer)
         parts = {owner: dict(own) for owner, own in offer.parts.items()}
         labels: dict[str, str] = {}
@@ -177,12 +189,14 @@ def _blanks(shape: StateShape, carried: Iterable[tuple[Key, Key]]) -> Iterator[t
     Omitting a default would not do. A class that has the field would fill it in, and later set other data aside.
     """
     for key, place in carried:
-        if key[0] == FIELDS or key in shape.aside:
+        if key in shape.aside:
             continue
+        owner, name = key
         part = shape.schema.part(key)
-        plain = empty_of(part) if part.default is None else _initial(shape.schema, key)
-        if plain is not UNKNOWN:
-            yield place, pack_state(plain), part.since
+        if name in shape.defaults.get(owner, ()):
+            yield place, shape.defaults[owner][name], part.since
+        elif part.default is None and (empty := empty_of(part)) is not UNKNOWN:
+            yield place, pack_state(empty), part.since
 
 
 def _initial(schema: Schema, key: Key) -> Any:
@@ -202,8 +216,7 @@ def _initial(schema: Schema, key: Key) -> Any:
     if stored.head not in _RECORDS or type(plain) is not dict:
         return plain
     omitted = {name: _initial(schema, (stored.owner, name)) for name in schema.parts[stored.owner] if name not in plain}
-    whole = {name: each for name, each in omitted.items() if each is not UNKNOWN} | plain
-    return {name: whole[name] for name in sorted(whole, key=lambda name: (name == UNSET, name))}  # as in a snapshot
+    return {name: each for name, each in omitted.items() if each is not UNKNOWN} | plain
 
 
 def _without_unset(plain: Any) -> Any:
