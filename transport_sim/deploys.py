@@ -35,6 +35,7 @@ from .recovery import ANSWER_TIMEOUTS, Recovery
 SHARE = 0.22  # of the runs with another focus that can have a typed machine; about a fifth of all runs have one
 RELEASES = (First, Extended, Migrated, Trimmed)
 SCHEMA_BYTES = 2_000  # an entry and a disk's reserve must be able to hold a schema
+SCHEMA_SEGMENT_BYTES = 8_192  # likewise: about a sixth of a segment is guaranteed to one entry
 WARM_SHARE = 0.85
 MAX_WARM_UP_US = 4_000_000
 DETECTION_CHECKS = 10  # allows for an election
@@ -53,6 +54,7 @@ def draw_typed(rng: RandomSource, setting: Setting, profile: FaultProfile) -> Se
         application=Application(RELEASES[:-1]),
         config=setting.config.replaced(max_entry_bytes=max(setting.config.max_entry_bytes, SCHEMA_BYTES)),
         reserve_bytes=max(setting.reserve_bytes, SCHEMA_BYTES),
+        min_segment_bytes=SCHEMA_SEGMENT_BYTES,
     )
 
 

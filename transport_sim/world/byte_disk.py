@@ -77,9 +77,10 @@ class ByteDisk(SimDisk):
         is_witness: bool = False,
         policy: SyncPolicy = ALWAYS,
         cut: Callable[[int], None] = lambda index: None,
+        min_segment_bytes: int = 0,
     ) -> None:
         self._owner = owner
-        self._segment_bytes = rng.fork(" segments").pick(SEGMENT_BYTES)
+        self._segment_bytes = max(rng.fork(" segments").pick(SEGMENT_BYTES), min_segment_bytes)
         self._trial_rng = rng.fork(" supposed")
         self._shapes: Counter[tuple[object, ...]] = Counter()
         self._worker = DiskWorker(scheduler, self._lasts_us, self._carry_out, self._break)

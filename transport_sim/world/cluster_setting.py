@@ -44,6 +44,7 @@ class Setting:
         programs: the feature level of each host's initial release, see `InstalledReleases`.
         application: the state machine under test.
         reserve_bytes: log space that every disk preallocates; more than the largest entry.
+        min_segment_bytes: serves the same purpose with the real storage; see `segment_bytes_for`.
         may_move: whether hosts may restart at another address.
         may_bootstrap: whether each member takes its initial configuration from its own settings.
         may_split: whether those may make the hosts form several clusters.
@@ -70,6 +71,7 @@ class Setting:
     wanted_limits: Mapping[str, SessionLimits] = field(default_factory=dict)
     application: Application = field(default_factory=Application)
     reserve_bytes: int = 1 << 26
+    min_segment_bytes: int = 0
     may_move: bool = False
     compare_ms: int = 0
     boards: bool = False

@@ -161,11 +161,12 @@ class Host:
         self.wall = SimWall(world.scheduler, world.rng.fork(f"wall {id}"))
         self.notes = SimNotes(world.rng.fork(f"notes {id}"))
         rng = world.rng.fork(f"disk {id}")
-        disk = (world.scheduler, rng, world.setting.disk_speed, self.tell, self._disk_changed, is_witness)
-        if world.setting.storage == REAL:
-            self.disk: SimDisk = StoredDisk(id, *disk, world.setting.policy, self._disk_cut)
+        setting = world.setting
+        disk = (world.scheduler, rng, setting.disk_speed, self.tell, self._disk_changed, is_witness)
+        if setting.storage == REAL:
+            self.disk: SimDisk = StoredDisk(id, *disk, setting.policy, self._disk_cut, setting.min_segment_bytes)
         else:
-            self.disk = SimDisk(*disk, world.setting.reserve_bytes, world.setting.policy, self._disk_cut)
+            self.disk = SimDisk(*disk, setting.reserve_bytes, setting.policy, self._disk_cut)
 
     @property
     def is_witness(self) -> bool:
