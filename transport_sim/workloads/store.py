@@ -312,9 +312,10 @@ class CheckedStore:
     def skip_numbers(self, count: int, floor: int = 0) -> None:
         """Skip revisions and lease ids."""
         self._store.skip_numbers(count, floor)
-        self.now_ms = 0  # a freshly restored replica has no log time yet, and must reach the same state
         before = self.expected
-        self._step(("skip", count, floor))
+        # A freshly restored replica has no log time yet, and must reach the same state.
+        self._number, _ = self._oracle.step(self._number, ("skip", count, floor), 0)
+        self.expected = self._oracle.states[self._number]
         self._note_jump(before)
 
     @property
