@@ -44,7 +44,7 @@ def test_every_phase_is_measured():
     assert phases["snapshots"]["counts"]["SnapshotTaken"] >= 3
     assert phases["snapshots"]["counts"]["capture"] >= 3
     assert phases["restart"]["counts"].keys() & {"transfer", "vote"}
-    assert len(found["typed_targets"]) == 7
+    assert len(found["typed_targets"]) == 6
 
 
 def test_one_size_and_phase_can_be_selected():
