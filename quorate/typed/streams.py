@@ -34,8 +34,10 @@ def _reusing(copy: Any, original: Any) -> Any:
     cls = type(copy)
     if cls is not type(original):
         return copy
+    if cls is list and _REUSED.issuperset(map(type, original)):
+        return original.copy()  # saves a call for each value of a column
     if cls is list:
-        return original.copy() if _REUSED.issuperset(map(type, original)) else list(map(_reusing, copy, original))
+        return list(map(_reusing, copy, original))
     if cls is dict:
         return dict(zip(copy, map(_reusing, copy.values(), original.values()), strict=True))
     return original if cls in _REUSED else copy
@@ -45,7 +47,7 @@ def _windows(chunks: Iterable[bytes], originals: dict[int, Any]) -> Iterator[byt
     """Cut chunks to size, and enter the value of each `Local` under its offset."""
     offset = 0
     for chunk in chunks:
-        if type(chunk) is Local and len(chunk) <= WINDOW_BYTES:
+        if type(chunk) is Local and len(chunk) <= WINDOW_BYTES:  # `_reusing` does not pause
             originals[offset] = chunk.original
         offset += len(chunk)
         for start in range(0, len(chunk), WINDOW_BYTES):

@@ -64,6 +64,9 @@ class ByteDisk(SimDisk):
     Arguments and attributes are those of `SimDisk`, but `policy` must be `always` or `interval(ms)`. Its faults differ
     in three ways. A write takes several steps, and the power may fail between any two, even during recovery. A full
     disk still has its preallocated space. Corruption may hit unused bytes, or be repaired.
+
+    Args:
+        min_segment_bytes: a lower bound on the random segment size, so that the run's largest entry fits.
     """
 
     def __init__(
