@@ -37,11 +37,6 @@ def test_further_seeds_pass_under_all_faults():
     assert situations_of(range(FIRST_SEEDS, SEEDS), os.cpu_count())
 
 
-@pytest.mark.contract("T5")
-def test_seed_that_sets_a_field_aside_after_a_replay_without_it_passes():
-    assert Simulation(174255, nodes=3, seconds=6).run().violation is None
-
-
 def test_function_calls_per_event_are_bounded():
     Simulation(0, 5, seconds=1).run()  # so that imports are not counted
 

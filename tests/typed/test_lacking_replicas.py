@@ -136,6 +136,27 @@ def test_replicas_set_the_same_data_aside_although_no_command_has_run():
         assert len({b"".join(shop.machine(id).snapshot()) for id in ("n1", "n2", "n3")}) == 1
 
 
+@pytest.mark.contract("T5")
+def test_replicas_set_the_same_data_aside_after_a_replay_without_a_field_of_a_record():
+    record = "from dataclasses import dataclass\n@dataclass\nclass Tip:\n    cents: int\n"
+    machine = FIELD.replace("list[int]", "list[Tip]").replace("append(cents)", "append(Tip(cents))")
+    old = record + machine
+    new = record + "    note: str = ''\n" + machine
+    with new_shop() as shop:
+        shop.deploy(old, "n1", "n2", "n3")
+        wait_adopted(shop)
+        shop.deploy(new, "n3")
+        shop.deploy(new, "n2")
+        shop.call("tip", 20)
+        shop.cluster.kill("n3")
+        shop.deploy(old, "n2")
+        shop.cluster.run_until(lambda: shop.holds("n1"))
+
+        shop.deploy(new, "n2")  # restores the adopted replay, and then applies the switch
+
+        assert shop.machine("n2").__quorate__.by_field() == shop.machine("n1").__quorate__.by_field()
+
+
 def test_idle_majority_without_a_field_takes_over_while_a_holder_remains(shop):
     shop.cluster.run(3000)  # n1 fetches the state, and is certain
 
