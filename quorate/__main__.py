@@ -6,6 +6,7 @@ import os
 import signal
 import sys
 
+from .cli.lost_signals import raising_lost_signals
 from .cli.standard_error import set_up
 
 INTERRUPTED = 130  # the shell's exit code for Ctrl-C
@@ -23,11 +24,13 @@ def main() -> None:
     elif sys.argv[1:2] == ["gateway"]:
         set_up()
     try:
-        from .cli.main import main as run
+        with raising_lost_signals():
+            from .cli.main import main as run
+
+            run()
     except KeyboardInterrupt:
         sys.stderr.write("quorate: interrupted\n")
         sys.exit(INTERRUPTED)
-    run()
 
 
 if __name__ == "__main__":

@@ -288,6 +288,43 @@ def test_interrupted_simulation_exits_quietly(signal_number, code, group):
     assert "Traceback" not in errors
 
 
+SIGNAL_IN_A_FINALIZER = """
+import signal, sys
+from quorate.__main__ import main
+
+class Garbage:
+    def __del__(self):
+        signal.raise_signal({number})
+
+def at(event, arguments):
+    if {moment} and garbage:
+        garbage.clear()  # the second finalizer swallows what the first has lost
+
+garbage = [Garbage(), Garbage()]
+sys.addaudithook(at)
+main()
+"""
+
+
+@pytest.mark.parametrize(
+    ("moment", "number", "code"),
+    [
+        ("event == 'import' and arguments[0] == 'click'", signal.SIGINT, 130),
+        ("event == 'subprocess.Popen'", signal.SIGINT, 130),
+        ("event == 'subprocess.Popen'", signal.SIGTERM, 143),
+    ],
+    ids=["Ctrl-C during the imports", "Ctrl-C", "SIGTERM"],
+)
+def test_signal_that_arrives_in_a_finalizer_stops_the_command(moment, number, code):
+    program = SIGNAL_IN_A_FINALIZER.format(moment=moment, number=number)
+    command = [sys.executable, "-c", program, "sim", "run", "--seeds", "2", "--seconds", "1", "--jobs", "2"]
+
+    ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=120)
+
+    assert ran.returncode == code
+    assert "Traceback" not in ran.stderr
+
+
 def test_demo_exits_0():
     ran = quorate("demo", GEVENT_LOOP="libuv")  # a setting for other programs
 
