@@ -362,9 +362,17 @@ class RaftActor:
         raise StorageFailed(message.reason)
 
     def _propose(self, proposal: "Propose | ProposeAll", now: int) -> None:
-        if self._log_timer is not None and self._proposals_term != self.node.term and self.node.leading is not None:
+        if self._proposals_term != self.node.term:
+            self._prepare_term(now)
+        self._append(proposal, now)
+
+    def _prepare_term(self, now: int) -> None:
+        """Propose anything that must precede the term's first command."""
+        if self._log_timer is not None and self.node.leading is not None:
             self._log_timer.deadline(now)
-            self._log_timer.settle(now)  # propose anything that must precede the term's first command
+            self._log_timer.settle(now)
+
+    def _append(self, proposal: "Propose | ProposeAll", now: int) -> None:
         commands = list(proposal.commands)
         place = 0
         while place < len(commands):

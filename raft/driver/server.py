@@ -50,6 +50,8 @@ class SharingActor(RaftActor):
         self._held: "list[Propose | ProposeAll]" = []  # for a first feature level, a switch of code or a slow start
 
     def _propose(self, proposal: "Propose | ProposeAll", now: int) -> None:
+        if self._proposals_term != self.node.term and not self._held:
+            self._prepare_term(now)  # first, since it may begin a switch of code for which this proposal must wait
         if self.node.yield_reason:
             proposal.settle(ProposalRefused(self.node.yield_reason), None, 0, len(proposal.commands))
         elif self._held or self._must_hold(now):
@@ -58,7 +60,7 @@ class SharingActor(RaftActor):
             self.node.log.applied_index == self.node.log.last_index
             and (type(proposal) is not ProposeAll or len(proposal.commands) == 1)
         ):
-            super()._propose(proposal, now)
+            self._append(proposal, now)
         else:
             self._propose_what_fits(proposal, now)
 
@@ -68,11 +70,11 @@ class SharingActor(RaftActor):
         room = self._backlog.start_slowly(count) if self.starts_slowly else count
         if room < count:
             if room:
-                super()._propose(_part_of(proposal, 0, room), now)
+                self._append(_part_of(proposal, 0, room), now)
             self._held.append(_part_of(proposal, room, len(commands)))
             return
         if refusal is None:
-            super()._propose(proposal, now)
+            self._append(proposal, now)
             return
         passes = [place < count or self._backlog.is_exempt(each) for place, each in enumerate(commands)]
         start = 0
@@ -80,7 +82,7 @@ class SharingActor(RaftActor):
             if stop < len(commands) and passes[stop] == passes[start]:
                 continue
             if passes[start]:
-                super()._propose(_part_of(proposal, start, stop), now)
+                self._append(_part_of(proposal, start, stop), now)
             else:
                 proposal.settle(refusal, None, start, stop)
             start = stop

@@ -78,6 +78,18 @@ DEPLOYS = (
         "            node.snapshots.goal = goal\n",
         "",
     ),
+    Mutation(
+        "first command of a term passes the fence",
+        (
+            ("raft/driver/server.py", "if self._proposals_term != self.node.term and not self._held:", "if False:"),
+            (
+                "raft/driver/actor.py",
+                "        commands = list(proposal.commands)\n",
+                "        self._prepare_term(now)\n        commands = list(proposal.commands)\n",
+            ),
+        ),
+        "tests/typed/test_switches.py",
+    ),
     in_core(
         "schema waits for the class of a witness",
         "members/machine_versions",

@@ -4,8 +4,9 @@ import pytest
 
 from quorate.actors.client.deadline import Deadline
 from quorate.raft.driver.requests import LINEARIZABLE
-from quorate.raft.errors import ChangeInProgress, InvalidChange, ReadFailed
+from quorate.raft.errors import ChangeInProgress, InvalidChange, NotLeader, ReadFailed
 from quorate.raft.machines.session_commands import in_session, register
+from quorate.raft.members.releases import ReleaseNote
 from quorate.raft.members.state_transfer import StateChunk, StateRequest
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.machine import addressed
@@ -201,6 +202,24 @@ def test_switch_that_cannot_move_the_state_lets_writes_continue(shop):
     shop.cluster.release(chunks)
     shop.cluster.run_until(lambda: shop.holds("n2"), timeout_ms=30 * shop.cluster.election_timeout_ms)
     assert shop.call("pay", 100) == 358
+
+
+def test_first_command_of_a_term_waits_for_a_switch_that_begins_in_its_batch(shop):
+    cluster = shop.cluster
+    declared = shop.machine("n2")._typed.calls["pay"]
+    cluster.elect("n2")
+    reports = cluster.hold(ReleaseNote)
+    shop.start(DEARER, "n1", "n3")
+    cluster.run(cluster.election_timeout_ms)
+
+    cluster.pause("n2", 20)
+    cluster.release(reports)
+    cluster.run(10)
+    outcome = cluster.propose("n2", payload=declared.encode((100,), {}))
+    shop.wait_ready("n1", "n3")
+
+    cluster.expect_error(outcome, NotLeader)
+    assert shop.call("pay", 100) == 178
 
 
 def test_request_beyond_the_log_does_not_hold_back_other_transfers(shop):

@@ -9,10 +9,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from quorate.raft.entries import COMMAND, CONFIGURATION, Entry
+from quorate.raft.machines.session_commands import RELEASE
 from quorate.raft.membership import Configuration
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership, MembershipHistory
+from quorate.typed.releases.entries import Seal, decode
 
 from .session_model import SessionModel
 
@@ -64,6 +66,7 @@ class CommittedLog:
         self.commands_at = [0]
         self._sessions = sessions
         self._stamp_ms = 0
+        self._command_index = 0  # of the last command that is no step of a rollout
         for entry in heritage.entries:
             self.add(entry, self.known.add(self.chains[-1], entry, "the first cluster"), 0)
         if heritage.start is not None:
@@ -81,12 +84,22 @@ class CommittedLog:
             )
         self._stamp_ms = entry.stamp_ms
         if entry.kind == COMMAND:
+            self._check_fence(entry)
             self._sessions.read(entry, self.memberships.newest.feature_level)
         elif entry.kind == CONFIGURATION:
             self.memberships.append(entry)
         self.chains.append(chain)
         self.terms.append(term)
         self.commands_at.append(len(self.commands))
+
+    def _check_fence(self, entry: Entry) -> None:
+        """Check that commands wait while the state passes to other code."""
+        if entry.data[:1] != bytes([RELEASE]):
+            self._command_index = entry.index
+            return
+        step = decode(entry.data[1:])
+        if isinstance(step, Seal) and step.is_fence and step.mark_index < self._command_index:
+            raise InvariantError("T5", f"entry {self._command_index} has passed the fence at {step.mark_index}")
 
     def _skip_to(self, index: int, term: int) -> None:
         """Skip ahead to the index of a snapshot that replaces the whole log so far."""
