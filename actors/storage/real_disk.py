@@ -283,14 +283,13 @@ def make_directory(directory: Path, mode_above: int = 0o777) -> None:
 
 def _make_directory(directory: Path, mode: int, mode_above: int) -> None:
     above = directory.parent
-    if directory.is_dir():
-        if not os.access(above, os.R_OK | os.W_OK) or directory.stat().st_dev != above.stat().st_dev:
-            return
-    elif directory.exists():
-        raise NotADirectoryError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), str(directory))
-    else:
+    if not directory.exists():  # this check comes first, since another process may create it at any moment
         _make_directory(above, mode_above, mode_above)
-        directory.mkdir(mode, exist_ok=True)  # another member may have created it meanwhile
+        directory.mkdir(mode, exist_ok=True)
+    elif not directory.is_dir():
+        raise NotADirectoryError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), str(directory))
+    elif not os.access(above, os.R_OK | os.W_OK) or directory.stat().st_dev != above.stat().st_dev:
+        return
     sync_directory(above)
 
 

@@ -74,3 +74,22 @@ def test_data_is_durable_without_fdatasync_and_fallocate(tmp_path, monkeypatch):
         assert log in synced
     with LocalCluster(1, directory=tmp_path) as cluster:
         assert cluster.get("x") == b"1"
+
+
+def test_another_process_may_create_the_directory_between_two_checks(tmp_path, monkeypatch):
+    directory = tmp_path / "data"
+
+    def overtaken(check):
+        def checked(path):
+            result = check(path)
+            os.makedirs(directory, exist_ok=True)
+            return result
+
+        return checked
+
+    monkeypatch.setattr(Path, "exists", overtaken(Path.exists))
+    monkeypatch.setattr(Path, "is_dir", overtaken(Path.is_dir))
+
+    make_directory(directory)
+
+    assert os.listdir(tmp_path) == ["data"]
