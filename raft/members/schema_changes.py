@@ -129,7 +129,8 @@ class SchemaChanges:
         others = other_replicas(node)
         silent = [member for member in others if member not in self._wishes]
         is_replaying = any(node.role.hears(member, now) for member in silent)  # type: ignore[attr-defined]  # it leads
-        grace_ms = (REPLAYING_GRACE if is_replaying else ABSENT_GRACE) * node.config.election_timeout_ms
+        is_absent = bool(silent) and not is_replaying
+        grace_ms = (ABSENT_GRACE if is_absent else REPLAYING_GRACE) * node.config.election_timeout_ms
         is_early = now - self._began_ms < grace_ms
         may_wait = bool(silent) and is_early
         wishes = [self._wishes[member] for member in others if member in self._wishes]

@@ -16,8 +16,9 @@ from quorate.raft.membership import Configuration
 from quorate.raft.snapshot import Snapshot
 from quorate.typed.releases import rollout, switching
 from quorate.typed.releases.entries import Seal, encode
-from quorate.typed.releases.in_force import Digest
+from quorate.typed.releases.in_force import Digest, ReleaseInForce
 from quorate.typed.replica import Replica
+from quorate.typed.safety.in_force import SchemaInForce
 from quorate.typed.safety.replica_copy import ReplicaCopy
 from tests.deploys.bank import BANK, DOUBLED, HARMLESS, compiled
 from tests.deploys.scripted_bank import new_bank, slow_down
@@ -115,6 +116,33 @@ def test_member_is_not_ready_while_its_migrate_may_yet_fail(bank, source, no_idl
         bank.start(source, follower)
 
     assert claims == [{"ready": False, "offered": False}]
+
+
+@pytest.mark.contract("T4")
+def test_addition_takes_effect_in_one_step_although_a_member_is_slow_to_switch(monkeypatch):
+    with new_bank(3) as bank:
+        bank.start(BANK, *ALL)
+        bank.call("deposit", 5)
+        bank.stop()
+        cluster = bank.service.cluster
+        switch = ReleaseInForce._switch
+
+        def switch_slowly(release, *args):
+            follower = next(host for host in cluster.hosts if host is not cluster.leader())
+            if release is follower.replay.typed.release:
+                until_s = bank.service.now_s() + 6 * bank.service.timeout_s
+                while bank.service.now_s() < until_s:
+                    slices.pause()
+            switch(release, *args)
+
+        slow_down(monkeypatch, 1)
+        monkeypatch.setattr(ReleaseInForce, "_switch", switch_slowly)
+        amendments = spy_on(monkeypatch, SchemaInForce, "_amended", lambda *_: None)
+
+        bank.start(HARMLESS["command"], *ALL)
+
+        bank.call("withdraw", 1)
+        assert amendments == []
 
 
 @pytest.mark.contract("M16")
