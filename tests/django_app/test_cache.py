@@ -12,6 +12,7 @@ from quorate import Member, MemberClosed, OutOfBounds, Unavailable
 from quorate.actors.runtime import background
 from quorate.django.cache import Cache, backend
 from tests.member.members import create, running, runtime_of
+from tests.support.threads import started_threads
 from tests.support.waiting import T, until
 
 pytestmark = [pytest.mark.system, pytest.mark.contract("J3"), pytest.mark.filterwarnings("ignore:Cache key")]
@@ -163,13 +164,13 @@ def test_short_timeouts_replace_the_old_value(cache, timeout):
 
 def test_waiting_calls_block_neither_the_loop_nor_a_thread(cache):
     async def call_while_stalled():
-        threads = set(threading.enumerate())
+        threads = started_threads()
         calls = [cache.aget("a"), cache.aget_many("ab"), cache.aset("b", 1), cache.aadd("c", 1), cache.aincr("a")]
         calls += [cache.atouch("a"), cache.adelete("d"), cache.ahas_key("a"), cache.aget_or_set("e", 1)]
         tasks = [asyncio.create_task(call) for call in calls]
         await asyncio.sleep(0)  # each task runs until it waits
         assert not any(task.done() for task in tasks)
-        assert set(threading.enumerate()) <= threads
+        assert started_threads() <= threads
         resumed.set()
         await asyncio.gather(*tasks)
 

@@ -4,7 +4,6 @@ import asyncio
 import json
 import subprocess
 import sys
-import threading
 import time
 from contextvars import ContextVar
 
@@ -16,6 +15,7 @@ from quorate.queues import hooks
 from quorate.runtime.schedules import PREFIX, Progress
 from tests.member.members import T, async_running, create, leader_of, line_with, running
 from tests.support.daemons import CHECKOUT
+from tests.support.threads import started_threads
 from tests.support.waiting import async_until, until
 
 pytestmark = pytest.mark.contract("H13")
@@ -242,7 +242,7 @@ def test_tick_without_attempts_is_given_up_loudly(start, logged):
 
 def test_idle_schedules_share_a_thread_and_write_nothing(start):
     (member,) = start(1)
-    threads = threading.active_count()
+    threads = started_threads()
     for number in range(500):
         member.cron(f"0 {(time.gmtime().tm_hour + 12) % 24} * * *", name=f"job {number}")(print)
     until(lambda: len(member.prefix(PREFIX, limit=1000).items) == 500 and member.get(board.TOKEN))
@@ -251,7 +251,7 @@ def test_idle_schedules_share_a_thread_and_write_nothing(start):
     with member.watch(prefix="quorate/") as watch:
         assert watch.next(1.2) is None
     assert member.leases() == []
-    assert threading.active_count() <= threads + 1
+    assert [thread.name for thread in started_threads() - threads] == ["quorate schedules"]
 
 
 def test_golden_keys_resume_with_their_attempts(start):

@@ -1,8 +1,16 @@
-"""Something done in another thread while this one runs its greenlets, and with them the clusters of the test."""
+"""Lists threads, and runs actions in other threads while this one runs its greenlets and the clusters of the test."""
 
 import threading
 
 import gevent
+
+
+def started_threads():
+    """Return the threads that `threading` has started.
+
+    It also lists each native thread from its first log record on, and a busy machine can cause a warning at any time.
+    """
+    return {thread for thread in threading.enumerate() if not isinstance(thread, threading._DummyThread)}
 
 
 def directly(action):
