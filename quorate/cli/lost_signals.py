@@ -15,12 +15,12 @@ from types import FrameType
 
 @contextmanager
 def raising_lost_signals() -> Iterator[None]:
-    """If a finalizer raises `KeyboardInterrupt` or `SystemExit`, raise it again at the next call."""
+    """If a finalizer swallows the exception of a signal handler, raise it again at the next call."""
     previous = sys.unraisablehook
 
     def hook(lost: sys.UnraisableHookArgs) -> None:
-        if isinstance(lost.exc_value, KeyboardInterrupt | SystemExit):
-            sys.setprofile(partial(_raise_at_call, lost.exc_value))  # raised here, it would be lost again
+        if lost.exc_value is not None and _is_from_signal(lost.exc_value):
+            sys.setprofile(partial(_raise_again, lost.exc_value))  # raised here, it would be lost again
         else:
             previous(lost)
 
@@ -31,6 +31,17 @@ def raising_lost_signals() -> Iterator[None]:
         sys.unraisablehook = previous
 
 
-def _raise_at_call(error: BaseException, frame: FrameType, event: str, argument: object) -> None:
-    if event in ("call", "c_call"):
+def _is_from_signal(error: BaseException) -> bool:
+    """Tell the exit of one of our handlers from that of a user's finalizer, which Python ignores."""
+    if not isinstance(error, SystemExit):
+        return isinstance(error, KeyboardInterrupt)
+    last = error.__traceback__
+    while last is not None and last.tb_next is not None:
+        last = last.tb_next
+    return last is not None and last.tb_frame.f_globals.get("__name__", "").startswith("quorate.")
+
+
+def _raise_again(error: BaseException, frame: FrameType, event: str, argument: object) -> None:
+    """Raise where Python itself handles signals. Before a built-in call, that could skip the release of a lock."""
+    if event in ("call", "c_return") and frame.f_globals is not globals():
         raise error  # Python then removes this profile function
