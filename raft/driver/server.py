@@ -50,8 +50,8 @@ class SharingActor(RaftActor):
         self._held: "list[Propose | ProposeAll]" = []  # for a first feature level, a switch of code or a slow start
 
     def _propose(self, proposal: "Propose | ProposeAll", now: int) -> None:
-        if self._proposals_term != self.node.term and not self._held:
-            self._prepare_term(now)  # first, since it may begin a switch of code for which this proposal must wait
+        if self._proposals_term != self.node.term and not (self._held or self._must_hold(now)):
+            self._prepare_term(now)  # it may begin a switch of code, so `_must_hold` is asked again below
         if self.node.yield_reason:
             proposal.settle(ProposalRefused(self.node.yield_reason), None, 0, len(proposal.commands))
         elif self._held or self._must_hold(now):

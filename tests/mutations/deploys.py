@@ -81,7 +81,7 @@ DEPLOYS = (
     Mutation(
         "first command of a term passes the fence",
         (
-            ("raft/driver/server.py", "if self._proposals_term != self.node.term and not self._held:", "if False:"),
+            ("raft/driver/server.py", "self._prepare_term(now)", "pass"),
             (
                 "raft/driver/actor.py",
                 "        commands = list(proposal.commands)\n",

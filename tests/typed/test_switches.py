@@ -5,7 +5,7 @@ import pytest
 from quorate.actors.client.deadline import Deadline
 from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import ChangeInProgress, InvalidChange, NotLeader, ReadFailed
-from quorate.raft.machines.session_commands import in_session, register
+from quorate.raft.machines.session_commands import CLOCK, in_session, register
 from quorate.raft.members.releases import ReleaseNote
 from quorate.raft.members.state_transfer import StateChunk, StateRequest
 from quorate.transport_sim.workloads.ledger import Ledger
@@ -220,6 +220,21 @@ def test_first_command_of_a_term_waits_for_a_switch_that_begins_in_its_batch(sho
 
     cluster.expect_error(outcome, NotLeader)
     assert shop.call("pay", 100) == 178
+
+
+@pytest.mark.contract("T6")
+def test_first_command_of_a_term_follows_the_clock_if_a_switch_ends_in_its_batch(shop):
+    cluster = shop.cluster
+    declared = shop.machine("n1")._typed.calls["pay"]
+    shop.start(DEARER, *ALL)
+    cluster.run_until(lambda: cluster.leader() and shop.status(cluster.leader()) and shop.holds(cluster.leader()))
+    leader = cluster.node(cluster.leader())
+    switch_index = leader.log.last_index
+
+    cluster.pause(leader.id, 20)
+    cluster.expect_success(cluster.propose(payload=declared.encode((100,), {})))
+
+    assert leader.log.entry(switch_index + 1).data[0] == CLOCK
 
 
 def test_request_beyond_the_log_does_not_hold_back_other_transfers(shop):
