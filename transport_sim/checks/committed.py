@@ -14,7 +14,7 @@ from quorate.raft.membership import Configuration
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership, MembershipHistory
-from quorate.typed.releases.entries import Seal, decode
+from quorate.transport_sim.world.reference import sealed_fence
 
 from .session_model import SessionModel
 
@@ -97,9 +97,9 @@ class CommittedLog:
         if entry.data[:1] != bytes([RELEASE]):
             self._command_index = entry.index
             return
-        step = decode(entry.data[1:])
-        if isinstance(step, Seal) and step.is_fence and step.mark_index < self._command_index:
-            raise InvariantError("T5", f"entry {self._command_index} has passed the fence at {step.mark_index}")
+        fence_index = sealed_fence(entry.data[1:])
+        if fence_index is not None and fence_index < self._command_index:
+            raise InvariantError("T5", f"entry {self._command_index} has passed the fence at {fence_index}")
 
     def _skip_to(self, index: int, term: int) -> None:
         """Skip ahead to the index of a snapshot that replaces the whole log so far."""

@@ -24,6 +24,12 @@ from .stopwatch import SNAPSHOT
 from .typed import TypedHooks
 
 
+def sealed_fence(payload: bytes) -> int | None:
+    """Return the index of the fence that a `RELEASE` entry seals, if any."""
+    content = decode(payload)
+    return content.mark_index if isinstance(content, Seal) and content.is_fence else None
+
+
 class KnownReleases:
     """The releases of a typed machine that a run has had, numbered from 0."""
 
