@@ -79,6 +79,11 @@ DEPLOYS = (
         "",
     ),
     Mutation(
+        "leader forgets the records of an absent replica",
+        (("quorate/typed/releases/switching.py", "self._evidence |= ", "self._evidence = "),),
+        "tests/typed/test_switches.py",
+    ),
+    Mutation(
         "first command of a term passes the fence",
         (
             ("raft/driver/server.py", "self._prepare_term(now)", "pass"),

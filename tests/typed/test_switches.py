@@ -417,6 +417,24 @@ def test_result_that_only_the_dead_holder_has_computed_is_not_contradicted(pair)
     assert pair.call("pay", 100) == 270
 
 
+def test_replay_stays_refused_while_the_only_replica_with_the_record_is_rolled_back(pair):
+    cluster = pair.cluster
+    pair.deploy(DEARER, "n2")
+    notes = cluster.drop(ReleaseNote)
+    assert pair.call("pay", 100) == 180
+    pair.start(DEARER, "n1")
+    cluster.run(50)
+    cluster.release(notes)
+    cluster.elect("n2")
+    cluster.run_until(lambda: "start the previous release" in pair.why_not_ready("n2"))
+
+    cluster.kill("n1")
+    cluster.run(30 * cluster.election_timeout_ms)
+    pair.deploy(SHOP, "n1")
+
+    assert pair.call("pay", 100) == 270
+
+
 def test_digest_in_the_log_still_refuses_a_replay_after_a_restart(pair):
     pair.cluster.drop(StateChunk)
     pair.deploy(DEARER, "n2")

@@ -107,6 +107,7 @@ class Switching:
         self._mark_index = 0  # of the mark that is yet to be sealed
         self._mark_ms = 0  # when that was logged, or else when the next is due
         self._refusal = ""
+        self._evidence: dict[str, tuple[bytes, AtFence]] = {}  # each replica's code and replay, until the next switch
         for id, code, label in inherited.others:  # or the first step would lift the fence, for lack of reports
             self.receive(id, Report(code, label, is_leaving=False), leader.node.now)
 
@@ -158,6 +159,7 @@ class Switching:
         if self.fence is not None and self.has_work():
             self.fence = None
             self._transfers = 0
+            self._evidence = {}
         if self._release.is_authoritative and not self._own.is_leaving:
             self._served_ms = now
         if self.fence is not None and self.fence.switch_index:
@@ -319,6 +321,8 @@ class Switching:
         # Of equally good states, one of the next code needs no transfer.
         ranked = sorted(fenced.items(), key=lambda item: item[1].code != target)
         states = {id: each.at_fence for id, each in ranked if each.at_fence is not None}
+        # What a replica has reported holds while it is absent, as it is when a refused deploy is rolled back.
+        self._evidence |= {id: (fenced[id].code, state) for id, state in states.items()}
         certain = [id for id in states if fenced[id].is_certain]
         if self._own.is_certain:
             certain = [id for id in certain if id == self._node.id]  # its state has answered the callers
@@ -357,13 +361,13 @@ class Switching:
         found: list[Contradiction] = []
         for id in [id for id, each in states.items() if each.base_index == base_index]:
             found = []
-            for other, theirs in states.items():
-                if theirs.contradiction is not None and self.reports[other].code == self.reports[id].code:
+            for code, theirs in self._evidence.values():
+                if theirs.contradiction is not None and code == self.reports[id].code:
                     found.append(Contradiction(*theirs.contradiction))
-            for theirs in states.values():
+            for _, theirs in self._evidence.values():
                 found += contradictions(theirs.recorded, states[id].replayed)
             found = [each for each in found if each.at_index > base_index]
-            for theirs in states.values():
+            for _, theirs in self._evidence.values():
                 if theirs.contradiction is not None and base_index < theirs.min_base_index:
                     found.append(Contradiction(*theirs.contradiction))
             if not found or any(each.accepts_loss for each in states.values()):
