@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import os
 import re
 import time
 from collections.abc import Callable
@@ -12,6 +11,8 @@ from functools import partial
 from io import FileIO
 from pathlib import Path
 from typing import NamedTuple
+
+from quorate.system import files
 
 CGROUPS = Path("/sys/fs/cgroup")
 OWN_CGROUPS = Path("/proc/self/cgroup")
@@ -43,7 +44,7 @@ class RunQueue:
         """Return the thread's completed waits; zeros if they are unknown."""
         if self._file is not None:
             with suppress(OSError, ValueError):
-                _, queued_ns, slices = os.pread(self._file.fileno(), 128, 0).split()
+                _, queued_ns, slices = files.read_at(self._file.fileno(), 128, 0).split()
                 return Waits(int(queued_ns) / 1e9, int(slices))
         return Waits(0.0, 0)
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import math
+import mmap
 import os
-import resource
 import sys
 import time
 from collections.abc import Iterator
@@ -13,6 +13,8 @@ from pathlib import Path
 from typing import Any
 
 from gevent import get_hub
+
+from quorate.system.processes import open_file_limit
 
 from .registry import Histogram, Sample
 
@@ -32,10 +34,11 @@ class ProcessMetrics:
     """A `Source` for the process metrics that the operating system provides."""
 
     def samples(self) -> Iterator[Sample]:
-        used = resource.getrusage(resource.RUSAGE_SELF)
+
         yield Sample("build_info", 1, (_version(), sys.version.split()[0]))
-        yield Sample("process_cpu_seconds_total", used.ru_utime + used.ru_stime)
-        yield Sample("process_max_fds", resource.getrlimit(resource.RLIMIT_NOFILE)[0])
+        yield Sample("process_cpu_seconds_total", time.process_time())
+        if (limit := open_file_limit()) is not None:
+            yield Sample("process_max_fds", limit)
         try:
             fields = (_PROC / "stat").read_text().rpartition(")")[2].split()  # from field 3, see proc(5)
             pages = int((_PROC / "statm").read_text().split()[1])
@@ -45,7 +48,7 @@ class ProcessMetrics:
         began_s = int(fields[19]) / os.sysconf("SC_CLK_TCK")  # since boot
         yield Sample("process_start_time_seconds", time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) + began_s)
         yield Sample("process_threads", int(fields[17]))
-        yield Sample("process_resident_memory_bytes", pages * resource.getpagesize())
+        yield Sample("process_resident_memory_bytes", pages * mmap.PAGESIZE)
         yield Sample("process_open_fds", files)
 
 

@@ -6,19 +6,17 @@ So call `this_process` before creating anything that a hook would take for the p
 
 from __future__ import annotations
 
-import mmap
 import os
-import sys
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from functools import cached_property
 from typing import Any, TypeVar
 
+from quorate.system import processes
+
 from .native_threads import original
 
 T = TypeVar("T")
-
-MADV_WIPEONFORK = 18  # Linux's, which `mmap` does not name
 
 _new_lock = original("_thread", "RLock")  # a hook, a finalizer or a signal handler may call `this_process` again
 _pid = os.getpid()
@@ -28,8 +26,8 @@ _locks: dict[int, Any] = {}  # by process id, because an inherited lock may be h
 _hooks: list[Callable[[], object]] = []
 _thread_hooks: list[Callable[[], object]] = []
 _withheld: dict[int, os.stat_result] = {}  # by descriptor
-_page = mmap.mmap(-1, mmap.PAGESIZE, mmap.MAP_PRIVATE)
-_cached_pid = memoryview(_page).cast("i")  # 0 unless known; a system call would slow local reads by a fifth
+_page = processes.page_wiped_on_fork()
+_cached_pid = memoryview(_page or bytes(4)).cast("i")  # 0 unless known; a system call would slow local reads by a fifth
 
 
 def this_process() -> object:
@@ -77,18 +75,10 @@ def lockless_property(function: Callable[[Any], T]) -> cached_property[T]:
     return cached
 
 
-def _advise(advice: int) -> bool:
-    try:
-        _page.madvise(advice)
-    except OSError:
-        return False
-    return True
-
-
 def _catch_up() -> None:
     global _pid, _process
     pid = os.getpid()
-    if _is_wiped_on_fork:
+    if _page is not None:
         _cached_pid[0] = pid
     with _locks.setdefault(pid, _new_lock()):
         hooks = _thread_hooks if getattr(_thread, "pid", pid) != pid else []
@@ -108,7 +98,5 @@ def _disown_files() -> None:
                 disown(descriptor)
 
 
-# An emulator that accepts invalid advice may ignore all of it.
-_is_wiped_on_fork = sys.platform == "linux" and not _advise(-1) and _advise(MADV_WIPEONFORK)
 on_fork(_disown_files)
-os.register_at_fork(after_in_child=_catch_up)
+processes.register_at_fork(after_in_child=_catch_up)

@@ -29,6 +29,7 @@ from pykka.messages import _ActorStop
 from quorate.actors.log import logger
 from quorate.actors.logging.stack import MAX_CALLS, innermost, users_calls
 from quorate.actors.text import text_of
+from quorate.system.loops import prefer_libev
 
 from .forks import on_fork
 from .loop import TimedOut
@@ -414,3 +415,6 @@ def _begin_in_child() -> None:
 
 
 on_fork(_begin_in_child)
+
+
+prefer_libev()

@@ -13,19 +13,14 @@ from pykka import ActorRef
 from quorate.actors.ports import Clock
 from quorate.raft.driver.actor import Tick
 from quorate.raft.errors import InvalidConfig
-
-# CLOCK_BOOTTIME includes time spent suspended, so a node that resumes does not trust its old leader (contract E9).
-# Other systems have only the monotonic clock. On macOS, neither clock counts suspended time.
-_CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+from quorate.system import clocks
 
 
 class MonotonicClock:
     """The operating system's monotonic clock in milliseconds; changes of the wall clock do not affect it."""
 
     seconds = staticmethod(time.perf_counter)
-
-    def now_ms(self) -> int:
-        return time.clock_gettime_ns(_CLOCK) // 1_000_000
+    now_ms = staticmethod(clocks.now_ms)
 
 
 class SystemWall:

@@ -27,11 +27,12 @@ from quorate.raft.storage.identity import Identity
 from quorate.raft.storage.log import SEGMENT_BYTES
 from quorate.raft.storage.snapshots import PART, counted
 from quorate.raft.storage.store import create_from
+from quorate.system.files import sync_directory
 
 from .backup_file import BackupFile, opened_backup, path_of, path_or_stream
 from .new_cluster import MachineFailed, NewCluster, Saved, load
 from .ownership import DirectoryInTheWay, check_is_vacant, names_a_folder
-from .real_disk import WritableDirectory, make_directory, sync_directory
+from .real_disk import WritableDirectory, make_directory
 
 ProgressCallback = Callable[[int, int], object]
 """A progress callback, called with (bytes done, total bytes)."""

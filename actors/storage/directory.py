@@ -11,7 +11,6 @@ space: saving a local snapshot waits without delaying other work, and a download
 from __future__ import annotations
 
 import errno
-import os
 import secrets
 import stat
 import time
@@ -40,6 +39,7 @@ from quorate.raft.storage.identity import Identity, read_identity
 from quorate.raft.storage.log import SEGMENT_BYTES
 from quorate.raft.storage.recovery import Recovered
 from quorate.raft.storage.store import Store
+from quorate.system import permissions
 
 from . import first_limits, skipped, transfers
 from .alarms import Alarm, LoopAlarms
@@ -493,8 +493,8 @@ def warn_if_exposed(node: str, directory: Path) -> None:
     group-writable if this process belongs to the group, because that is how Kubernetes shares volumes (fsGroup).
     """
     status = directory.stat()
-    is_shared_by_root = status.st_uid == 0 and status.st_gid in (os.getegid(), *os.getgroups())
-    if status.st_mode & stat.S_IWOTH or (status.st_mode & stat.S_IWGRP and not is_shared_by_root):
+    access = permissions.access_of_others(status)
+    if access & stat.S_IWOTH or (access & stat.S_IWGRP and not permissions.is_shared_by_root(status)):
         logger.warning(
             "node {}: other users may write to {} (mode {:03o}) and change the stored data; run chmod 700 on it",
             node, directory, stat.S_IMODE(status.st_mode),

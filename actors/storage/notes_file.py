@@ -15,6 +15,7 @@ from quorate.actors.runtime import forks, slices
 from quorate.actors.runtime.native_threads import NativeEvent, start_thread
 from quorate.raft.snapshot import Snapshot
 from quorate.raft.storage.disk import perform
+from quorate.system import files
 
 FILE = "results"
 DIVERGED = "diverged.backup"
@@ -73,9 +74,11 @@ class NotesFile:
     def _write(self, data: bytes, offset: int) -> None:
         try:
             if self._file is None:
-                self._file = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+                self._file = files.open_file(self._path, os.O_WRONLY | os.O_CREAT | files.NO_FOLLOW)
                 forks.withhold(self._file)
-            self._size = offset + (len(data) if os.pwrite(self._file, data, offset) == len(data) else 0)
+            self._size = offset
+            files.write_at(self._file, data, offset)
+            self._size += len(data)
         except OSError as error:
             if not self._has_failed:
                 logger.warning("cannot write {}: {}; after a crash, the replay is not checked", self._path, error)

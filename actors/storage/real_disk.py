@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import fcntl
 import math
 import os
 import time
@@ -18,13 +17,13 @@ from quorate.raft.errors import NoEffect
 from quorate.raft.storage.errors import DamagedStorage, StorageError
 from quorate.raft.storage.files import BALLAST
 from quorate.raft.storage.identity import FILE as IDENTITY
-
-from . import macos
+from quorate.system import files
+from quorate.system.files import sync_directory
 
 LOCK = "lock"
 ATTEMPTS = 5  # attempts to read the directory of a running member
 PAUSE_S = 0.1  # between attempts
-_NEW = os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
+_NEW = os.O_RDWR | os.O_CREAT | os.O_EXCL
 
 Found = TypeVar("Found")
 
@@ -73,7 +72,7 @@ class ReadableDirectory:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
         self._files: dict[str, int] = {}
-        self._flags = os.O_RDONLY | os.O_CLOEXEC
+        self._flags = os.O_RDONLY
 
     def close(self) -> None:
         """Close all files. Idempotent."""
@@ -90,9 +89,9 @@ class ReadableDirectory:
     def read(self, name: str, offset: int, limit: int) -> bytes:
         """Return `limit` bytes from an offset; fewer only at the end of the file."""
         file = self._open(name)
-        data = os.pread(file, limit, offset)
+        data = files.read_at(file, limit, offset)
         while 0 < len(data) < limit:
-            more = os.pread(file, limit - len(data), offset + len(data))
+            more = files.read_at(file, limit - len(data), offset + len(data))
             if not more:
                 break
             data += more
@@ -101,7 +100,7 @@ class ReadableDirectory:
     def _open(self, name: str) -> int:
         file = self._files.get(name)
         if file is None:
-            file = self._files[name] = forks.withhold(os.open(self.directory / name, self._flags))
+            file = self._files[name] = forks.withhold(files.open_file(self.directory / name, self._flags))
         return file
 
     def _close(self, name: str) -> None:
@@ -115,7 +114,7 @@ class WritableDirectory(ReadableDirectory):
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory)
-        self._flags = os.O_RDWR | os.O_CLOEXEC
+        self._flags = os.O_RDWR
 
     def create(self, name: str, size: int) -> None:
         """Create a file of zeros and reserve its space. On a full disk this fails and leaves no file.
@@ -125,42 +124,30 @@ class WritableDirectory(ReadableDirectory):
         self._close(name)
         path = self.directory / name
         try:
-            file = os.open(path, _NEW, 0o600)
+            file = files.open_file(path, _NEW)
         except FileExistsError:
             path.unlink()
-            file = os.open(path, _NEW, 0o600)
+            file = files.open_file(path, _NEW)
         self._files[name] = forks.withhold(file)
         if size:
             try:
-                if hasattr(os, "posix_fallocate"):
-                    os.posix_fallocate(file, 0, size)
-                else:
-                    macos.reserve(file, size)
+                files.reserve(file, size)
             except OSError:
                 self.delete(name)  # the partial file may hold some of the space
                 raise
 
     def write(self, name: str, offset: int, data: bytes) -> None:
         """Write into a file, which grows if necessary."""
-        file = self._open(name)
-        written = os.pwrite(file, data, offset)
-        while written < len(data):
-            more = os.pwrite(file, data[written:], offset + written)
-            if not more:
-                raise OSError(errno.EIO, "the write made no progress", name)
-            written += more
+        files.write_at(self._open(name), data, offset)
 
     def sync(self, name: str) -> None:
         """Make the written data of a file durable."""
-        if hasattr(os, "fdatasync"):
-            os.fdatasync(self._open(name))
-        else:
-            macos.sync(self._open(name))
+        files.sync(self._open(name))
 
     def rename(self, name: str, new_name: str) -> None:
         """Rename a file, replacing any file with the new name."""
         self._close(new_name)
-        (self.directory / name).rename(self.directory / new_name)
+        (self.directory / name).replace(self.directory / new_name)
         if name in self._files:
             self._files[new_name] = self._files.pop(name)
 
@@ -187,12 +174,10 @@ class RealDisk(WritableDirectory):
         super().__init__(directory.absolute())  # the program may change its working directory
         if not (directory / IDENTITY).exists():
             make_directory(directory)
-        self._lock = forks.withhold(os.open(directory / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
-        try:
-            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        self._lock = forks.withhold(files.open_file(directory / LOCK, os.O_RDWR | os.O_CREAT))
+        if not files.try_lock(self._lock):
             forks.close(self._lock)
-            raise DirectoryInUse(directory) from None
+            raise DirectoryInUse(directory)
         self._process = forks.this_process()
 
     def close(self) -> None:
@@ -200,7 +185,7 @@ class RealDisk(WritableDirectory):
         super().close()
         if self._lock >= 0:
             if self._process is forks.this_process():
-                fcntl.flock(self._lock, fcntl.LOCK_UN)  # a child forked from C may still have the file open
+                files.unlock(self._lock)  # a child forked from C may still have the file open
             forks.close(self._lock)
             self._lock = -1
 
@@ -226,12 +211,10 @@ def held(directory: Path) -> Iterator[None]:
     if not (directory / LOCK).exists():  # a copied directory without a lock file: no node has opened it yet
         yield
         return
-    lock = os.open(directory / LOCK, os.O_RDONLY | os.O_CLOEXEC)
+    lock = files.open_file(directory / LOCK, os.O_RDONLY)
     try:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise DirectoryInUse(directory) from None
+        if not files.try_lock(lock, shared=True):
+            raise DirectoryInUse(directory)
         yield
     finally:
         os.close(lock)
@@ -291,18 +274,6 @@ def _make_directory(directory: Path, mode: int, mode_above: int) -> None:
     elif not os.access(above, os.R_OK | os.W_OK) or directory.stat().st_dev != above.stat().st_dev:
         return
     sync_directory(above)
-
-
-def sync_directory(directory: Path) -> None:
-    """Make file creations, deletions and renames in a directory durable."""
-    file = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        if hasattr(os, "fdatasync"):
-            os.fsync(file)
-        else:
-            macos.sync(file)
-    finally:
-        os.close(file)
 
 
 def problem_of(error: BaseException) -> str:

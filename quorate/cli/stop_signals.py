@@ -8,6 +8,8 @@ import signal
 import time
 from collections.abc import Callable
 
+from quorate.system import processes
+
 REPEAT_S = 0.5  # a wrapper such as `timeout` or `uv run` forwards a signal that its child has also received
 
 
@@ -28,7 +30,7 @@ class StopSignals:
         self.is_polled = False
         self.interrupt: Callable[[], object] = _raise_interrupt
         self._last_s = -math.inf
-        os.register_at_fork(after_in_child=self._uninstall)  # a job must be able to terminate its children
+        processes.register_at_fork(after_in_child=self._uninstall)  # a job must be able to terminate its children
 
     def install(self) -> None:
         signal.signal(signal.SIGTERM, self._handle)

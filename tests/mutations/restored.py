@@ -61,7 +61,7 @@ RESTORED = (
     ),
     Mutation(
         "a running member counts as a survivor",
-        (("actors/storage/real_disk.py", "fcntl.LOCK_SH | fcntl.LOCK_NB", "fcntl.LOCK_UN"),),
+        (("actors/storage/real_disk.py", "not files.try_lock(lock, shared=True)", "False"),),
         _LOCAL,
     ),
 )

@@ -43,7 +43,7 @@ UNTRUSTED = (
     ),
     Mutation(
         "a new file is written to where a link leads",
-        (("actors/storage/real_disk.py", "os.O_CREAT | os.O_EXCL |", "os.O_CREAT |"),),
+        (("actors/storage/real_disk.py", "os.O_CREAT | os.O_EXCL", "os.O_CREAT"),),
         CLAIMS,
     ),
     Mutation(

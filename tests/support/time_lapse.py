@@ -17,12 +17,16 @@ from threading import get_ident
 
 import gevent
 
+from quorate.system.loops import prefer_libev
+
 TIMEOUT_S = 10.0  # how long a thread of this process may work before time continues without it
 LATE_S = 0.0001  # a timer never rings early, and hardly ever at its very moment
 QUICKNESS = 4  # how much quicker than this machine the one is that is imagined, so that a slow one does too
 
+prefer_libev()
 _Loop = gevent.config.loop
-_real_monotonic, _real_clock_gettime_ns, _thread_time = time.monotonic, time.clock_gettime_ns, time.thread_time
+_CLOCK = "perf_counter_ns" if sys.platform == "win32" else "clock_gettime_ns"  # the one that members read
+_real_monotonic, _real_clock_ns, _thread_time = time.monotonic, getattr(time, _CLOCK), time.thread_time
 
 
 class Timer:
@@ -233,10 +237,10 @@ def lapse(monkeypatch):
     def monotonic():
         return passing.now() if get_ident() == here else _real_monotonic()
 
-    def clock_gettime_ns(clock):
-        return int(passing.now() * 1e9) if get_ident() == here else _real_clock_gettime_ns(clock)
+    def clock_ns(*clock):
+        return int(passing.now() * 1e9) if get_ident() == here else _real_clock_ns(*clock)
 
     monkeypatch.setattr(time, "monotonic", monotonic)
-    monkeypatch.setattr(time, "clock_gettime_ns", clock_gettime_ns)
+    monkeypatch.setattr(time, _CLOCK, clock_ns)
     yield
     loop.end()

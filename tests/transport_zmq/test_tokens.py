@@ -15,12 +15,13 @@ from quorate import AsyncClient, Client, Lock, NotAdmitted, OutcomeUnknown, Unau
 from quorate.actors.runtime import background
 from quorate.cli.main import cli
 from quorate.cli.plain_client import PlainClient
+from quorate.system import tcp
 from quorate.transport_zmq.refusal import HANDSHAKE, REVOKED, ROLE, UNKNOWN_KEY
 from quorate.transport_zmq.security.allow_list import AllowList
 from quorate.transport_zmq.security.keys import KeyPair
 from quorate.transport_zmq.security.secret import Secrets, generate
 from quorate.transport_zmq.security.tokens import Token, TokenGrant
-from quorate.transport_zmq.sockets import channel, listener, tcp
+from quorate.transport_zmq.sockets import channel, listener
 from quorate.transport_zmq.sockets.address import Address
 from quorate.transport_zmq.sockets.client_connection import MAX_ABORTED_HANDSHAKES
 from quorate.transport_zmq.sockets.inbound import FIRST_MESSAGE_BYTES

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 import zmq
 
+from quorate.system import tcp
 from quorate.transport_zmq.statistics import QUEUE_FULL, UNCONNECTED
 
 from .address import Address
@@ -102,7 +103,8 @@ class Connection:
             (zmq.HANDSHAKE_IVL, SILENCE_MS),
             (zmq.HEARTBEAT_IVL, heartbeat_ms),
             (zmq.HEARTBEAT_TIMEOUT, unanswered_ms(silence_ms)),
-            (zmq.TCP_MAXRT, 2 * silence_ms),  # for sandboxes that give the watchdog no TCP statistics
+            # For sandboxes that give the watchdog no TCP statistics.
+            (zmq.TCP_MAXRT, tcp.retransmission_limit(2 * silence_ms)),
         ):
             socket.set(option, value)
         self._prepare()

@@ -13,7 +13,6 @@ another client has to reconnect.
 from __future__ import annotations
 
 import math
-import resource
 import time
 from collections.abc import Callable
 from itertools import islice
@@ -22,10 +21,11 @@ from typing import Any
 import zmq
 from gevent import get_hub
 
+from quorate.system import tcp
+from quorate.system.processes import open_file_limit
 from quorate.transport_zmq.refusal import FLOOD, PARTS, REVOKED, TOO_MANY_CONNECTIONS, UNFINISHED, UNKNOWN_KEY
 from quorate.transport_zmq.statistics import Statistics
 
-from . import tcp
 from .address import Address
 from .allocated import Growth
 from .security import user_of
@@ -105,10 +105,8 @@ class Inbound:
         self._has_queued_messages = some_wait
         self._silence_ms = silence_ms
         self._statistics = statistics
-        files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-        self._max_connections = (
-            connections if files == resource.RLIM_INFINITY else min(connections, files // FILE_LIMIT_DIVISOR)
-        )
+        files = open_file_limit()
+        self._max_connections = connections if files is None else min(connections, files // FILE_LIMIT_DIVISOR)
         self._message_bytes = message_bytes + SPARE_BYTES
         self._overhead_bytes = CURVE_BYTES if encrypted else PLAIN_BYTES
         self._connections: dict[int, InboundConnection] = {}  # by descriptor; the next one to check comes first

@@ -11,6 +11,7 @@ import zmq
 
 from quorate.actors.log import logger
 from quorate.actors.runtime.alarm import Alarm
+from quorate.system import tcp
 from quorate.transport_zmq.errors import CannotListen
 from quorate.transport_zmq.refusal import HANDSHAKE
 from quorate.transport_zmq.security.allow_list import READER
@@ -121,7 +122,7 @@ class Listener:
             (zmq.HANDSHAKE_IVL, HANDSHAKE_MS),
             (zmq.HEARTBEAT_IVL, SILENCE_MS // 2),
             (zmq.HEARTBEAT_TIMEOUT, unanswered_ms(SILENCE_MS)),
-            (zmq.TCP_MAXRT, SILENCE_MS),
+            (zmq.TCP_MAXRT, tcp.retransmission_limit(SILENCE_MS)),
             (zmq.BACKLOG, BACKLOG),
         ):
             socket.set(option, int(value))

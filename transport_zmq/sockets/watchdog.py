@@ -12,8 +12,7 @@ from typing import Any
 
 from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.loop import Loop
-
-from . import tcp
+from quorate.system import tcp
 
 MAX_STALLED_CHECKS = 4  # checks without progress before the connection is closed
 BULK_BYTES = 4096  # heartbeats and small requests in flight stay below this size

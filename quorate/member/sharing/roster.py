@@ -6,7 +6,6 @@ owners, or forked and not yet attached. An entry is an empty file whose name say
 
 from __future__ import annotations
 
-import fcntl
 import os
 import sys
 from contextlib import suppress
@@ -17,6 +16,7 @@ from typing import NamedTuple
 from quorate.actors.log import logger
 from quorate.actors.runtime import forks
 from quorate.actors.storage.ownership import PROCESSES
+from quorate.system import files, processes
 
 from .protocol import Edition, Presence, Role
 
@@ -101,7 +101,7 @@ class FileRoster:
         text = encode(Presence(self.pid, Role.WORKER, edition))
         with suppress(OSError):
             self._folder.mkdir(0o700, exist_ok=True)
-            with open(os.open(self._folder / OWNER, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
+            with open(files.open_file(self._folder / OWNER, os.O_WRONLY | os.O_CREAT), "wb") as file:
                 file.write(text.ljust(OWNER_BYTES).encode())
 
     def last_owner(self) -> Presence | None:
@@ -123,12 +123,11 @@ class FileRoster:
             self._folder.mkdir(0o700, exist_ok=True)
             path = self._folder / f"{encode(presence)}.{os.urandom(4).hex()}"  # containers may share process ids
             try:
-                descriptor = forks.withhold(os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600))
+                descriptor = forks.withhold(files.open_file(path, os.O_RDWR | os.O_CREAT | os.O_EXCL))
             except FileNotFoundError:
                 continue
             with suppress(OSError):
-                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                if path.exists():
+                if files.try_lock(descriptor) and path.exists():
                     return _Entry(path, descriptor)
             forks.close(descriptor)
             path.unlink(missing_ok=True)
@@ -170,8 +169,9 @@ def _is_child_of_uvicorn() -> bool:
 def _sweep(path: Path) -> bool:
     """Delete an entry if its process has ended; return whether it stays."""
     try:
-        with path.open("rb") as file:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        with open(files.open_file(path, os.O_RDONLY), "rb") as file:
+            if not files.try_lock(file.fileno(), shared=True):
+                return True
             path.unlink()
     except (FileNotFoundError, PermissionError):  # another user's process is refused anyway
         return False
@@ -206,5 +206,5 @@ def _after_fork() -> None:
             roster.enter(edition, Role.WORKER)
 
 
-os.register_at_fork(before=_before_fork)
+processes.register_at_fork(before=_before_fork)
 forks.on_fork(_after_fork)

@@ -5,13 +5,15 @@ A descriptor may have been reused by the time it is handled here, so `end` also 
 
 from __future__ import annotations
 
-import fcntl
 import socket as tcp
 import struct
 import sys
-import termios
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeVar
+
+if sys.platform != "win32":
+    import fcntl
+    import termios
 
 DROPPED_BYTES = 64 * 1024 * 1024  # bytes discarded per `recv` call; MSG_TRUNC needs no buffer
 REPORTS = sys.platform == "linux"
@@ -36,6 +38,11 @@ class Progress(NamedTuple):
     silent_ms: int
     arrived_bytes: int
     read_bytes: int
+
+
+def retransmission_limit(ms: int) -> int:
+    """Return the value for `zmq.TCP_MAXRT`. Under Wine, any limit makes connections fail."""
+    return 0 if sys.platform == "win32" else ms
 
 
 def peer_of(descriptor: int) -> Any:

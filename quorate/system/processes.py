@@ -1,0 +1,44 @@
+"""This process: its forks and its limits."""
+
+from __future__ import annotations
+
+import mmap
+import os
+import sys
+from collections.abc import Callable
+
+_MADV_WIPEONFORK = 18  # Linux's, which `mmap` does not name
+
+
+def register_at_fork(**hooks: Callable[[], object]) -> None:
+    """Like `os.register_at_fork`, where there are forks."""
+    if sys.platform != "win32":
+        os.register_at_fork(**hooks)
+
+
+def page_wiped_on_fork() -> mmap.mmap | None:
+    """Return memory that reads as zeros in a forked child; None if the system has none."""
+    if sys.platform == "linux":
+        page = mmap.mmap(-1, mmap.PAGESIZE, mmap.MAP_PRIVATE)
+
+        def advise(advice: int) -> bool:
+            try:
+                page.madvise(advice)
+            except OSError:
+                return False
+            return True
+
+        if not advise(-1) and advise(_MADV_WIPEONFORK):  # an emulator that accepts invalid advice may ignore all of it
+            return page
+    return None
+
+
+def open_file_limit() -> int | None:
+    """Return how many files and sockets this process may have open; None if there is no limit."""
+    if sys.platform == "win32":
+        return None
+    else:
+        import resource
+
+        limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+        return None if limit == resource.RLIM_INFINITY else limit
