@@ -123,3 +123,9 @@ def unlock(file: int) -> None:
         import fcntl
 
         fcntl.flock(file, fcntl.LOCK_UN)
+
+
+def allocated_bytes(status: os.stat_result) -> int:
+    """Return the space that a file takes on its disk, or its size where the system does not count blocks."""
+    blocks: int = getattr(status, "st_blocks", 0)
+    return blocks * 512 or status.st_size
