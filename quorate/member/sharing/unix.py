@@ -6,11 +6,10 @@ A daemon takes only the directory's lock file. So whoever holds this lock is an 
 from __future__ import annotations
 
 import _socket
-import fcntl
 import os
 import struct
 import sys
-from _socket import AF_UNIX, SHUT_RDWR, SOCK_STREAM, SOMAXCONN, socket  # which no library monkey-patches
+from _socket import SHUT_RDWR, SOCK_STREAM, SOMAXCONN, socket  # which no library monkey-patches
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -26,6 +25,7 @@ from quorate.actors.runtime.native_threads import start_thread
 from quorate.actors.storage.ownership import SOCKET
 from quorate.actors.storage.real_disk import make_directory
 from quorate.member.errors import in_use
+from quorate.system import files
 
 from .protocol import Message, Pipe, Receiver
 from .roster import FileRoster
@@ -71,14 +71,14 @@ class UnixRendezvous:
             self.roster.withdraw()
             return False  # a member needs them; another process can still serve this one's exit handlers
         try:
-            fcntl.flock(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return False
+            return files.try_lock(self._descriptor)
         except (OSError, ValueError):
             pass  # nothing can be shared here, and the storage's own lock turns other processes away
         return True
 
     def listen(self, accept: Callable[[Pipe], object]) -> None:
+        if sys.platform == "win32":
+            return
         listener = _new_socket()
         self._listening.callback(_close, listener)
         try:
@@ -112,7 +112,7 @@ class UnixRendezvous:
         with suppress(OSError):  # the directory is gone
             self._listening.close()
         with suppress(OSError, ValueError):
-            fcntl.flock(self._descriptor, fcntl.LOCK_UN)
+            files.unlock(self._descriptor)
 
     def connect(self) -> Pipe | None:
         connection = None
@@ -133,8 +133,8 @@ class UnixRendezvous:
         self.roster.withdraw()
         if self.roster.has_folder and not self.roster.present():
             with suppress(OSError, ValueError):
-                fcntl.flock(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                self.roster.remove_if_empty()
+                if files.try_lock(self._descriptor):
+                    self.roster.remove_if_empty()
         self.unlock()
         if self._descriptor >= 0:
             forks.close(self._descriptor)
@@ -227,7 +227,7 @@ def _is_too_late_for_threads() -> bool:
 
 
 def _new_socket(descriptor: int | None = None) -> socket:
-    new = socket(AF_UNIX, SOCK_STREAM, 0, descriptor)
+    new = socket(_socket.AF_UNIX, SOCK_STREAM, 0, descriptor)
     forks.withhold(new.fileno())  # a child's copy would hide this process's exit from the others
     new.setblocking(False)
     return new
