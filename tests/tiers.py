@@ -9,11 +9,12 @@ Every test is in exactly one tier, the slowest one that these rules give it:
 5. so are the `FURTHER_VARIANTS` of slow scenarios;
 6. and so are slow tests with few `INPUTS`, unless they or their inputs have changed (`tests/recent.py`).
 
-Without `--tier`, pytest runs every test that it is given.
+Without `--tier`, pytest runs every test that it is given, except those marked for another system: `posix`, `windows`.
 """
 
 import os
 import re
+import sys
 from pathlib import Path
 
 import pytest
@@ -22,6 +23,7 @@ from tests.recent import has_changed
 
 TESTS = Path(__file__).resolve().parent
 TIERS = FAST, SYSTEM, LONG, EXTENDED = "fast", "system", "long", "extended"
+OTHER_SYSTEM = "posix" if sys.platform == "win32" else "windows"
 PLANTED_BUGS = TESTS / "mutations" / "test_mutations.py"
 SYSTEM_FIXTURES = {"micropython", "any_micropython", "browser"}
 # The kernel schedules all containers as one group, so these tests starve each other if they run at the same time.
@@ -203,6 +205,11 @@ def tiers_of(items):
         yield max(tiers, key=TIERS.index)
 
 
+def deselect(config, items, is_unwanted):
+    config.hook.pytest_deselected(items=[item for item in items if is_unwanted(item)])
+    items[:] = [item for item in items if not is_unwanted(item)]
+
+
 def pytest_addoption(parser):
     parser.addoption("--tier", choices=TIERS, help="run only the tests of this tier; see tests/tiers.py")
 
@@ -217,12 +224,12 @@ def pytest_ignore_collect(collection_path, config):
 
 @pytest.hookimpl(tryfirst=True)  # before a shuffle or `-k` changes which seeds come first
 def pytest_collection_modifyitems(config, items):
+    deselect(config, items, lambda item: item.get_closest_marker(OTHER_SYSTEM))
     tier = config.getoption("tier")
     if tier is None:
         return
     tiers = dict(zip(items, tiers_of(items), strict=True))
-    config.hook.pytest_deselected(items=[item for item in items if tiers[item] != tier])
-    items[:] = [item for item in items if tiers[item] == tier]
+    deselect(config, items, lambda item: tiers[item] != tier)
     if tier in (LONG, EXTENDED):
         order = [path for path in PATHS if PATHS[path] in (LONG, EXTENDED)]
         items.sort(key=lambda item: order.index(path) if (path := listed_path(item.path)) in order else len(order))
