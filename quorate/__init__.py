@@ -16,11 +16,11 @@ Where to start:
 Names are imported on first use, so `import quorate` is fast.
 """
 
-from importlib import import_module as _import_module
 from importlib.machinery import ModuleSpec as _ModuleSpec
 
 from . import errors
 from . import layout as _layout
+from .lazy import load as _load
 
 DISTRIBUTION = "quorate-raft"  # distinguishes this package from others with the same name
 
@@ -90,12 +90,12 @@ __all__ = sorted(_MODULE_OF)
 
 def __getattr__(name: str) -> object:
     if name == "main":  # the entry point of 0.1 installations
-        return _import_module("quorate.__main__").main
+        return _load("quorate.__main__", name)
     if name in _SUBMODULES:
-        return _import_module(f"quorate.{name}")
+        return _load(f"quorate.{name}")
     if name not in _MODULE_OF:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    value = globals()[name] = getattr(_import_module(_MODULE_OF[name]), name)
+    value = globals()[name] = _load(_MODULE_OF[name], name)
     return value
 
 

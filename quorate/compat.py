@@ -15,6 +15,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 
 from . import layout
 from .layout import SHORT_NAMES
+from .lazy import load
 from .old_names import EXPORTED, MOVED, RENAMED, moved_modules
 
 TYPE_CHECKING = False
@@ -162,13 +163,13 @@ class _Forwarder:
         renamed = RENAMED.get(f"{self._old}:{name}")
         if renamed is not None:
             home, _, new = renamed.partition(":")
-            return getattr(import_module(home), new)
+            return load(home, new)
         if not name.startswith("__") and hasattr(self._home, name):
             return getattr(self._home, name)
         # The exporting packages used to import their modules, so programs reach those as attributes.
         module = f"{self._old}.{name}"
         if self._exported and not name.startswith("_") and (_moved_spec(module) or _prefixed_spec(module)):
-            return import_module(module)
+            return load(module)
         raise AttributeError(f"module {self._old!r} has no attribute {name!r}")
 
     def public_names(self) -> list[str]:

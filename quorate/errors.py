@@ -10,7 +10,7 @@
 All of them can be imported from `quorate` too. Each is defined next to the code that raises it.
 """
 
-from importlib import import_module
+from .lazy import load
 
 _EXPORTS = {
     "quorate.actors.errors": (
@@ -64,7 +64,7 @@ else:
     def __getattr__(name: str) -> object:
         for module, names in _EXPORTS.items():
             if name in names.split():
-                return getattr(import_module(module), name)
+                return load(module, name)
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
     def __dir__() -> list[str]:

@@ -5,10 +5,11 @@ Start reading at `process.py`. Every management command imports this package, so
 
 from __future__ import annotations
 
-from importlib import import_module
 from typing import TYPE_CHECKING, Any, cast
 
 from django.utils.functional import SimpleLazyObject
+
+from quorate.lazy import load
 
 from .process import get_member
 
@@ -26,5 +27,5 @@ member = cast("Member", SimpleLazyObject(get_member))
 
 def __getattr__(name: str) -> Any:
     if name in ("Cache", "Tasks"):
-        return getattr(import_module(f".{name.lower()}", __name__), name)
+        return load(f"{__name__}.{name.lower()}", name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -33,6 +33,35 @@ def test_names_of_every_package_are_exported():
         _ = quorate.Nothing
 
 
+@pytest.mark.contract("W1")
+@pytest.mark.parametrize(
+    ("line", "broken"),
+    [
+        ("from quorate import Machine", "quorate.typed"),
+        ("import quorate; hasattr(quorate, 'typed')", "quorate.typed"),
+        ("from quorate.errors import Refusal", "quorate.transport_zmq.refusal"),
+        ("from quorate.django import Cache", "quorate.django.cache"),
+        ("from actors import LocalCluster", "quorate.cluster"),
+    ],
+)
+def test_error_in_a_lazy_import_is_not_reported_as_a_missing_name(line, broken, tmp_path):
+    program = f"""
+import os, sys, quorate
+
+class Broken:
+    def find_spec(name, *_):
+        if name == {broken!r}:
+            os.call_of_another_system
+
+sys.meta_path.insert(0, Broken)
+{line}
+"""
+    *_, error = python(program, tmp_path)
+
+    assert error.startswith("ImportError: cannot import quorate.")
+    assert error.endswith("module 'os' has no attribute 'call_of_another_system'")
+
+
 def test_dir_and_help_show_every_name():
     text = pydoc.render_doc(quorate, renderer=pydoc.plaintext)
 
