@@ -97,11 +97,13 @@ build/installed: $(VENV)/.docs
 	@rm -rf $@/bench && cp -Rp bench $@
 	@cp -R $@/raft-stubs $@/raft # for the imports of micro/: mypy reads stub-only packages only from site-packages
 
-MYPY := cd build/installed && ../../$(BIN)/mypy --config-file ../../pyproject.toml --cache-dir ../../.mypy_cache
+MYPY := cd build/installed && ../../$(BIN)/mypy --config-file ../../pyproject.toml
 
-types: $(VENV)/.dev build/installed ## Check types
-	$(MYPY)
-	$(MYPY) ../../ops/terraform/modules/cluster/machine/files/*.py
+types: $(VENV)/.dev build/installed ## Check types, as on Linux, macOS and Windows
+	$(MYPY) --platform linux --cache-dir ../../.mypy_cache/linux
+	$(MYPY) --platform darwin --cache-dir ../../.mypy_cache/darwin
+	$(MYPY) --platform win32 --cache-dir ../../.mypy_cache/win32
+	$(MYPY) --platform linux --cache-dir ../../.mypy_cache/linux ../../ops/terraform/modules/cluster/machine/files/*.py
 
 architecture: $(VENV)/.dev build/installed ## Check which package imports which
 	cd build/installed && ../../$(BIN)/lint-imports --no-logo --no-cache ../../pyproject.toml

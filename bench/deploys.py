@@ -21,6 +21,7 @@ import click
 from quorate.daemon.local_daemons import free_ports, signals_as_exceptions
 
 from .peers.system import home
+from .probe import load_average
 
 CHECKOUT = Path(__file__).resolve().parents[1]
 NAMES = ("n1", "n2", "n3")
@@ -107,7 +108,7 @@ def measure(deploys: int, records: int) -> dict[str, Any]:
         "median_pause_ms": median(pauses_ms),
         "longest_pause_ms": max(pauses_ms),
         "slowest_request_ms": round(1000 * fleet.slowest_s),
-        "load_average": round(os.getloadavg()[0], 2),
+        "load_average": load_average(),
     }
 
 

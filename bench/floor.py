@@ -30,6 +30,7 @@ import zmq
 
 from quorate.cli.bench.histogram import Histogram
 from quorate.cli.bench.load import WARM_UP_PART
+from quorate.system import files
 
 FOLLOWERS = 2
 FILE_BYTES = 1 << 26
@@ -43,16 +44,17 @@ class File:
 
     def __init__(self, path: Path) -> None:
         self._file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC)
-        os.posix_fallocate(self._file, 0, FILE_BYTES)
+        files.reserve(self._file, FILE_BYTES)
         self._offset = 0
 
     def write(self, data: bytes) -> None:
         if self._offset + len(data) > FILE_BYTES:
             self._offset = 0
-        self._offset += os.pwrite(self._file, data, self._offset)
+        files.write_at(self._file, data, self._offset)
+        self._offset += len(data)
 
     def sync(self) -> None:
-        os.fdatasync(self._file)
+        files.sync(self._file)
 
 
 def waiting(socket: zmq.Socket[bytes]) -> Iterator[Parts]:

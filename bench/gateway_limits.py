@@ -193,7 +193,8 @@ def measure(port: int, pid: int, secrets: Secrets, seed: int, rounds: int, crowd
             small[_health(port)] += 1
             slowest_s = max(slowest_s, time.monotonic() - started_s)
             if _peak_mib(pid) > CAP_MIB:  # as a cgroup would; a resource limit also counts the threads' unused stacks
-                os.kill(pid, signal.SIGKILL)
+                if sys.platform != "win32":
+                    os.kill(pid, signal.SIGKILL)
                 raise MemoryError(f"the gateway took more than {CAP_MIB} MiB")
     return Outcome(_peak_mib(pid), slowest_s, load.result(), small)
 

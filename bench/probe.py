@@ -6,7 +6,7 @@ the only module that uses private attributes for it.
 
 from __future__ import annotations
 
-import os
+import mmap
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -59,7 +59,12 @@ def snapshots(cluster: LocalCluster) -> list[int]:
 def rss_bytes(pid: int | None = None) -> int:
     """Return the resident set size of a process, by default this one."""
     statm = STATM if pid is None else Path(f"/proc/{pid}/statm")
-    return int(statm.read_text(encoding="ascii").split()[1]) * os.sysconf("SC_PAGE_SIZE")
+    return int(statm.read_text(encoding="ascii").split()[1]) * mmap.PAGESIZE
+
+
+def load_average() -> float:
+    """Return the machine's load over the last minute."""
+    return float(Path("/proc/loadavg").read_text(encoding="ascii").split()[0])
 
 
 def processor_s(pid: int) -> float:

@@ -6,6 +6,7 @@ python -m bench.workers --help
 from __future__ import annotations
 
 import json
+import mmap
 import os
 import subprocess
 import sys
@@ -21,7 +22,7 @@ from quorate.cli.options import PathType
 from quorate.daemon.local_daemons import free_ports, signals_as_exceptions
 
 from .peers.system import home
-from .probe import processor_s, rss_bytes
+from .probe import load_average, processor_s, rss_bytes
 
 CHECKOUT = Path(__file__).resolve().parents[1]
 CALLS_PER_TURN = {"read": 200, "write": 5}  # so few that both sides meet the same load on the machine
@@ -103,7 +104,7 @@ def calls(rounds: int) -> Figures:
 
 def idle(rounds: int) -> Figures:
     bare = subprocess.check_output([sys.executable, "-c", "print(open('/proc/self/statm').read())"])
-    bare_bytes = int(bare.split()[1]) * os.sysconf("SC_PAGE_SIZE")
+    bare_bytes = int(bare.split()[1]) * mmap.PAGESIZE
     with cluster(3) as hosts:
         pids = [find(hosts, role).attach().pid for role in ("leader", "follower")]
         before_s, seconds = {pid: processor_s(pid) for pid in pids}, 2 * rounds
@@ -166,7 +167,7 @@ def main(parts: tuple[str, ...], rounds: int, tree: Path, as_json: bool) -> None
     }
     figures = {}
     for part in parts or list(measure)[:-1]:
-        figures[part] = dict(measure[part](rounds), load_average=os.getloadavg()[0])
+        figures[part] = dict(measure[part](rounds), load_average=load_average())
         if not as_json:
             click.echo("\n".join(f"{part:9}{name:22}{value:9.2f}" for name, value in figures[part].items()))
     if as_json:
