@@ -13,8 +13,7 @@ import time
 from quorate.actors.log import logger
 from quorate.actors.logging.stack import stack_of
 from quorate.actors.runtime.native_threads import original
-
-from .scheduling import cpu_clock
+from quorate.system.usage import cpu_clock
 
 HELD_S = 0.5  # a single wait this long is reported
 BUSY_S = 10.0  # threads that compete for the GIL this long are reported
@@ -31,7 +30,7 @@ class GilWatch:
 
     def __init__(self) -> None:
         self._member_thread = original("_thread", "get_ident")()
-        self._member_cpu_s = cpu_clock(self._member_thread) or float  # on macOS it counts as the host's
+        self._member_cpu_s = cpu_clock(self._member_thread) or float  # without a clock, it counts as the host's
         self._looked_s = time.monotonic()
         self._busy_s = 0.0  # time in which the GIL was contended, less the time in which it was not
         self._host_cpu_s = self._host_cpu()

@@ -30,9 +30,9 @@ from quorate.actors.log import logger
 from quorate.actors.logging.stack import stack_of
 from quorate.actors.runtime.forks import on_fork
 from quorate.actors.runtime.native_threads import NativeEvent, original, start_thread
+from quorate.system.usage import RunQueue, Throttling, Waits, cpu_clock
 
 from .gil_watch import GilWatch
-from .scheduling import RunQueue, Throttling, Waits, cpu_clock
 
 LIMIT_S = 0.05  # shorter stalls are ignored
 WARN_AFTER_S = 0.25  # longer stalls are logged; a busy host causes many shorter ones

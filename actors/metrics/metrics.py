@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -14,6 +15,7 @@ from quorate.actors.lists import ALL
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.storage.log import SPARE
 from quorate.raft.storage.segment import number_of
+from quorate.system.files import allocated_bytes
 
 from .node import NodeMetrics
 from .process import LoopMetrics, ProcessMetrics
@@ -23,7 +25,6 @@ from .selection import UnknownMetric, selected
 if TYPE_CHECKING:
     from .statsd import StatsdSink
 
-BLOCK_BYTES = 512  # unit of st_blocks on every file system
 TIMEOUT_S = 1.0
 
 
@@ -149,13 +150,13 @@ class DiskMetrics:
 
     def _ask(self) -> None:
         try:
-            files = {entry.name: entry.stat().st_blocks * BLOCK_BYTES for entry in os.scandir(self._directory)}
-            disk = os.statvfs(self._directory)
+            files = {entry.name: allocated_bytes(os.stat(entry)) for entry in os.scandir(self._directory)}
+            disk = shutil.disk_usage(self._directory)
         except OSError:  # the directory does not exist yet, or a file was just deleted
             return
         self._sizes = {
             "disk_log_bytes": sum(size for name, size in files.items() if name == SPARE or number_of(name) is not None),
             "disk_data_bytes": sum(files.values()),
-            "disk_free_bytes": disk.f_bavail * disk.f_frsize,
-            "disk_size_bytes": disk.f_blocks * disk.f_frsize,
+            "disk_free_bytes": disk.free,
+            "disk_size_bytes": disk.total,
         }

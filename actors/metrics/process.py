@@ -3,24 +3,20 @@
 from __future__ import annotations
 
 import math
-import mmap
-import os
 import sys
 import time
 from collections.abc import Iterator
 from functools import cache
-from pathlib import Path
 from typing import Any
 
 from gevent import get_hub
 
 from quorate.system.processes import open_file_limit
+from quorate.system.usage import footprint
 
 from .registry import Histogram, Sample
 
 EVERY_S = 0.1
-
-_PROC = Path("/proc/self")
 
 
 @cache
@@ -34,22 +30,15 @@ class ProcessMetrics:
     """A `Source` for the process metrics that the operating system provides."""
 
     def samples(self) -> Iterator[Sample]:
-
         yield Sample("build_info", 1, (_version(), sys.version.split()[0]))
         yield Sample("process_cpu_seconds_total", time.process_time())
         if (limit := open_file_limit()) is not None:
             yield Sample("process_max_fds", limit)
-        try:
-            fields = (_PROC / "stat").read_text().rpartition(")")[2].split()  # from field 3, see proc(5)
-            pages = int((_PROC / "statm").read_text().split()[1])
-            files = len(os.listdir(_PROC / "fd"))
-        except OSError:  # not Linux, or out of file descriptors
-            return
-        began_s = int(fields[19]) / os.sysconf("SC_CLK_TCK")  # since boot
-        yield Sample("process_start_time_seconds", time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) + began_s)
-        yield Sample("process_threads", int(fields[17]))
-        yield Sample("process_resident_memory_bytes", pages * mmap.PAGESIZE)
-        yield Sample("process_open_fds", files)
+        if (held := footprint()) is not None:
+            yield Sample("process_start_time_seconds", time.time() - held.age_s)
+            yield Sample("process_threads", held.threads)
+            yield Sample("process_resident_memory_bytes", held.resident_bytes)
+            yield Sample("process_open_fds", held.open_files)
 
 
 class LoopMetrics:

@@ -12,9 +12,17 @@ if sys.platform == "win32":
         return time.perf_counter_ns() // 1_000_000
 
 else:
-    # CLOCK_BOOTTIME includes time spent suspended, so a node that resumes does not trust its old leader (contract E9).
-    # Other systems have only the monotonic clock.
-    _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+
+    def _choose_clock() -> int:
+        """Prefer the clock that counts suspended time, so a node that resumes distrusts its leader (contract E9)."""
+        clock: int = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+        try:
+            time.clock_gettime_ns(clock)
+        except OSError:
+            return time.CLOCK_MONOTONIC
+        return clock
+
+    _CLOCK = _choose_clock()
 
     def now_ms() -> int:
         """Return the time of a monotonic clock."""

@@ -10,8 +10,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from quorate.actors.debugging import scheduling
 from quorate.actors.debugging.loop_watch import COMPUTING, PAUSED, STARVED, WAITING, Poll, Stall, Usage
+from quorate.system import usage
 
 # Runs a statement as a state machine's command, in a watched loop. Prints the stall; the log goes to stderr.
 WATCHED = """
@@ -141,12 +141,12 @@ def test_stall_with_mixed_causes(cpu_s, queued_s, watchdog_queued_s, cause):
 )
 def test_only_recent_throttling_counts(tmp_path, monkeypatch, own, folder):
     (tmp_path / "own").write_text(own)
-    monkeypatch.setattr(scheduling, "OWN_CGROUPS", tmp_path / "own")
-    monkeypatch.setattr(scheduling, "CGROUPS", tmp_path)
+    monkeypatch.setattr(usage, "OWN_CGROUPS", tmp_path / "own")
+    monkeypatch.setattr(usage, "CGROUPS", tmp_path)
     stat = tmp_path / folder / "cpu.stat"
     stat.parent.mkdir(parents=True, exist_ok=True)
     stat.write_text("nr_periods 90\nnr_throttled 7\n")
-    throttling, began_s = scheduling.Throttling(), time.monotonic()
+    throttling, began_s = usage.Throttling(), time.monotonic()
     assert not throttling.since(began_s)
     stat.write_text("nr_periods 95\nnr_throttled 8\n")
     assert throttling.since(began_s)

@@ -9,9 +9,10 @@ import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 
 from quorate import Member
-from quorate.actors.debugging import gil_watch, scheduling
+from quorate.actors.debugging import gil_watch
 from quorate.actors.runtime import background
 from quorate.member.settings import settings_from
+from quorate.system import usage
 from tests.member.host_program import run_host
 from tests.member.members import create, running, runtime_of
 from tests.support.daemons import free_ports
@@ -156,7 +157,7 @@ def test_host_that_holds_the_gil_is_named_in_a_warning(start, logged):
     assert "election_timeout_ms" in warning
 
 
-@pytest.mark.parametrize(("owner", "method"), [(scheduling.RunQueue, "read"), (scheduling.Throttling, "poll")])
+@pytest.mark.parametrize(("owner", "method"), [(usage.RunQueue, "read"), (usage.Throttling, "poll")])
 def test_gil_taken_while_the_watchdog_reads_a_file_is_reported(start, logged, monkeypatch, owner, method):
     start(1)
     original, host_cpu = getattr(owner, method), gil_watch.GilWatch._host_cpu

@@ -1,9 +1,12 @@
-"""What the operating system says about a thread's share of the CPU. Only Linux says more than the CPU time."""
+"""What this process and its threads use of the machine. Only Linux says more than the CPU time."""
 
 from __future__ import annotations
 
 import math
+import mmap
+import os
 import re
+import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -12,11 +15,38 @@ from io import FileIO
 from pathlib import Path
 from typing import NamedTuple
 
-from quorate.system import files
+from . import clocks, files
 
 CGROUPS = Path("/sys/fs/cgroup")
 OWN_CGROUPS = Path("/proc/self/cgroup")
 THROTTLING_POLL_S = 1.0
+
+_PROCESS = Path("/proc/self")
+
+
+class Footprint(NamedTuple):
+    """This process's age, and what it holds."""
+
+    age_s: float
+    threads: int
+    resident_bytes: int
+    open_files: int
+
+
+def footprint() -> Footprint | None:
+    """Return this process's footprint; None if the system does not report it, or no file descriptor is left."""
+    if sys.platform == "linux":
+        with suppress(OSError):
+            fields = (_PROCESS / "stat").read_text().rpartition(")")[2].split()  # from field 3, see proc(5)
+            pages = int((_PROCESS / "statm").read_text().split()[1])
+            began_s = int(fields[19]) / os.sysconf("SC_CLK_TCK")  # since boot
+            return Footprint(
+                age_s=clocks.now_ms() / 1000 - began_s,
+                threads=int(fields[17]),
+                resident_bytes=pages * mmap.PAGESIZE,
+                open_files=len(os.listdir(_PROCESS / "fd")),
+            )
+    return None
 
 
 class Waits(NamedTuple):
@@ -36,9 +66,11 @@ class RunQueue:
 
     def __init__(self) -> None:
         self._file: FileIO | None = None
-        self._stat = Path("/proc/thread-self/stat").resolve()
-        with suppress(OSError):
-            self._file = FileIO("/proc/thread-self/schedstat")
+        self._stat: Path | None = None
+        if sys.platform == "linux":
+            with suppress(OSError):
+                self._stat = Path("/proc/thread-self/stat").resolve()
+                self._file = FileIO("/proc/thread-self/schedstat")
 
     def read(self) -> Waits:
         """Return the thread's completed waits; zeros if they are unknown."""
@@ -51,7 +83,7 @@ class RunQueue:
     def is_runnable(self) -> bool:
         """Return whether the thread is running or waiting for a CPU; False if that is unknown."""
         with suppress(OSError):
-            return self._stat.read_bytes().rpartition(b") ")[2].startswith(b"R")
+            return self._stat is not None and self._stat.read_bytes().rpartition(b") ")[2].startswith(b"R")
         return False
 
     def close(self) -> None:
@@ -90,17 +122,18 @@ class Throttling:
 
 
 def cpu_clock(thread: int) -> Callable[[], float] | None:
-    """Return a clock for a thread's CPU time that any thread can read; None on macOS."""
-    if not hasattr(time, "pthread_getcpuclockid"):
-        return None
-    return partial(_read_clock, time.pthread_getcpuclockid(thread))
+    """Return a clock for a thread's CPU time that any thread can read; None if the system has none."""
+    if sys.platform == "linux":
 
+        def read(clock: int) -> float:
+            try:
+                return time.clock_gettime(clock)
+            except OSError:  # the thread has ended, at interpreter exit
+                return 0.0
 
-def _read_clock(clock: int) -> float:
-    try:
-        return time.clock_gettime(clock)
-    except OSError:  # the thread has ended, at interpreter exit
-        return 0.0
+        with suppress(AttributeError, OSError):
+            return partial(read, time.pthread_getcpuclockid(thread))
+    return None
 
 
 def _cpu_stat() -> Path | None:
