@@ -6,17 +6,22 @@ CLI commands use it, because importing gevent takes longer than running a comman
 from __future__ import annotations
 
 import heapq
-import math
-import os
-import select
+import selectors
+import socket
 import time
+import weakref
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from itertools import count
 
+from quorate.system.loops import MAX_BLOCK_S, new_selector
+
 from .loop import Loop, Stop
 from .tasks import CoroutineTasks, Wait
+
+MAX_WAIT_S = min(MAX_BLOCK_S, 86_400.0)  # `poll` overflows after 24 days
 
 _Call = Callable[[], None]
 
@@ -32,11 +37,14 @@ class PollLoop(CoroutineTasks, Loop):
         self._ready: deque[list[_Call]] = deque()
         self._timers: list[tuple[float, int, list[_Call]]] = []
         self._numbers = count()
-        self._poll = select.poll()
+        self._selector = new_selector()
         self._watched: dict[int, _Call] = {}
         self._runs_call = False
         self._from_threads: deque[Callable[[], object]] = deque()
-        self._bell: tuple[int, int] | None = None  # a pipe through which other threads wake the loop
+        self._bell, self._ringer = socket.socketpair()  # through which other threads wake the loop
+        for end in (self._bell, self._ringer):
+            weakref.finalize(self, end.close)
+        self.watch(self._bell.fileno(), self._take_from_threads)
 
     def call_soon(self, call: _Call) -> Stop:
         entry = [call]
@@ -50,18 +58,14 @@ class PollLoop(CoroutineTasks, Loop):
 
     def watch(self, descriptor: int, call: _Call) -> Stop:
         self._watched[descriptor] = call
-        self._poll.register(descriptor, select.POLLIN)
+        self._selector.register(descriptor, selectors.EVENT_READ)
         return partial(self._unwatch, descriptor)
 
     def from_threads(self) -> Callable[[Callable[[], object]], object]:
-        if self._bell is None:
-            self._bell = os.pipe()
-            self.watch(self._bell[0], self._take_from_threads)
-        ringer = self._bell[1]
-
         def call(function: Callable[[], object]) -> None:
             self._from_threads.append(function)
-            os.write(ringer, b"!")
+            with suppress(OSError):  # the interpreter is exiting
+                self._ringer.send(b"!")
 
         return call
 
@@ -86,21 +90,21 @@ class PollLoop(CoroutineTasks, Loop):
 
     def _turn(self) -> None:
         """Wait for the next event or timer, and run the callbacks that are due."""
-        for descriptor, _ in self._poll.poll(self._left_ms()):
-            if descriptor in self._watched:
-                self._call([self._watched[descriptor]])
+        for key, _ in self._selector.select(min(self._left_s(), MAX_WAIT_S)):
+            if key.fd in self._watched:
+                self._call([self._watched[key.fd]])
         now_s = time.monotonic()
         while self._timers and self._timers[0][0] <= now_s:
             self._call(heapq.heappop(self._timers)[2])
         for _ in range(len(self._ready)):
             self._call(self._ready.popleft())
 
-    def _left_ms(self) -> int | None:
+    def _left_s(self) -> float:
         if self._ready:
             return 0
         while self._timers and not self._timers[0][2]:
             heapq.heappop(self._timers)  # the call was canceled
-        return math.ceil(max(0.0, self._timers[0][0] - time.monotonic()) * 1000) if self._timers else None
+        return self._timers[0][0] - time.monotonic() if self._timers else MAX_WAIT_S
 
     def _call(self, entry: list[_Call]) -> None:
         self._runs_call = True
@@ -113,11 +117,10 @@ class PollLoop(CoroutineTasks, Loop):
             self._runs_call = False
 
     def _take_from_threads(self) -> None:
-        assert self._bell is not None
-        os.read(self._bell[0], 4096)
+        self._bell.recv(4096)
         while self._from_threads:
             self._from_threads.popleft()()
 
     def _unwatch(self, descriptor: int) -> None:
         if self._watched.pop(descriptor, None) is not None:
-            self._poll.unregister(descriptor)
+            self._selector.unregister(descriptor)

@@ -11,17 +11,13 @@ import sys
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeVar
 
-if sys.platform != "win32":
-    import fcntl
-    import termios
-
 DROPPED_BYTES = 64 * 1024 * 1024  # bytes discarded per `recv` call; MSG_TRUNC needs no buffer
 REPORTS = sys.platform == "linux"
 """Whether this system reports traffic counters for a connection."""
 
 _INFO = struct.Struct("@52x I 64x Q Q")  # the part of `struct tcp_info` up to the received bytes; since Linux 4.1
 _BYTES = struct.Struct("@i")
-_NO_LINGER = struct.pack("@ii", 1, 0)  # SO_LINGER on, with a timeout of 0
+_NO_LINGER = struct.pack("@HH" if sys.platform == "win32" else "@ii", 1, 0)  # SO_LINGER on, with a timeout of 0
 
 T = TypeVar("T")
 
@@ -57,7 +53,7 @@ def progress_of(descriptor: int) -> Progress | None:
 
 def unsent_bytes(descriptor: int) -> int:
     """Return how many bytes the kernel still has to deliver to the other end."""
-    return _with(descriptor, lambda socket: _ask(socket, termios.TIOCOUTQ)) or 0
+    return _with(descriptor, _unsent_bytes) or 0
 
 
 def end(descriptor: int, peer: Any, *, at_once: bool = False) -> None:
@@ -73,19 +69,43 @@ def end(descriptor: int, peer: Any, *, at_once: bool = False) -> None:
             if at_once:
                 socket.setsockopt(tcp.SOL_SOCKET, tcp.SO_LINGER, _NO_LINGER)
             socket.shutdown(tcp.SHUT_RDWR)
-            while socket.recv(DROPPED_BYTES, tcp.MSG_TRUNC | tcp.MSG_DONTWAIT):
-                pass  # drain it, or ZeroMQ would still read and buffer what the kernel holds
+            _discard_received(socket)
 
     _with(descriptor, shut_down)
 
 
-def _progress(socket: tcp.socket) -> Progress:
-    silent_ms, arrived, received = _INFO.unpack(socket.getsockopt(tcp.IPPROTO_TCP, tcp.TCP_INFO, _INFO.size))
-    return Progress(silent_ms, arrived, received - _ask(socket, termios.FIONREAD))
+if sys.platform == "linux":
+    import fcntl
+    import termios
 
+    def _progress(socket: tcp.socket) -> Progress | None:
+        info = socket.getsockopt(tcp.IPPROTO_TCP, tcp.TCP_INFO, _INFO.size)
+        if len(info) < _INFO.size:
+            return None
+        silent_ms, arrived, received = _INFO.unpack(info)
+        return Progress(silent_ms, arrived, received - _ask(socket, termios.FIONREAD))
 
-def _ask(socket: tcp.socket, what: int) -> int:
-    return int(_BYTES.unpack(fcntl.ioctl(socket.fileno(), what, bytes(_BYTES.size)))[0])
+    def _unsent_bytes(socket: tcp.socket) -> int:
+        return _ask(socket, termios.TIOCOUTQ)
+
+    def _ask(socket: tcp.socket, what: int) -> int:
+        return int(_BYTES.unpack(fcntl.ioctl(socket.fileno(), what, bytes(_BYTES.size)))[0])
+
+    def _discard_received(socket: tcp.socket) -> None:
+        """Drain a socket that is shut down, or ZeroMQ would still read and buffer what the kernel holds."""
+        while socket.recv(DROPPED_BYTES, tcp.MSG_TRUNC | tcp.MSG_DONTWAIT):
+            pass
+
+else:
+
+    def _progress(socket: tcp.socket) -> Progress | None:
+        return None
+
+    def _unsent_bytes(socket: tcp.socket) -> int:
+        return 0
+
+    def _discard_received(socket: tcp.socket) -> None:
+        """Do nothing: the shutdown has discarded it."""
 
 
 def _with(descriptor: int, use: Callable[[tcp.socket], T]) -> T | None:

@@ -1,6 +1,6 @@
 """The event loop of commands: it runs while its owner waits."""
 
-import os
+import socket
 import threading
 import time
 
@@ -85,16 +85,16 @@ def test_blocking_call_runs_in_a_thread_while_other_tasks_continue(loop):
 
 
 def test_descriptor_is_watched_until_unregistered(loop):
-    reader, writer = os.pipe()
+    reader, writer = socket.socketpair()
     read = []
-    stop = loop.watch(reader, lambda: read.append(os.read(reader, 1)))
-    os.write(writer, b"ab")
+    stop = loop.watch(reader.fileno(), lambda: read.append(reader.recv(1)))
+    writer.send(b"ab")
     run(loop.sleep(0.02))
     stop()
-    os.write(writer, b"c")
+    writer.send(b"c")
     run(loop.sleep(0.02))
-    os.close(reader)
-    os.close(writer)
+    reader.close()
+    writer.close()
 
     assert read == [b"a", b"b"]
 

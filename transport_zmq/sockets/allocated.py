@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import mmap
+import sys
 import time
 from functools import cache
 from typing import Any
@@ -72,6 +73,8 @@ def allocated_bytes() -> int:
 
 @cache
 def _mallinfo2() -> Any:
+    if sys.platform != "linux":
+        return None
     function = getattr(ctypes.CDLL(None), "mallinfo2", None)
     if function is not None:
         function.restype = _Mallinfo2
