@@ -15,7 +15,7 @@ from functools import partial
 from itertools import count
 
 import gevent
-from gevent.os import make_nonblocking, nb_read
+import gevent.os
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.client.requester import LeaderTracker, Requester
@@ -312,9 +312,9 @@ class Board:
 
     def _read(self, stdout):
         """Passes on what it answers, until it ends."""
-        make_nonblocking(stdout.fileno())
+        gevent.os.make_nonblocking(stdout.fileno())
         begun = b""
-        while some := nb_read(stdout.fileno(), 1 << 16):
+        while some := gevent.os.nb_read(stdout.fileno(), 1 << 16):
             *lines, begun = (begun + some).split(b"\n")
             for line in lines:
                 if not line.startswith(b"["):

@@ -1,6 +1,5 @@
 """The releases and the working tree: each runs daemons, commands and clients of its own."""
 
-import fcntl
 import os
 import shutil
 import subprocess
@@ -8,6 +7,7 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
+from quorate.system.files import try_lock
 from tests.support.daemons import CHECKOUT, CLEAN_ENV, quorate
 from tests.support.waiting import until
 
@@ -76,7 +76,7 @@ def released(commit=FIRST):
     python, complete = folder / "environment" / "bin" / "python", folder / "complete"
     folder.parent.mkdir(exist_ok=True)
     with open(folder.parent / "released.lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)  # tests run beside each other
+        until(lambda: try_lock(lock.fileno()), "for other tests to install their releases", len(LEVELS) * INSTALL_S)
         if not complete.exists():
             shutil.rmtree(folder, ignore_errors=True)
             _install(commit, folder, python)
