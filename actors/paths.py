@@ -16,5 +16,5 @@ def with_home(path: str) -> str:
 
 def quoted_part(path: os.PathLike[str]) -> str:
     """Return a path up to its closing quote, if it has kept the quotes that a shell would remove; otherwise ""."""
-    found = re.match(r"""(?:.*/)?(["']).*\1(?=/|$)""", os.fspath(path))
+    found = re.match(r"""(?:.*/)?(["']).*\1(?=/|$)""", os.fspath(path).replace(os.sep, "/"))
     return found[0] if found else ""

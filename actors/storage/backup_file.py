@@ -6,6 +6,7 @@ only when it is complete, so readers reject one that was cut off.
 
 from __future__ import annotations
 
+import codecs
 import errno
 import io
 import os
@@ -25,6 +26,7 @@ from quorate.raft.storage.disk import WRITE, perform
 from quorate.raft.storage.errors import DamagedStorage, StorageError
 from quorate.raft.storage.fingerprint import EMPTY, extended
 from quorate.raft.storage.snapshots import MAGIC, PART, SnapshotFile, SnapshotWriter
+from quorate.system import files
 
 from .real_disk import ReadableDirectory, WritableDirectory
 
@@ -131,6 +133,7 @@ def check_is_free(file: Path | BinaryIO, force: bool) -> None:
     Raises:
         FileIsThere: the file exists, and `force` is not set.
         NoOrdinaryFile: the path is a device, a pipe or a directory.
+        OSError: the name is invalid.
     """
     if not isinstance(file, Path):
         return
@@ -138,6 +141,8 @@ def check_is_free(file: Path | BinaryIO, force: bool) -> None:
         raise NoOrdinaryFile(file)
     if not force and (file.exists() or file.is_symlink()):
         raise FileIsThere(file)
+    if not files.is_valid_name(file.name):  # such as a time of day, whose colon NTFS reads as the start of a stream
+        raise OSError(errno.EINVAL, "this system does not allow that file name; choose another", str(file))
 
 
 class BackupWriter:
@@ -320,6 +325,9 @@ def _explain_common_mistakes(path: Path, start: bytes) -> None:
     """Raise a more helpful `DamagedBackup` if the first bytes show what went wrong in a pipeline."""
     if start == _GZIP_MAGIC:
         raise DamagedBackup(path, 0, "it is compressed with gzip", "decompress it with gunzip first") from None
+    if start == codecs.BOM_UTF16_LE:
+        reason = "it is UTF-16 text, which is what > writes in Windows PowerShell"
+        raise DamagedBackup(path, 0, reason, "take a new backup, with a file name in place of -") from None
     if not start:
         raise DamagedBackup(path, 0, "it is empty", "check whether the command that wrote it failed") from None
 

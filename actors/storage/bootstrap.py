@@ -27,12 +27,12 @@ from quorate.raft.storage.identity import Identity
 from quorate.raft.storage.log import SEGMENT_BYTES
 from quorate.raft.storage.snapshots import PART, counted
 from quorate.raft.storage.store import create_from
-from quorate.system.files import sync_directory
+from quorate.system import files
 
 from .backup_file import BackupFile, opened_backup, path_of, path_or_stream
 from .new_cluster import MachineFailed, NewCluster, Saved, load
 from .ownership import DirectoryInTheWay, check_is_vacant, names_a_folder
-from .real_disk import WritableDirectory, make_directory
+from .real_disk import WritableDirectory, make_directory, sync_directory
 
 ProgressCallback = Callable[[int, int], object]
 """A progress callback, called with (bytes done, total bytes)."""
@@ -209,7 +209,7 @@ def _complete_or_absent(directory: Path) -> Iterator[Path]:
         folder.mkdir(mode=0o700)  # inside the `try`, so that a signal right after it cannot leave the folder behind
         yield folder
         try:
-            folder.rename(directory)
+            files.replace(folder, directory)
         except OSError as error:
             if error.errno in (errno.ENOTEMPTY, errno.EEXIST, errno.ENOTDIR):
                 raise DirectoryInTheWay(directory) from None

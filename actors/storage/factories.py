@@ -18,7 +18,7 @@ from .directory import DirectoryStorage
 from .memory import MemoryStorage
 from .ownership import check_joins, check_may_begin, clear, identity_of, is_unfinished, names_a_folder
 from .policy import ALWAYS, NEVER, SyncPolicy
-from .real_disk import DirectoryInUse, held
+from .real_disk import DirectoryInUse, held, warn_unless_durable
 
 
 class StoredNode(NamedTuple):
@@ -187,6 +187,7 @@ class DirectoryFactory:
             self._found.add(id)
         elif id not in self._shared:
             check_may_begin(folder)
+        warn_unless_durable()
         return DirectoryStorage(folder, id, is_witness, self._policy, first, self._segment_bytes, limits=limits)
 
     def discard(self, id: str, storage: Storage) -> None:

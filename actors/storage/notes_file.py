@@ -32,7 +32,7 @@ def holds_notes(file: Path) -> bool:
 def forget_if_applied(directory: Path, index: int, term: int) -> None:
     """Delete the notes if they mention an entry. Once it is skipped, the later results may rightly differ."""
     if struct.pack("<QQ", index, term) in NotesFile(directory).read():
-        (directory / FILE).unlink()
+        files.delete(directory / FILE)
 
 
 class NotesFile:

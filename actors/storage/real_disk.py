@@ -7,10 +7,12 @@ import math
 import os
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
+from functools import cache
 from pathlib import Path
 from typing import TypeVar
 
+from quorate.actors.log import logger
 from quorate.actors.paths import quoted_part
 from quorate.actors.runtime import forks
 from quorate.raft.errors import NoEffect
@@ -18,7 +20,6 @@ from quorate.raft.storage.errors import DamagedStorage, StorageError
 from quorate.raft.storage.files import BALLAST
 from quorate.raft.storage.identity import FILE as IDENTITY
 from quorate.system import files
-from quorate.system.files import sync_directory
 
 LOCK = "lock"
 ATTEMPTS = 5  # attempts to read the directory of a running member
@@ -26,6 +27,8 @@ PAUSE_S = 0.1  # between attempts
 _NEW = os.O_RDWR | os.O_CREAT | os.O_EXCL
 
 Found = TypeVar("Found")
+
+_unsyncable_devices: set[int] = set()  # the file systems that the log has warned about
 
 
 class DirectoryInUse(NoEffect):
@@ -41,7 +44,7 @@ class DirectoryInUse(NoEffect):
 
 
 class VolumeUnusable(StorageError, OSError):
-    """A member cannot start, because its volume is full, read-only or closed to this user."""
+    """A member cannot start, because its volume is full, read-only or closed to this user, or cannot lock or sync."""
 
     errno = strerror = filename = None  # as plain attributes, they survive pickling and stay out of the message
 
@@ -56,18 +59,24 @@ def needing_space(directory: Path, needed_bytes: int) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        if error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EACCES, errno.EPERM):
+        if isinstance(error, files.Unsupported) or error.errno == errno.EBUSY:
+            message = f"cannot use {error.filename or directory}: {error.strerror}"
+        elif error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EACCES, errno.EPERM):
+            message = (
+                f"cannot write to {error.filename or directory}: {error.strerror}; a member needs a writable "
+                f"directory, with {math.ceil(needed_bytes / 2**20)} MiB for its log and room for its snapshots"
+            )
+        else:
             raise
         kind = _VolumeForbidden if isinstance(error, PermissionError) else VolumeUnusable
-        raise kind.received(
-            f"cannot write to {error.filename or directory}: {error.strerror}; a member needs a writable directory, "
-            f"with {math.ceil(needed_bytes / 2**20)} MiB for its log and room for its snapshots",
-            {"errno": error.errno, "strerror": error.strerror, "filename": error.filename},
-        ) from error
+        details = {"errno": error.errno, "strerror": error.strerror, "filename": error.filename}
+        raise kind.received(message, details) from error
 
 
 class ReadableDirectory:
     """Read-only access to a directory whose member may be writing to it concurrently."""
+
+    _keeps_movable = False
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -100,7 +109,8 @@ class ReadableDirectory:
     def _open(self, name: str) -> int:
         file = self._files.get(name)
         if file is None:
-            file = self._files[name] = forks.withhold(files.open_file(self.directory / name, self._flags))
+            file = files.open_file(self.directory / name, self._flags, keep_movable=self._keeps_movable)
+            self._files[name] = forks.withhold(file)
         return file
 
     def _close(self, name: str) -> None:
@@ -124,10 +134,10 @@ class WritableDirectory(ReadableDirectory):
         self._close(name)
         path = self.directory / name
         try:
-            file = files.open_file(path, _NEW)
+            file = files.open_file(path, _NEW, keep_movable=self._keeps_movable)
         except FileExistsError:
-            path.unlink()
-            file = files.open_file(path, _NEW)
+            files.delete(path)
+            file = files.open_file(path, _NEW, keep_movable=self._keeps_movable)
         self._files[name] = forks.withhold(file)
         if size:
             try:
@@ -138,22 +148,22 @@ class WritableDirectory(ReadableDirectory):
 
     def write(self, name: str, offset: int, data: bytes) -> None:
         """Write into a file, which grows if necessary."""
-        files.write_at(self._open(name), data, offset)
+        files.write_at(self._files.get(name) or self._open(name), data, offset)  # saves a call on the hot path
 
     def sync(self, name: str) -> None:
         """Make the written data of a file durable."""
-        files.sync(self._open(name))
+        files.sync(self._files.get(name) or self._open(name))
 
     def rename(self, name: str, new_name: str) -> None:
         """Rename a file, replacing any file with the new name."""
         self._close(new_name)
-        (self.directory / name).replace(self.directory / new_name)
+        files.replace(self.directory / name, self.directory / new_name)
         if name in self._files:
             self._files[new_name] = self._files.pop(name)
 
     def delete(self, name: str) -> None:
         self._close(name)
-        (self.directory / name).unlink()
+        files.delete(self.directory / name)
 
     def sync_directory(self) -> None:
         """Make file creations, deletions and renames durable."""
@@ -168,16 +178,23 @@ class RealDisk(WritableDirectory):
     Raises:
         DirectoryInUse: another node has locked the directory.
         OSError: the directory cannot be created or written.
+        files.Unsupported: the file system has no locks.
     """
+
+    _keeps_movable = True  # a member stops if it cannot rename or delete a file, so no reader may prevent that
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory.absolute())  # the program may change its working directory
         if not (directory / IDENTITY).exists():
             make_directory(directory)
         self._lock = forks.withhold(files.open_file(directory / LOCK, os.O_RDWR | os.O_CREAT))
-        if not files.try_lock(self._lock):
+        try:
+            if not files.try_lock(self._lock):
+                raise DirectoryInUse(directory)
+            files.clean_up(directory)
+        except BaseException:
             forks.close(self._lock)
-            raise DirectoryInUse(directory)
+            raise
         self._process = forks.this_process()
 
     def close(self) -> None:
@@ -193,9 +210,8 @@ class RealDisk(WritableDirectory):
         """Raise `StorageError` unless a restart would find the open files. Writes to deleted ones still succeed."""
         for name, file in {**self._files, LOCK: self._lock}.items():
             path = self.directory / name
-            with suppress(FileNotFoundError, NotADirectoryError):
-                if name == BALLAST or os.path.samestat(path.stat(), os.fstat(file)):  # the ballast holds no data
-                    continue
+            if name == BALLAST or files.is_at(file, path):  # the ballast holds no data
+                continue
             gone = path if self.directory.exists() else f"the data directory {self.directory}"
             raise StorageError(f"{gone} was deleted, moved or replaced while the member was running")
 
@@ -267,6 +283,8 @@ def make_directory(directory: Path, mode_above: int = 0o777) -> None:
 def _make_directory(directory: Path, mode: int, mode_above: int) -> None:
     above = directory.parent
     if not directory.exists():  # this check comes first, since another process may create it at any moment
+        if above == directory:
+            raise FileNotFoundError(errno.ENOENT, "there is no such drive", str(directory))
         _make_directory(above, mode_above, mode_above)
         directory.mkdir(mode, exist_ok=True)
     elif not directory.is_dir():
@@ -274,6 +292,29 @@ def _make_directory(directory: Path, mode: int, mode_above: int) -> None:
     elif not os.access(above, os.R_OK | os.W_OK) or directory.stat().st_dev != above.stat().st_dev:
         return
     sync_directory(above)
+
+
+def sync_directory(directory: Path) -> None:
+    """Make file creations, deletions and renames durable, or warn once that this file system cannot.
+
+    Shared folders of virtual machines and network drives often cannot, and are good enough for development.
+    """
+    if files.sync_directory(directory) or files.DURABILITY_CAVEAT:  # the caveat has a warning of its own
+        return
+    device = directory.stat().st_dev
+    if device not in _unsyncable_devices:
+        _unsyncable_devices.add(device)
+        logger.warning(
+            "the file system of {} cannot sync fully, so a power failure may lose data; deploy on a local disk",
+            directory,
+        )
+
+
+@cache
+def warn_unless_durable() -> None:
+    """Warn, once per process, if this operating system comes without the promise of durability."""
+    if files.DURABILITY_CAVEAT:
+        logger.warning(files.DURABILITY_CAVEAT)
 
 
 def problem_of(error: BaseException) -> str:

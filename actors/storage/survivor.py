@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from quorate.raft.errors import InvalidConfig
@@ -15,6 +16,7 @@ from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.members.recovery import SKIPPED
 from quorate.raft.snapshot import Snapshot
 from quorate.raft.storage.snapshots import PART
+from quorate.system import files
 
 from .bootstrap import ProgressCallback, restore
 from .member_backup import backup_directory
@@ -107,4 +109,5 @@ def recover(
             backup_directory(survivor, backup, AssumedStore if machine is None else machine, limits, told=told)
             return restore(backup, directory, members, told, machine=machine, gap=gap)
         finally:
-            backup.unlink(missing_ok=True)
+            with suppress(FileNotFoundError):
+                files.delete(backup)

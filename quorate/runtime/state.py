@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import importlib.metadata
-import os
 import time
 from pathlib import Path
 from typing import Any
@@ -12,6 +11,7 @@ from quorate.actors.runtime.gevent_actor import describe
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.supervisor import Supervisor
 from quorate.raft.machines.kv import KeyValue
+from quorate.system import files
 from quorate.transport_zmq.sockets.network import Network
 
 from .advice import REMOVED, on_refusal
@@ -21,7 +21,6 @@ from .options import AUTO
 from .ports import Peers
 from .settings import Settings
 
-BLOCK_BYTES = 512  # unit of st_blocks on every file system
 VERSION = importlib.metadata.version("quorate-raft")
 
 
@@ -185,6 +184,6 @@ class State:
 def _bytes_in(directory: Path) -> int | None:
     """Return the disk space used by a directory's files, or None if it cannot be determined."""
     try:
-        return sum(entry.stat().st_blocks * BLOCK_BYTES for entry in os.scandir(directory))
+        return sum(files.allocated_bytes(file.stat()) for file in directory.iterdir())
     except OSError:  # the directory does not exist yet, or a file was deleted meanwhile
         return None

@@ -20,6 +20,7 @@ from quorate.actors.storage import address_file, first_limits
 from quorate.actors.storage.directory import DirectoryStorage
 from quorate.actors.storage.notes_file import NotesFile
 from quorate.actors.storage.ownership import check_may_begin, identity_of
+from quorate.actors.storage.real_disk import warn_unless_durable
 from quorate.actors.storage.small_file import DirectoryFile
 from quorate.actors.supervision.runner import GeventRunner
 from quorate.raft.machines.protocols import StateMachine
@@ -78,6 +79,8 @@ class DataDirectory:
 
     def disk(self, first: Configuration | None, is_witness: bool, fsyncs: Histogram | None) -> DirectoryStorage:
         settings = self._settings
+        if not settings.is_dev:
+            warn_unless_durable()
         return DirectoryStorage(
             self._path,
             settings.name,

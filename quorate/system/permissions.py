@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import stat
 import sys
+from pathlib import Path
 
 
 def access_of_others(status: os.stat_result) -> int:
@@ -18,3 +19,21 @@ def is_shared_by_root(status: os.stat_result) -> bool:
         return False
     else:
         return status.st_uid == 0 and status.st_gid in (os.getegid(), *os.getgroups())
+
+
+def copy_access(source: Path, target: Path) -> None:
+    """Give a file the mode and owner of another. On Windows, it keeps those that it has inherited from its directory.
+
+    Only differences are applied: a file system without modes or owners shows the same for all files, and refuses calls.
+    """
+    if sys.platform != "win32":
+        wanted = source.stat()
+        found = target.stat()
+        try:
+            if found.st_mode & 0o777 != wanted.st_mode & 0o777:
+                os.chmod(target, wanted.st_mode & 0o777)
+            if (found.st_uid, found.st_gid) != (wanted.st_uid, wanted.st_gid):
+                os.chown(target, wanted.st_uid, wanted.st_gid)
+        except OSError as error:
+            problem = f"cannot keep the file's mode and owner ({error.strerror}); edit it by hand, or as its owner"
+            raise OSError(error.errno, problem, str(source)) from error

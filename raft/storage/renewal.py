@@ -22,7 +22,7 @@ BLOCK_BYTES = 512
 _MAX_SHARE = 8  # a segment that is less than 1/8 full is copied as a whole
 _MIN_FREE_BYTES = 1 << 16  # for records that need no reservation, see `Log.room_bytes`
 _PIECE_BYTES = 1 << 20
-_NO_SPACE = (28, 122)  # ENOSPC and EDQUOT
+_NO_SPACE = (28, 122, 69)  # ENOSPC, and EDQUOT on Linux and on macOS
 
 
 def renew(disk, found) -> None:

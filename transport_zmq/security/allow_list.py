@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from quorate.actors.text_files import NotText, decoded
+from quorate.system import permissions
 from quorate.transport_zmq.errors import AllowListExposed, InvalidAllowList, KeyFileError
 
 from .keys import KEY_LENGTH, is_key
@@ -121,7 +122,7 @@ class AllowList:
             if self._grants and self.path.exists() and not self.path.is_file():
                 raise KeyFileError(self.path, "not a regular file, so it cannot be reloaded")  # a pipe would block
             with open(self.path, "rb") as file:
-                mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
+                status = os.fstat(file.fileno())
                 content = file.read(MAX_FILE_BYTES + 1)
         except OSError as error:
             raise KeyFileError(self.path, error.strerror or str(error)) from error
@@ -132,14 +133,15 @@ class AllowList:
         except NotText as error:
             raise KeyFileError(self.path, str(error)) from None
         grants = self._grants_in(text)
-        if mode & stat.S_IWOTH:
-            raise AllowListExposed(self.path, mode)
+        access = permissions.access_of_others(status)
+        if access & stat.S_IWOTH:
+            raise AllowListExposed(self.path, stat.S_IMODE(status.st_mode))
         if self._grants and not text.strip():
             raise KeyFileError(
                 self.path,
                 "the file is empty, possibly because of a full disk; to deny everyone, leave a comment line in it",
             )
-        self.is_shared = bool(mode & stat.S_IWGRP)
+        self.is_shared = bool(access & stat.S_IWGRP)
         self._grants = grants
 
     def _grants_in(self, text: str) -> dict[str, Grant]:

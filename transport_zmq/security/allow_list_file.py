@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable
 from pathlib import Path
 
 from quorate.actors.text_files import decoded
+from quorate.system import permissions
 from quorate.transport_zmq.errors import InvalidAllowList, KeyFileError
 
 from .allow_list import AllowList, entry_in
@@ -90,9 +90,7 @@ def _replace(path: Path, lines: list[str]) -> None:
 
     def prepare(new: Path) -> None:
         if path.exists():
-            old = path.stat()
-            os.chmod(new, old.st_mode & 0o777)
-            os.chown(new, old.st_uid, old.st_gid)
+            permissions.copy_access(path, new)
         AllowList(new)
 
     if not any(line.strip() for line in lines):

@@ -10,6 +10,7 @@ from pathlib import Path
 import zmq
 
 from quorate.actors.text_files import NotText, decoded
+from quorate.system import files, permissions
 from quorate.transport_zmq.errors import KeyFileError, KeyFileExposed
 
 SECRET_PREFIX = "quorate_secret_"
@@ -70,7 +71,7 @@ class KeyPair:
             KeyFileError: the file exists already, or cannot be written.
         """
         try:
-            descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+            descriptor = files.open_file(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
             try:
                 with open(descriptor, "wb") as file:
                     file.write(self._secret + b"\n")
@@ -144,11 +145,10 @@ def _is_exposed(status: os.stat_result) -> bool:
     A file owned by root may be readable by one of this process's groups. That is how Kubernetes mounts secrets
     (fsGroup), and how hosts share them with a service. Only root can set this up, and root can read everything anyway.
     """
-    mode = stat.S_IMODE(status.st_mode)
+    mode = permissions.access_of_others(status)
     if mode & (stat.S_IWGRP | stat.S_IXGRP | stat.S_IRWXO):
         return True
-    is_shared_by_root = status.st_uid == 0 and status.st_gid in (os.getegid(), *os.getgroups())
-    return bool(mode & stat.S_IRGRP) and not is_shared_by_root
+    return bool(mode & stat.S_IRGRP) and not permissions.is_shared_by_root(status)
 
 
 def _is_provided(path: Path, status: os.stat_result) -> bool:

@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
+from quorate.system import files
 from quorate.transport_zmq.errors import KeyFileError
 
 
@@ -22,12 +23,12 @@ def replace(path: Path, text: str, prepare: Callable[[Path], object] = lambda ne
     new = None
     try:
         descriptor, new = tempfile.mkstemp(prefix=path.name + ".", dir=path.parent)  # with mode 600
-        with open(descriptor, "w", encoding="utf-8") as file:
+        with open(descriptor, "w", encoding="utf-8", newline="\n") as file:
             file.write(text)
             file.flush()
             prepare(Path(new))
-            os.fsync(file.fileno())
-        os.replace(new, path)
+            files.sync_all(file.fileno())
+        files.replace(Path(new), path)
         new = None
     except OSError as error:
         raise KeyFileError(path, error.strerror or str(error)) from error
