@@ -16,9 +16,9 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 import sys
 import warnings
+import zlib
 from collections import Counter
 from collections.abc import Callable, Generator
 from contextlib import ExitStack, nullcontext
@@ -43,6 +43,9 @@ ELECTION_S = 60.0  # an election takes half a second, but CI machines stall
 
 SLOW_S = 10
 """The summary breaks down the time of tests that take at least this many seconds."""
+
+MAX_NAME_LENGTH = 80
+"""Characters of a test's id in the name of its trace. Windows limits a whole path to 260."""
 
 _FAILURE = pytest.StashKey[str]()
 _UNSAFE = re.compile(r"[^A-Za-z0-9_.-]+")
@@ -246,7 +249,7 @@ def _run(
     path = None
     if folder is not None:
         folder.mkdir(parents=True, exist_ok=True)
-        path = folder / f"{_UNSAFE.sub('-', item.nodeid).strip('-')}-{seed}.ndjson"
+        path = folder / f"{_file_name(item.nodeid)}-{seed}.ndjson"
     with nullcontext() if path is None else trace_file(path) as write:
         result = simulation(trace=write).run()
     result.replay = _command(item, seed)
@@ -272,6 +275,16 @@ def _run(
     return result
 
 
+def _file_name(test: str) -> str:
+    """Turn a test's id into a name that is valid on every file system, and distinct even where case is ignored."""
+    name = _UNSAFE.sub("-", test).strip("-")
+    parameters = test.partition("[")[2].removesuffix("]")
+    is_ambiguous = _UNSAFE.search(parameters) or parameters != parameters.lower()
+    if is_ambiguous or len(name) > MAX_NAME_LENGTH:
+        return f"{name[:MAX_NAME_LENGTH]}-{zlib.crc32(ascii(test).encode()):08x}"
+    return name
+
+
 def _shrunk(simulation: Simulation) -> str:
     """Shrink a failing run, and describe the smallest run that fails in the same way."""
     from .replay.shrinking import NothingToShrink
@@ -285,22 +298,40 @@ def _shrunk(simulation: Simulation) -> str:
 
 def _command(item: pytest.Item, seed: int) -> str:
     """Return the shell command that repeats one seed of a test, from the directory in which pytest was started."""
-    path = os.path.relpath(item.path, item.config.invocation_params.dir)
-    test = "::".join([path, *item.nodeid.split("::")[1:]])
-    hash_seed = os.environ.get("PYTHONHASHSEED", "random")
-    environment = "" if hash_seed == "random" else f"PYTHONHASHSEED={shlex.quote(hash_seed)} "
-    return f"{environment}pytest {shlex.quote(test)} --sim-seed {seed}"
+    from quorate.system import shells
+
+    try:
+        path = Path(os.path.relpath(item.path, item.config.invocation_params.dir))
+    except ValueError:  # it is on another drive
+        path = item.path
+    name = item.nodeid.partition("::")[2]
+    if not shells.can_quote(name):
+        name = name.partition("[")[0]  # the test then runs with all of its parameters
+    test = shells.quote(f"{path.as_posix()}::{name}")
+    hash_seed = _hash_seed()
+    prefix = shells.variable_prefix("PYTHONHASHSEED", hash_seed) if hash_seed else ""
+    return f"{prefix}pytest {test} --sim-seed {seed}"
+
+
+def _hash_seed() -> str:
+    """Return PYTHONHASHSEED if it is pinned, or else an empty string."""
+    value = os.environ.get("PYTHONHASHSEED", "")
+    return "" if value == "random" else value
 
 
 def _describe(failure: SimulationFailed, path: Path | None) -> str:
+    from quorate.system import shells
+
     result = failure.result
     violation = result.violation
     assert violation is not None
     lines = [f"replay: {result.replay}", f"seed {violation.seed}: {violation.invariant}: {violation.message}"]
+    if _hash_seed() and not result.replay.startswith("PYTHONHASHSEED"):
+        lines.append(f"to replay it, set the environment variable PYTHONHASHSEED to {_hash_seed()}, as in this run")
     if path is not None:
-        lines.append(f"trace: {path}; quorate sim explain {shlex.quote(str(path))} --output run.html draws it")
+        lines.append(f"trace: {path}; quorate sim explain {shells.quote(str(path))} --output run.html draws it")
     if "is not deterministic:" in violation.message and "PYTHONHASHSEED" not in violation.message:
         lines.append(
-            "nondeterministic code may not fail again; PYTHONHASHSEED=0 pytest ... pins the iteration order of sets"
+            "nondeterministic code may not fail again; PYTHONHASHSEED=0 in the environment pins the order of sets"
         )
     return "\n".join(lines)

@@ -18,6 +18,7 @@ from quorate.actors.storage.policy import ALWAYS
 from quorate.raft.driver.requests import LEASE
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.reads import GRACE_TIMEOUTS
+from quorate.system import shells
 from quorate.transport_sim.checks.cost import Meter
 from quorate.transport_sim.checks.machine_conditions import check_final_states
 from quorate.transport_sim.checks.session_tables import SessionTables
@@ -392,6 +393,7 @@ class Simulation:
         nodes = len(self.cluster.setting.configuration.voters)
         kinds = format_kinds(self._kinds)
         if not (self._user_test or self._workloads) and self._given["sync"] is None:
+            kinds = shells.quote(kinds)
             command = f"quorate sim run --seed {self.seed} --nodes {nodes} --faults {kinds} --seconds {self._seconds!r}"
             return f"{command} --climate {self._profile.climate} --storage {self.cluster.setting.storage_option}"
         run = f"{self.seed}, {nodes}, {kinds!r}, {self._seconds!r}"

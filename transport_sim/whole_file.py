@@ -25,9 +25,9 @@ def replacing(path: Path) -> Iterator[TextIO]:
     """
     check_replaceable(path)
     unfinished = path.with_name(f"{path.name[:MAX_NAME_LENGTH]}.{secrets.token_hex(8)}.part")
-    descriptor = os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o666)
+    stream = unfinished.open("x", encoding="utf-8", newline="\n")
     try:
-        with open(descriptor, "w", encoding="utf-8", newline="\n") as stream:
+        with stream:
             yield stream
             stream.flush()
             os.fsync(stream.fileno())

@@ -6,28 +6,21 @@ Unlike the pools of the standard library, workers share no lock, so one can be k
 from __future__ import annotations
 
 import math
-import os
-import signal
-import subprocess
-import sys
-import threading
-import traceback
-import warnings
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from itertools import islice
-from multiprocessing.connection import Connection, wait
-from multiprocessing.spawn import get_preparation_data
-from time import monotonic, sleep
-from typing import Any, Generic, NoReturn, Self, TypeVar
+from time import monotonic
+from typing import Any, Generic, Self, TypeVar
+
+from quorate.system import children
 
 Task = TypeVar("Task")
 Answer = TypeVar("Answer")
 
 MAX_AHEAD = 1_000  # tasks that may start while an earlier one is unanswered
 START_TIMEOUT_S = 60
-CAN_FORK = sys.platform != "darwin"  # the system libraries of macOS do not survive a fork
 
 _PENDING: Any = object()
 
@@ -68,31 +61,12 @@ class Worker(Generic[Task, Answer]):
         self.deadline = monotonic() + START_TIMEOUT_S
         self._timeout_s: float = START_TIMEOUT_S
         self._pending = 1  # the process reports its start, so that start-up does not count against the first task
-        tasks, self._tasks = _pipe()
-        self.pipe, answers = _pipe()
-        with tasks, answers:
-            if fork:
-                parent = os.getpid()
-                self._process: _Fork | subprocess.Popen[bytes] = _Fork(
-                    lambda: _serve(tasks.fileno(), answers.fileno(), parent, quiet, function)
-                )
-                return
-            parent_state = get_preparation_data("") if import_main else {}
-            main = {key: value for key, value in parent_state.items() if key.startswith("init_main")}
-            program = (
-                f"import sys; sys.path[:] = {list(map(str, sys.path))!r}; "
-                f"from multiprocessing.spawn import prepare; prepare({main!r}); from {__name__} import _serve; "
-                f"_serve(0, {answers.fileno()}, {os.getpid()}, {quiet})"
-            )
-            self._process = subprocess.Popen(
-                [sys.executable, *["-O"] * sys.flags.optimize, "-c", program],
-                stdin=tasks.fileno(),
-                stderr=subprocess.DEVNULL if quiet else None,
-                pass_fds=[answers.fileno()],
-                env=None if hash_seed is None else {**os.environ, "PYTHONHASHSEED": str(hash_seed)},
-                process_group=0,  # Ctrl-C signals the terminal's whole group, and only the parent should react
-            )
-        self._send(function)
+        if fork:
+            self.child = children.fork(partial(_serve, function=function), quiet=quiet)
+        else:
+            variables = {} if hash_seed is None else {"PYTHONHASHSEED": str(hash_seed)}
+            self.child = children.spawn(_serve, quiet=quiet, variables=variables, import_main=import_main)
+            self._send(function)
 
     def submit(self, task: Task, timeout_s: float = math.inf) -> None:
         """Send a task. Answers to earlier tasks that were not collected are discarded."""
@@ -110,11 +84,13 @@ class Worker(Generic[Task, Answer]):
     def poll(self) -> Answer | NoAnswer:
         """Like `result`, but return `_PENDING` instead of waiting."""
         answer: Answer
-        while self.pipe.poll():
+        while True:
             try:
-                answer = self.pipe.recv()
+                if not self.child.reader.poll():
+                    break
+                answer = self.child.reader.recv()
             except (EOFError, OSError):
-                return NoAnswer(f"the worker process exited with code {self._process.wait()}", hangs=False)
+                return NoAnswer(f"the worker process exited with code {self.child.process.wait()}", hangs=False)
             self._pending -= 1
             if not self._pending:
                 return answer
@@ -126,30 +102,34 @@ class Worker(Generic[Task, Answer]):
 
     def kill(self) -> None:
         """Kill the process and reap it."""
-        self._process.kill()
-        self._process.wait()
-        self._tasks.close()
-        self.pipe.close()
+        self.child.kill()
 
     def _send(self, message: object) -> None:
         with suppress(OSError):  # the process died, which `poll` reports
-            self._tasks.send(message)
+            self.child.writer.send(message)
 
 
 class Workers(Generic[Task, Answer]):
     """A pool of up to `jobs` workers that replaces those that hang or die. Use it as a context manager.
 
     With `fork`, each task runs in a fresh fork: it sees the current state of this process, closures included, and
-    cannot change it. Where forking is unsafe, such tasks run in this process.
+    cannot change it. Where forking is unsafe, such tasks run in this process. Without `fork`, `new_worker` starts each
+    worker, given the function.
     """
 
     def __init__(
-        self, function: Callable[[Task], Answer], jobs: int, timeout_s: float = math.inf, fork: bool = False
+        self,
+        function: Callable[[Task], Answer],
+        jobs: int,
+        timeout_s: float = math.inf,
+        fork: bool = False,
+        new_worker: Callable[[Callable[[Task], Answer]], Worker[Task, Answer]] = Worker,
     ) -> None:
         self.timeout_s = timeout_s
         self._function = function
         self._jobs = jobs
         self._fork = fork
+        self._new_worker = new_worker
         self._idle: list[Worker[Any, Any]] = []
         self._busy: dict[Worker[Any, Any], int | None] = {}  # worker -> its task index, or None if abandoned
 
@@ -167,7 +147,7 @@ class Workers(Generic[Task, Answer]):
         Raises:
             TimeIsUpError: `monotonic()` has reached `until`.
         """
-        if self._fork and not CAN_FORK:
+        if self._fork and not children.CAN_FORK:
             for task in tasks:
                 _check_deadline(until)
                 yield self._function(task)
@@ -197,7 +177,7 @@ class Workers(Generic[Task, Answer]):
         if self._fork:
             worker = Worker(lambda _: _catching(self._function, task), fork=True, quiet=True)
         else:
-            worker = self._idle.pop() if self._idle else Worker(self._function)
+            worker = self._idle.pop() if self._idle else self._new_worker(self._function)
         self._busy[worker] = index
         worker.submit(None if self._fork else task, self.timeout_s)
 
@@ -214,36 +194,9 @@ class Workers(Generic[Task, Answer]):
             yield self._busy.pop(worker), answer
 
 
-class _Fork:
-    """A forked process, with the two `Popen` methods that `Worker` needs."""
-
-    def __init__(self, main: Callable[[], NoReturn]) -> None:
-        self._code: int | None = None
-        # Python warns that locks held by other threads stay locked in a fork. A simulation acquires none of those
-        # locks.
-        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-            self._pid = os.fork()
-        if not self._pid:
-            main()
-
-    def kill(self) -> None:
-        if self._code is None:
-            os.kill(self._pid, signal.SIGKILL)
-
-    def wait(self) -> int:
-        if self._code is None:
-            self._code = os.waitstatus_to_exitcode(os.waitpid(self._pid, 0)[1])
-        return self._code
-
-
-def _pipe() -> tuple[Connection, Connection]:
-    reader, writer = os.pipe()
-    return Connection(reader, writable=False), Connection(writer, readable=False)
-
-
 def _wait(workers: Collection[Worker[Any, Any]], until: float = math.inf) -> None:
     timeout_s = min(until, *(worker.deadline for worker in workers)) - monotonic()
-    wait([worker.pipe for worker in workers], None if timeout_s == math.inf else max(0, timeout_s))
+    children.wait([worker.child for worker in workers], None if timeout_s == math.inf else max(0, timeout_s))
 
 
 def _check_deadline(until: float) -> None:
@@ -258,33 +211,14 @@ def _catching(function: Callable[[Task], Answer], task: Task) -> Answer | NoAnsw
         return NoAnswer(f"{type(error).__name__}: {error}", hangs=False)
 
 
-def _serve(tasks_fd: int, answers_fd: int, parent: int, quiet: bool, function: Any = None) -> NoReturn:
-    """Run a worker. It exits with `os._exit`, so that a fork never runs its parent's cleanup handlers."""
-    try:
-        signal.signal(signal.SIGINT, signal.SIG_IGN)
-        tasks, answers = Connection(os.dup(tasks_fd)), Connection(answers_fd)
-        null = os.open(os.devnull, os.O_RDWR)
-        for stream in range(3 if quiet else 1):
-            os.dup2(null, stream)
-        threading.Thread(target=_exit_with, args=(parent,), daemon=True).start()
-        answer = None
-        while True:
-            try:
-                function = function or tasks.recv()
-                answers.send(answer)
-                task = tasks.recv()
-            except (EOFError, OSError):  # the parent has closed the pipes
-                os._exit(0)
-            answer = function(task)
-    except BaseException:
-        if not quiet:
-            traceback.print_exc()
-    finally:
-        os._exit(1)
-
-
-def _exit_with(parent: int) -> None:
-    """Exit once the parent is gone: if the parent was killed, nothing else would stop a hung task."""
-    while os.getppid() == parent:
-        sleep(0.2)
-    os._exit(1)
+def _serve(tasks: children.Pipe, answers: children.Pipe, function: Any = None) -> None:
+    """Answer tasks until the parent closes the pipes. A new interpreter first receives its function."""
+    answer = None
+    while True:
+        try:
+            function = function or tasks.recv()
+            answers.send(answer)
+            task = tasks.recv()
+        except (EOFError, OSError):
+            return
+        answer = function(task)

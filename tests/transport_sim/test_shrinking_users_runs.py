@@ -169,7 +169,7 @@ def test_forked_task_that_hangs_dies_or_raises_still_gets_a_result():
 
 
 def test_tasks_run_in_process_where_fork_is_unavailable(monkeypatch):
-    monkeypatch.setattr("quorate.transport_sim.workers.CAN_FORK", False)
+    monkeypatch.setattr("quorate.system.children.CAN_FORK", False)
     here = []
     assert forked(lambda task: here.append(task) or task, [1, 2]) == [1, 2]
     assert here == [1, 2]

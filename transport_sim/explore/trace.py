@@ -59,7 +59,7 @@ def write(file: Path, bounds: Bounds, violation: Violation) -> None:
         OSError: the file cannot be written.
     """
     header = header_of(bounds, violation)
-    with file.open("w", encoding="utf-8") as stream:
+    with file.open("w", encoding="utf-8", newline="\n") as stream:
         stream.write(_line(header))
         for event in events(header):
             stream.write(_line(event))

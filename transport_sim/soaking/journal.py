@@ -7,17 +7,15 @@ loses only runs that were not counted yet.
 from __future__ import annotations
 
 import copy
-import fcntl
 import hashlib
 import json
-import os
-import shlex
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
+from quorate.system import files, shells
 from quorate.transport_sim.simulation import COUNTED, Result, Violation
 from quorate.transport_sim.whole_file import replacing
 
@@ -139,12 +137,13 @@ class Journal:
         except OSError as error:
             raise self._unusable(error) from error
         try:
-            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            is_ours = files.try_lock(self._lock.fileno())
         except OSError as error:
             self._lock.close()
-            raise UnusableDirectory(
-                f"{self.directory}: in use by another soak; wait, or choose another directory"
-            ) from error
+            raise self._unusable(error) from error
+        if not is_ours:
+            self._lock.close()
+            raise UnusableDirectory(f"{self.directory}: in use by another soak; wait, or choose another directory")
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -200,11 +199,7 @@ class Journal:
         try:
             with replacing(path) as stream:
                 stream.write(json.dumps(content, indent=2) + "\n")
-            folder = os.open(self.directory, os.O_RDONLY)
-            try:
-                os.fsync(folder)
-            finally:
-                os.close(folder)
+            files.sync_directory(self.directory)
         except OSError as error:
             raise self._unusable(error) from error
 
@@ -217,8 +212,8 @@ class Journal:
 
 def run_command(seed: int, plan: Plan) -> str:
     """Return the shell command that reruns a seed."""
-    faults = ",".join(plan.faults) or "none"
-    return shlex.join(
+    faults = shells.quote(",".join(plan.faults) or "none")
+    return " ".join(
         ["quorate", "sim", "run", "--seed", str(seed), "--nodes", str(plan.nodes), "--faults", faults]
         + ["--seconds", repr(float(plan.seconds))]
         + ([] if plan.climate is None else ["--climate", plan.climate])

@@ -85,7 +85,7 @@ def command(machine: object, data: Path | None, file: Path | None, write: bool) 
         click.echo(f"{machine.name} is safe to deploy" + ("; record it with --write" if is_outdated else ""))
     if write:
         with exit_on_error(path, path):
-            path.write_text(content, encoding="utf-8")
+            path.write_text(content, encoding="utf-8", newline="\n")
         click.echo(f"wrote {path}")
 
 

@@ -15,6 +15,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from quorate.actors.text import lines
 from quorate.cli.console import figures_table, plain_console
 from quorate.cli.options import PathType
+from quorate.system import shells
 from quorate.transport_sim.checks.cost import WHOLE
 from quorate.transport_sim.checks.situations import SITUATIONS
 from quorate.transport_sim.faults.kinds import format_kinds
@@ -110,13 +111,14 @@ def command(
             refuse("run", error)
     given = "".join(f" --{name} {value}" for name, value in (("climate", climate), ("storage", storage)) if value)
     replays = [
-        f"quorate sim run --seed {violation.seed} --nodes {nodes} --faults {format_kinds(kinds)} "
+        f"quorate sim run --seed {violation.seed} --nodes {nodes} --faults {shells.quote(format_kinds(kinds))} "
         f"--seconds {seconds!r}{given}"
         for violation in summary.violations
     ]
     print_summary(summary, plan, replays)
     if history is not None:
-        click.echo(f"check it: quorate sim check {history} --model {' '.join(summary.models)}", err=True)
+        file = shells.quote(str(history))
+        click.echo(f"check it: quorate sim check {file} --model {' '.join(summary.models)}", err=True)
     if as_json:
         click.echo(json.dumps(as_object(summary, replays)))
     sys.exit(1 if summary.violations else 0)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import math
 import os
-import shlex
 import signal
 import sys
 from collections.abc import Iterator
@@ -18,6 +17,7 @@ import click
 
 from quorate.cli.console import figures_table, plain_console
 from quorate.cli.options import PathType
+from quorate.system import shells
 
 from .options import JSON, Positive, fault_kinds, refuse, storage_option
 
@@ -173,7 +173,7 @@ class _Display:
         self._console.print(lines(violation.message))
         self._console.print(f"  repeat: {lines(failure.command)}", soft_wrap=True)
         if failure.trace is not None:
-            trace = shlex.quote(str(self._state / failure.trace))
+            trace = shells.quote(str(self._state / failure.trace))
             self._console.print(f"  replay: quorate sim replay {trace}", soft_wrap=True)
         if failure.note is not None:
             self._console.print(f"  note:   {lines(failure.note)}", soft_wrap=True)
