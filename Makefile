@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 SOURCES := aliases raft micro actors transport_zmq transport_sim quorate bench docs examples tests
 
 .DEFAULT_GOAL := help
-.PHONY: help demo boards test test-affected test-system test-long test-extended versions record nightly bench-memory lint types architecture docs clean build/installed
+.PHONY: help demo boards test test-affected test-system test-wine test-long test-extended versions record nightly bench-memory lint types architecture docs clean build/installed
 
 help: ## Show what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -22,7 +22,7 @@ boards: | $(BIN)/python ## Compile what MicroPython boards need into build/board
 	@rm -rf '$(BOARDS)' && $(BIN)/python -m micro.build '$(BOARDS)'
 
 # Some machines tell Python to keep no bytecode; then each of the many processes that tests start compiles all anew.
-test test-affected test-system test-long test-extended record nightly: export PYTHONDONTWRITEBYTECODE =
+test test-affected test-system test-wine test-long test-extended record nightly: export PYTHONDONTWRITEBYTECODE =
 
 # ARGS goes to pytest: make test ARGS=--random-order
 test: $(VENV)/.test ## Run the fast tests, in a few minutes; they need nothing but Python
@@ -35,6 +35,9 @@ test-affected: $(VENV)/.test ## Run the tests that your changes can affect (BASE
 
 test-system: $(VENV)/.test ## Test daemons, sockets, boards, docs and packaging
 	$(BIN)/python -m pytest --durations 20 --tier system -n auto --dist worksteal $(ARGS)
+
+test-wine: $(VENV)/.test ## Test the wheel on Python for Windows, under Wine
+	$(BIN)/python -m pytest --durations 20 --tier wine -n 2 --dist worksteal -o testpaths=tests/windows $(ARGS)
 
 test-long: $(VENV)/.test ## Run seed sweeps, planted bugs, faults on real daemons, upgrades, Kubernetes and Terraform
 	$(BIN)/python -m pytest --durations 20 --tier long -n 4 --dist loadgroup --no-loadscope-reorder $(ARGS)
@@ -113,7 +116,7 @@ docs: $(VENV)/.docs build/installed ## Build the manual and the API reference in
 
 clean: ## Remove everything that was built or downloaded
 	rm -rf $(VENV) .python .micropython .prometheus .statsd .kubernetes .helm .containers .terraform-tests .machines build dist *.egg-info
-	rm -rf .firmware .gateway .patroni .upstream .pytest_cache .ruff_cache .mypy_cache .hypothesis
+	rm -rf .firmware .gateway .patroni .upstream .windows .pytest_cache .ruff_cache .mypy_cache .hypothesis
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(VENV)/.run: INSTALLED := .run

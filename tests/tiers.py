@@ -1,4 +1,4 @@
-"""The tiers of tests, as a pytest plugin: `--tier fast`, `system`, `long` or `extended`. CI runs the first three.
+"""The tiers of tests, as a pytest plugin: `--tier fast`, `system`, `wine`, `long` or `extended`. CI omits the last.
 
 Every test is in exactly one tier, the slowest one that these rules give it:
 
@@ -10,6 +10,7 @@ Every test is in exactly one tier, the slowest one that these rules give it:
 6. and so are slow tests with few `INPUTS`, unless they or their inputs have changed (`tests/recent.py`).
 
 Without `--tier`, pytest runs every test that it is given, except those marked for another system: `posix`, `windows`.
+On Windows, the default paths are those in `tests/windows/share.txt`, and system tests count as fast ones.
 """
 
 import os
@@ -22,8 +23,9 @@ import pytest
 from tests.recent import has_changed
 
 TESTS = Path(__file__).resolve().parent
-TIERS = FAST, SYSTEM, LONG, EXTENDED = "fast", "system", "long", "extended"
-OTHER_SYSTEM = "posix" if sys.platform == "win32" else "windows"
+TIERS = FAST, SYSTEM, WINE, LONG, EXTENDED = "fast", "system", "wine", "long", "extended"
+ON_WINDOWS = sys.platform == "win32"
+OTHER_SYSTEM = "posix" if ON_WINDOWS else "windows"
 PLANTED_BUGS = TESTS / "mutations" / "test_mutations.py"
 SYSTEM_FIXTURES = {"micropython", "any_micropython", "browser"}
 # The kernel schedules all containers as one group, so these tests starve each other if they run at the same time.
@@ -75,6 +77,9 @@ PATHS = {
     "client/test_client_processes.py": LONG,
     "transport_zmq/test_processes.py": LONG,
     "client/test_watch_processes.py": LONG,
+    # The wheel on Windows.
+    "windows": WINE,
+    "windows/test_checkout.py": SYSTEM,
     # Processes, sockets, boards, docs and packaging.
     "cluster/test_examples.py": SYSTEM,
     "cluster/test_gevent_settings.py": SYSTEM,
@@ -184,6 +189,16 @@ def group_of(file):
     return "containers" if relative.parts[0] in CONTAINERS else relative.with_suffix("").as_posix()
 
 
+def on_this_system(tier):
+    return FAST if ON_WINDOWS and tier == SYSTEM else tier
+
+
+def windows_share():
+    """Return the paths of the tests that run on Windows too."""
+    lines = (TESTS / "windows" / "share.txt").read_text(encoding="utf-8").splitlines()
+    return [line for line in lines if line and not line.startswith("#")]
+
+
 def tiers_of(items):
     """Yield the tier of each collected test."""
     paths = {file: PATHS.get(listed_path(file), FAST) for file in {item.path for item in items}}
@@ -202,7 +217,7 @@ def tiers_of(items):
             tiers.append(EXTENDED)
         if is_unaffected(item.nodeid):
             tiers.append(EXTENDED)
-        yield max(tiers, key=TIERS.index)
+        yield on_this_system(max(tiers, key=TIERS.index))
 
 
 def deselect(config, items, is_unwanted):
@@ -214,11 +229,17 @@ def pytest_addoption(parser):
     parser.addoption("--tier", choices=TIERS, help="run only the tests of this tier; see tests/tiers.py")
 
 
+def pytest_configure(config):
+    if ON_WINDOWS and config.args_source is pytest.Config.ArgsSource.TESTPATHS:
+        config.args = windows_share()
+
+
 def pytest_ignore_collect(collection_path, config):
     """Do not even import the files of slower tiers."""
     tier = config.getoption("tier")
     if tier and collection_path.suffix == ".py":
-        return TIERS.index(PATHS.get(listed_path(collection_path), FAST)) > TIERS.index(tier) or None
+        listed_tier = on_this_system(PATHS.get(listed_path(collection_path), FAST))
+        return TIERS.index(listed_tier) > TIERS.index(tier) or None
     return None
 
 

@@ -1,0 +1,162 @@
+"""A Windows machine for one test: a Wine prefix with a server of its own.
+
+    C:  the test's files
+    P:  the Python that `fetch` has installed, with the libraries
+    Q:  a virtual environment with Quorate's wheel; see `installation.py`
+
+No drive leads to the rest of Linux's files, so programs see neither the checkout nor /proc.
+"""
+
+import os
+import shutil
+import subprocess
+import threading
+from contextlib import ExitStack, contextmanager
+from pathlib import Path, PureWindowsPath
+from tempfile import TemporaryDirectory
+
+from tests.support.daemons import CHECKOUT
+from tests.support.waiting import until
+
+FETCHED = CHECKOUT / ".windows"
+WITHIN_S = 120
+
+
+@contextmanager
+def booted(prefix, installation):
+    """Yield a `Wine`, and afterwards end all its processes."""
+    with ExitStack() as cleanup:
+        wine = Wine(prefix, installation, cleanup)
+        wine.boot()
+        yield wine
+
+
+class Wine:
+    """Runs Windows programs, in `folder`. An argument that is a `Path` is translated."""
+
+    def __init__(self, prefix, installation, cleanup):
+        self._prefix = prefix
+        self._drives = {"C:": prefix / "drive_c", "P:": FETCHED / "python", "Q:": installation}
+        self._cleanup = cleanup
+        self._processes = []
+        self.folder = prefix / "drive_c" / "my project"
+        self.environment = {
+            "PATH": os.environ["PATH"],
+            "HOME": str(prefix),
+            "LANG": "C.UTF-8",  # for the names of files; Python's default encoding is cp1252 all the same
+            "TMPDIR": cleanup.enter_context(TemporaryDirectory()),  # for the server's socket
+            "WINEPREFIX": str(prefix),
+            "WINEDEBUG": "-all",
+            "WINEDLLOVERRIDES": "mscoree,mshtml,winedbg.exe,winemenubuilder.exe=",  # each would wait for a user
+            "WINEPATH": r"Q:\venv\Scripts;P:\Library\bin",
+        }
+
+    def boot(self):
+        self._create_prefix()
+        self._cleanup.callback(self._shut_down)
+        self._control("wineserver", f"--persistent={WITHIN_S}").check_returncode()
+        # The first program starts Wine's services, which would keep its pipes open.
+        self._control("wine", "cmd", "/c", "exit").check_returncode()
+
+    def path(self, path):
+        """Return the name that Windows has for a file."""
+        for drive, root in self._drives.items():
+            if path.is_relative_to(root):
+                return str(PureWindowsPath(drive, "/", path.relative_to(root)))
+        raise ValueError(f"Windows cannot see {path}: copy it into `wine.folder`")
+
+    def start(self, *command, folder=None, **variables):
+        """Start a program, such as `python` or `quorate`, with further environment variables."""
+        words = [self.path(word) if isinstance(word, Path) else str(word) for word in command]
+        process = Process(["wine", *words], folder or self.folder, self.environment | variables)
+        self._processes.append(process)
+        return process
+
+    def run(self, *command, status=0, timeout=WITHIN_S, **keywords):
+        """Run a program to its end, and return its standard output."""
+        process = self.start(*command, **keywords)
+        assert process.wait(timeout) == status, process.output + process.errors
+        return process.output
+
+    def python(self, *arguments, **keywords):
+        """Like `run`, for a Python that can also import `tests` and `examples`."""
+        return self.run("python", *arguments, PYTHONPATH=r"Q:\checkout", **keywords)
+
+    def _create_prefix(self):
+        original = FETCHED / "prefix"
+        ignore = shutil.ignore_patterns("dosdevices", "windows", "wineserver", "Program Files*")
+        shutil.copytree(original, self._prefix, symlinks=True, ignore=ignore)
+        (self._prefix / "drive_c/windows").symlink_to(original / "drive_c/windows")  # 700 MB
+        (self._prefix / "dosdevices").mkdir()
+        for drive, root in self._drives.items():
+            (self._prefix / "dosdevices" / drive.lower()).symlink_to(root)
+        self.folder.mkdir()
+
+    def _shut_down(self):
+        self._control("wineserver", "--kill")
+        self._control("wineserver", "--wait")
+        for process in self._processes:
+            process.kill()
+            print(process.errors, end="")  # pytest shows it if the test has failed
+
+    def _control(self, *command):
+        streams = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.DEVNULL)
+        return subprocess.run(command, cwd=self.folder, env=self.environment, timeout=WITHIN_S, **streams)
+
+
+class Process:
+    """A Windows program. Its streams are pipes, because Python does not start with a file that Linux has opened."""
+
+    def __init__(self, command, folder, environment):
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        self._process = subprocess.Popen(
+            command, cwd=folder, env=environment, encoding="utf-8", errors="replace", **pipes
+        )
+        self._output = Reader(self._process.stdout)
+        self._errors = Reader(self._process.stderr)
+
+    @property
+    def output(self):
+        return "".join(self._output.lines)
+
+    @property
+    def errors(self):
+        return "".join(self._errors.lines)
+
+    def ask(self, line):
+        """Type a line, and return the next one that the program prints."""
+        lines = self._output.lines
+        known = len(lines)
+        print(line, file=self._process.stdin, flush=True)
+        until(lambda: len(lines) > known or self._has_ended(), f"for the answer to {line}", WITHIN_S)
+        assert len(lines) > known, self.errors
+        return lines[known].strip()
+
+    def wait(self, timeout=WITHIN_S):
+        """End the input, wait for the program and the children that share its output, and return its exit code."""
+        self._process.stdin.close()
+        until(self._has_ended, lambda: f"for {self._process.args}:\n{self.output}{self.errors}", timeout)
+        return self._process.returncode
+
+    def kill(self):
+        """Kill the program, unless it has ended."""
+        self._process.kill()
+        self.wait()
+
+    def _has_ended(self):
+        return self._process.poll() is not None and not self._output.is_alive() and not self._errors.is_alive()
+
+
+class Reader(threading.Thread):
+    """Collects the lines of a pipe."""
+
+    def __init__(self, pipe):
+        super().__init__(daemon=True)
+        self._pipe = pipe
+        self.lines = []
+        self.start()
+
+    def run(self):
+        with self._pipe:
+            for line in self._pipe:
+                self.lines.append(line)
