@@ -8,6 +8,7 @@ import sys
 
 from .cli.lost_signals import raising_lost_signals
 from .cli.standard_error import set_up
+from .system import signals, streams
 
 INTERRUPTED = 130  # the shell's exit code for Ctrl-C
 
@@ -15,12 +16,13 @@ INTERRUPTED = 130  # the shell's exit code for Ctrl-C
 def main() -> None:
     """Run the command line; the entry point of the installed command."""
     os.environ.pop("GEVENT_LOOP", None)  # ignore a value set for other programs: members need libev
+    streams.make_output_portable()
     if sys.argv[1:2] == ["serve"]:
         set_up()
         # The imports are slow, so block these signals until the daemon has installed its handlers.
-        signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGHUP,))
-        if os.getpid() == 1:  # PID 1 in a container ignores SIGTERM until it has a handler
-            signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM,))
+        signals.block(signals.HANGUP)
+        if signals.drops_unhandled():
+            signals.block([signal.SIGTERM])
     elif sys.argv[1:2] == ["gateway"]:
         set_up()
     try:

@@ -14,6 +14,7 @@ import click
 from quorate import layout
 from quorate.cli import output
 from quorate.cli.standard_error import hide_secrets
+from quorate.system.support import UnsupportedSystem, require_unix
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -81,7 +82,8 @@ def main() -> None:
         sys.exit(2)
     hide_secrets()
     try:
-        sys.exit(cli.main(standalone_mode=False, complete_var=COMPLETE_VARIABLE))
+        # click would expand *, ~ and variables in keys and values, even in quoted ones.
+        sys.exit(cli.main(standalone_mode=False, complete_var=COMPLETE_VARIABLE, windows_expand_args=False))
     except click.ClickException as error:
         output.exit_with_error(error, error.exit_code, _shown(error))
     except (click.Abort, KeyboardInterrupt):
@@ -165,6 +167,8 @@ class _Subcommands(click.Group):
             print(end="", flush=True)  # surface write errors here rather than at interpreter exit
         except BrokenPipeError as error:  # click would exit with 1, which means "no"
             output.end(error)
+        except UnsupportedSystem as error:
+            output.exit_with_error(error, click.UsageError.exit_code)
         return result
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
@@ -237,6 +241,7 @@ def demo(processes: bool, boards: bool, micropython: str | None, as_json: bool) 
     if processes or boards:
         console, pace_s = plain_console(quiet=as_json), 0.0 if as_json else 1.2
         if boards:
+            require_unix("the demo of boards")
             from quorate.cli.commands.settings_options import refuse
             from quorate.cli.demo.board_process import NoMicroPython, find
             from quorate.cli.demo.boards import run as run_boards

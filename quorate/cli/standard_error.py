@@ -6,16 +6,11 @@ printing the error, or exit with the wrong code.
 
 from __future__ import annotations
 
-import io
-import os
-import select
-import signal
 import sys
-import time
-from contextlib import suppress
 from typing import Any
 
-NUMBER = 2
+from quorate.system import streams
+
 TIMEOUT_S = 2.0  # write timeout
 
 
@@ -24,13 +19,7 @@ def set_up() -> None:
 
     Call this before opening any file, which could otherwise take descriptor 0, 1 or 2.
     """
-    while (opened := os.open(os.devnull, os.O_RDWR)) <= NUMBER:
-        pass
-    os.close(opened)
-    signal.signal(signal.SIGTTOU, signal.SIG_IGN)  # otherwise a background write to a terminal may stop the process
-    sys.stderr = io.TextIOWrapper(
-        _BestEffortStream(_opened()), encoding="utf-8", errors="backslashreplace", write_through=True
-    )
+    streams.make_stderr_best_effort(TIMEOUT_S)
 
 
 def hide_secrets() -> None:
@@ -53,47 +42,3 @@ class _Redacting:
 
         self._stream.write(without_secrets(text))
         return len(text)
-
-
-def _opened() -> int:
-    """Return the file descriptor to use for stderr output.
-
-    `select` reports a terminal as writable as soon as it can accept a single byte, so writes must be non-blocking. The
-    terminal is reopened for that, because stderr's flags are shared with the shell.
-    """
-    try:
-        return os.open(os.ttyname(NUMBER), os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY)
-    except OSError:  # not a terminal, or another user's terminal
-        return NUMBER
-
-
-class _BestEffortStream(io.RawIOBase):
-    """An output stream that never fails: data that cannot be written in time is dropped."""
-
-    def __init__(self, descriptor: int) -> None:
-        self._descriptor = descriptor
-
-    def fileno(self) -> int:
-        return NUMBER
-
-    def isatty(self) -> bool:
-        return os.isatty(NUMBER)
-
-    def writable(self) -> bool:
-        return True
-
-    def write(self, data: Any) -> int:
-        left = memoryview(data)
-        size = len(left)
-        with suppress(OSError):  # there is nowhere to report the error
-            while left and (taken := self._write_some(left[: select.PIPE_BUF])):  # a larger write could block on a pipe
-                left = left[taken:]
-        return size
-
-    def _write_some(self, data: memoryview) -> int:
-        """Write as much as the descriptor accepts, and return the number of bytes written; 0 on timeout."""
-        end = time.monotonic() + TIMEOUT_S
-        while (left_s := end - time.monotonic()) > 0 and select.select((), (self._descriptor,), (), left_s)[1]:
-            with suppress(BlockingIOError):  # another writer filled the buffer first
-                return os.write(self._descriptor, data)
-        return 0

@@ -21,6 +21,7 @@ from types import FrameType
 import gevent
 
 from quorate.actors.runtime.affinity import main_greenlet
+from quorate.system import detached, loops, signals
 
 IDS = ("n1", "n2", "n3")
 PORTS_EACH = 3  # for members, clients and HTTP
@@ -61,28 +62,22 @@ class DaemonProcess:
     def start(self) -> None:
         """Start the process in its own session, without this environment's QUORATE_ variables."""
         environment = {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")}
+        argv = [sys.executable, "-P", "-m", "quorate", *self.arguments]
         with open(self.log, "ab") as log:
-            self._process = subprocess.Popen(
-                [sys.executable, "-P", "-m", "quorate", *self.arguments],
-                env=environment,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                start_new_session=True,
-            )
+            self._process = detached.start(argv, environment, log)
 
     def kill(self) -> None:
-        """Send SIGKILL if the process is running, and wait for it to exit."""
+        """Kill the process if it is running, and wait for it to exit."""
         if self._process is not None and self.runs:
             self._process.kill()
             self._process.wait()
 
     def stop(self, timeout_s: float) -> int | None:
-        """Send SIGTERM and return the exit code, or None if the process does not exit in time."""
+        """Ask for a clean shutdown and return the exit code, or None if the process does not exit in time."""
         if self._process is None:
             return None
         if self.runs:
-            self._process.send_signal(signal.SIGTERM)
+            self._process.terminate()
         until_s = time.monotonic() + timeout_s
         while self.runs and time.monotonic() < until_s:
             gevent.sleep(EXIT_POLL_S)
@@ -107,6 +102,7 @@ def signals_as_exceptions() -> Iterator[None]:
     starting a process and recording it. Only the first signal counts: a closing terminal sends two, and the second
     would interrupt the cleanup.
     """
+    loops.prefer_libev()
     # Fetched now: a signal handler might interrupt the hub's creation.
     loop, main = gevent.get_hub().loop, main_greenlet()
     earlier = itertools.count()
@@ -116,7 +112,7 @@ def signals_as_exceptions() -> Iterator[None]:
             error = KeyboardInterrupt() if number == signal.SIGINT else SystemExit(SIGNALLED + number)
             loop.run_callback_threadsafe(main.throw, error)
 
-    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+    numbers = (signal.SIGINT, signal.SIGTERM, *signals.HANGUP)
     before = {number: signal.signal(number, end) for number in numbers if signal.getsignal(number) != signal.SIG_IGN}
     try:
         yield

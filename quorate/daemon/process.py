@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import faulthandler
 import gc
-import resource
 import sys
-from contextlib import suppress
+
+from quorate.system import processes
 
 SWITCH_US = 500  # the disk thread waits at most this long for the loop to yield
 YOUNG_OBJECTS = 50_000  # a batch allocates thousands of objects, and reference counting frees nearly all of them
@@ -31,8 +31,4 @@ def settle(switch_interval_us: int = 0) -> None:
 
 def raise_open_file_limit() -> None:
     """Raise the limit of open files as far as the system allows; each connection needs one."""
-    allowed, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = MAX_FILES if most == resource.RLIM_INFINITY else min(most, MAX_FILES)
-    if allowed != resource.RLIM_INFINITY and allowed < wanted:
-        with suppress(ValueError, OSError):  # macOS allows fewer open files than its hard limit says
-            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, most))
+    processes.raise_open_file_limit(MAX_FILES)

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import os
-import select
 import signal
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from types import FrameType
 
 from gevent import get_hub
+
+from quorate.system import signals, streams
 
 ENDING = (signal.SIGTERM, signal.SIGINT)
 DUPLICATE_SIGNAL_S = 0.1  # `timeout` and some supervisors signal both the process and its group, so it arrives twice
@@ -18,14 +18,11 @@ INSTRUCTION = b"quorate: exiting immediately on a second signal; nothing that wa
 
 
 def prepare() -> None:
-    """Until `listen` is called, make SIGTERM kill the process, even in a container, and block SIGHUP.
-
-    PID 1 in a container only receives signals that it has a handler for.
-    """
-    signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGHUP,))
-    if os.getpid() == 1:
+    """Until `listen` is called, make SIGTERM kill the process, even in a container, and block SIGHUP."""
+    signals.block(signals.HANGUP)
+    if signals.drops_unhandled():
         signal.signal(signal.SIGTERM, lambda number, frame: os._exit(128 + number))
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, ENDING)
+    signals.unblock(ENDING)
 
 
 def listen(on_end: Callable[[str], object], on_reload: Callable[[], object]) -> None:
@@ -45,9 +42,7 @@ def listen(on_end: Callable[[str], object], on_reload: Callable[[], object]) -> 
         if number == first and time.monotonic() - asked_s < DUPLICATE_SIGNAL_S:
             return
         if first:
-            with suppress(OSError):  # the log's reader may be gone
-                if select.select((), (2,), (), 0)[1]:  # otherwise the write would block
-                    os.write(2, INSTRUCTION)
+            streams.try_write_stderr(INSTRUCTION)
             os._exit(128 + number)
         first, asked_s = number, time.monotonic()
         loop.run_callback_threadsafe(on_end, signal.Signals(number).name)
@@ -57,11 +52,12 @@ def listen(on_end: Callable[[str], object], on_reload: Callable[[], object]) -> 
 
     for number in ENDING:
         signal.signal(number, end)
-    signal.signal(signal.SIGHUP, reload)
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, (*ENDING, signal.SIGHUP))
+    for number in signals.HANGUP:
+        signal.signal(number, reload)
+    signals.unblock((*ENDING, *signals.HANGUP))
 
 
 def ignore() -> None:
     """Ignore signals from now on, because the daemon is about to exit."""
-    for number in (*ENDING, signal.SIGHUP):
+    for number in (*ENDING, *signals.HANGUP):
         signal.signal(number, signal.SIG_IGN)

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import math
-import mmap
 from collections.abc import AsyncIterator, Callable, Hashable
 from contextlib import ExitStack, asynccontextmanager, nullcontext
-from pathlib import Path
 from weakref import WeakValueDictionary
 
 from starlette.types import Message, Send
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.shared_limit import SharedLimit
+from quorate.system import memory
 
 from .problems import overloaded
 
@@ -43,7 +42,7 @@ class Memory(SharedLimit):
 
     def has_room(self, caller: Hashable, amount: int) -> bool:
         is_little = self.total + amount <= self._limit // 4 or self._is_modest(caller, amount)
-        return super().has_room(caller, amount) and (is_little or process_bytes() <= self._resident_bytes)
+        return super().has_room(caller, amount) and (is_little or memory.resident_bytes() <= self._resident_bytes)
 
     async def send(self, token: bytes | None, message: Message, send: Send, abort: Callable[[], None]) -> None:
         """Send a body that cannot be refused. To make room, cut off the oldest of the caller who holds the most."""
@@ -78,14 +77,6 @@ class Memory(SharedLimit):
         self.add(token, -size)
         while readers:
             readers.pop()()
-
-
-def process_bytes() -> int:
-    """Return the resident size of this process, or 0 if it is unknown."""
-    try:
-        return int(Path("/proc/self/statm").read_bytes().split()[1]) * mmap.PAGESIZE
-    except OSError:  # not Linux
-        return 0
 
 
 async def take_turn() -> None:

@@ -6,11 +6,8 @@ A request passes through `connections` and `admission` before it reaches a route
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import gc
 import logging
-import resource
-import signal
 import socket
 import ssl
 import sys
@@ -26,6 +23,7 @@ import uvloop
 from quorate.actors.log import logger
 from quorate.daemon.process import raise_open_file_limit
 from quorate.runtime.keys import WatchedFile
+from quorate.system import memory, processes, signals
 from quorate.transport_zmq.errors import KeyFileError
 from quorate.transport_zmq.security.keys import read_secret
 from quorate.transport_zmq.sockets.address import Address, look_up
@@ -33,7 +31,6 @@ from quorate.transport_zmq.sockets.binding import listen_tcp
 
 from .admission import Admission, OriginGuard
 from .app import create_app
-from .capacity import process_bytes
 from .clients import ClientPool, Connect
 from .connections import SWEEP_S, Connection, Listener
 from .limits import FILES, Limits
@@ -45,8 +42,6 @@ TICKS_PER_SWEEP = round(10 * SWEEP_S)  # uvicorn ticks ten times a second
 TICKS_PER_COLLECTION = 20 * TICKS_PER_SWEEP
 SWITCH_S = 0.0005  # how long the loop waits, after each system call, for a thread that translates a large body
 YOUNG_OBJECTS = 20_000  # reference counting frees nearly all that a request allocates
-
-_LIBC = ctypes.CDLL(None)
 
 
 class Certificate(NamedTuple):
@@ -110,31 +105,22 @@ def run(settings: Settings) -> None:
     """
     # uvicorn's messages have tracebacks, and one line for each bad request.
     logging.getLogger("uvicorn.error").disabled = True
-    _return_freed_memory()
+    memory.return_promptly()
     uvloop.run(_Server(settings, _affordable(Limits())).serve())
 
 
-def _return_freed_memory() -> None:
-    """Fix three limits of glibc, which otherwise raises them until freed bodies stay in the process."""
-    if mallopt := getattr(_LIBC, "mallopt", None):
-        mallopt(-3, 512 * 1024)  # M_MMAP_THRESHOLD
-        mallopt(-1, 8 * 1024 * 1024)  # M_TRIM_THRESHOLD
-        mallopt(-8, 1)  # M_ARENA_MAX: each arena may keep that much, and each client has threads
-
-
 def _shrink(*, collect: bool) -> None:
-    """Return unused memory. An idle process never collects garbage, and glibc returns only the end of its heap."""
+    """Return unused memory. An idle process never collects garbage."""
     if collect:
         gc.collect()
-    if trim := getattr(_LIBC, "malloc_trim", None):
-        trim(0)
+    memory.trim()
 
 
 def _affordable(limits: Limits) -> Limits:
     """Raise the limit of open files, and lower the gateway's limits if that is not enough."""
     raise_open_file_limit()
-    files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    lowered = limits if files == resource.RLIM_INFINITY else limits.within(files)
+    files = processes.open_file_limit()
+    lowered = limits if files is None else limits.within(files)
     if lowered.connections < limits.connections:
         logger.warning(
             "only {} files may be open, which allows {} connections and {} streams; raise `ulimit -Hn` to {}",
@@ -172,7 +158,8 @@ class _Server(uvicorn.Server):
         self._socket = listen_tcp(settings.listen, look_up, BACKLOG, socket.socket)
         self._accepting = asyncio.create_task(self._listener.accept(self._socket))
         if settings.certificate is not None:
-            asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._reload, settings.certificate)
+            for number in signals.HANGUP:
+                asyncio.get_running_loop().add_signal_handler(number, self._reload, settings.certificate)
         sys.setswitchinterval(SWITCH_S)
         gc.freeze()
         gc.set_threshold(YOUNG_OBJECTS)
@@ -184,7 +171,7 @@ class _Server(uvicorn.Server):
         if counter % TICKS_PER_SWEEP == 0:
             self._listener.expire()
             self._clients.expire()
-            self._app_state.is_short_of_memory = process_bytes() > self._listener.limits.resident_bytes
+            self._app_state.is_short_of_memory = memory.resident_bytes() > self._listener.limits.resident_bytes
             if self._app_state.is_short_of_memory:
                 _shrink(collect=counter % TICKS_PER_COLLECTION == 0)
             changed = [file.poll() for file in self._certificate_files]

@@ -6,7 +6,9 @@ import mmap
 import os
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 
+_OPEN_MAX = 10_240  # macOS may allow no more open files, whatever its hard limit says
 _MADV_WIPEONFORK = 18  # Linux's, which `mmap` does not name
 
 
@@ -42,3 +44,18 @@ def open_file_limit() -> int | None:
 
         limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         return None if limit == resource.RLIM_INFINITY else limit
+
+
+def raise_open_file_limit(wanted: int) -> None:
+    """Raise the limit of open files to `wanted`, or as far as the system allows."""
+    if sys.platform != "win32":
+        import resource
+
+        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+        if hard != resource.RLIM_INFINITY:
+            wanted = min(wanted, hard)
+        for limit in (wanted, min(wanted, _OPEN_MAX)):
+            if soft != resource.RLIM_INFINITY and soft < limit:
+                with suppress(ValueError, OSError):
+                    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
+                    return

@@ -85,7 +85,7 @@ def test_wrong_version_is_named(check_options, monkeypatch):
 def test_checked_versions_are_the_declared_ones():
     checked = "".join(f"    {name} >={lowest},<{beyond}\n" for name, (lowest, beyond) in LIBRARIES.items())
 
-    assert f"gateway =\n{checked}" in (CHECKOUT / "setup.cfg").read_text()
+    assert f'gateway =\n{checked.rstrip()}; sys_platform != "win32"\n' in (CHECKOUT / "setup.cfg").read_text()
 
 
 def test_port_in_use_exits_4(endpoints):

@@ -68,7 +68,7 @@ def test_shared_body_counts_once_and_the_caller_who_holds_the_most_is_cut_off():
 
 @pytest.mark.parametrize(("resident", "expected"), [(1000, [160, 10]), (1001, [40, 10])])
 def test_large_process_has_less_room_for_callers_who_hold_much(monkeypatch, resident, expected):
-    monkeypatch.setattr(capacity, "process_bytes", lambda: resident)
+    monkeypatch.setattr(capacity.memory, "resident_bytes", lambda: resident)
     memory, taken = Memory(160, resident_bytes=1000), [0, 0]
     for caller in (0, 1):
         while memory.has_room(caller, 1):

@@ -17,6 +17,7 @@ from quorate.cli.bench.run import BenchmarkFailed, Measured, cluster, measure
 from quorate.cli.console import plain_console
 from quorate.cli.options import JSON, NumberRange, PathType
 from quorate.daemon.local_daemons import signals_as_exceptions
+from quorate.system.support import require_unix
 from quorate.transport_zmq.errors import InvalidAddress, TransportError
 from quorate.transport_zmq.security.tokens import Token
 from quorate.transport_zmq.sockets.address import Address
@@ -84,6 +85,7 @@ def command(
       1  a measurement failed
       2  usage error
     """
+    require_unix("the benchmark")
     found: list[Measured] = []
     console = plain_console(stderr=True)
     try:

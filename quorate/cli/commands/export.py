@@ -18,6 +18,7 @@ from quorate.client.client import Client
 from quorate.client.store.as_json import as_item
 from quorate.raft.machines.kv_ranges import after_prefix
 from quorate.raft.storage.snapshots import PART
+from quorate.system import files
 
 from .asking import as_typed, connected, tell, with_client_options
 from .offline import FILE_OR_DASH, FORCE, UNUSABLE, clean_up_on_signals, end, exit_on_error, is_stdout
@@ -50,7 +51,8 @@ def command(file: str, prefix: str, force: bool, timeout: float, as_json: bool) 
       3  no answer in time
       5  refused; a retry would be refused too
     """
-    if file.endswith("/"):  # Path would drop the slash, and `export app/` would write every key to the file "app"
+    # Path would drop the slash, and `export app/` would write every key to the file "app".
+    if file.endswith(("/", os.sep)):
         raise click.UsageError(f"{file} is not a file name; to export the keys that begin with it, use --prefix")
     with _output(file, force) as out, connected(as_json) as client:
         count, first, last = _export(client, as_typed(prefix), out, timeout)
@@ -93,11 +95,11 @@ def _output(name: str, force: bool) -> Iterator[IO[str]]:
         check_is_free(file, force)
         descriptor, part = tempfile.mkstemp(PART, f".{file.name}.", file.parent)
         try:
-            with open(descriptor, "w", encoding="ascii") as out:
+            with open(descriptor, "w", encoding="ascii", newline="\n") as out:
                 yield out
                 out.flush()
-                os.fsync(descriptor)
+                files.sync_all(descriptor)
             check_is_free(file, force)  # another process may have created it meanwhile
-            Path(part).replace(file)
+            files.replace(Path(part), file)
         finally:
             Path(part).unlink(missing_ok=True)

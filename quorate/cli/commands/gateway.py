@@ -16,6 +16,7 @@ from quorate.client.settings import settings_from
 from quorate.raft.errors import RaftError
 from quorate.runtime.errors import CANNOT_LISTEN, MissingLibrary
 from quorate.runtime.options import Unreadable, hosts
+from quorate.system.support import require_unix
 from quorate.transport_zmq.errors import CannotListen, InvalidAddress
 from quorate.transport_zmq.security.tokens import Token
 from quorate.transport_zmq.sockets.address import Address
@@ -120,6 +121,7 @@ def command(
       2  invalid options, keys or certificate, or the extra "gateway" is not installed
       4  the port is in use
     """
+    require_unix("the gateway")
     if (tls_cert is None) != (tls_key is None):
         raise click.UsageError("--tls-cert and --tls-key must be used together")
     if not listen.is_loopback and not (tls_cert and require_token):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -13,6 +12,7 @@ import click
 from quorate.actors.text import one_line
 from quorate.cli.console import print_table
 from quorate.cli.options import JSON, PathType
+from quorate.system import shells
 from quorate.transport_zmq.errors import InvalidAllowList, TransportError
 from quorate.transport_zmq.security.allow_list import CLIENT, PEER, ROLES, AllowList
 from quorate.transport_zmq.security.allow_list_file import allow as put_on_list
@@ -80,7 +80,7 @@ def generate(file: Path, as_json: bool) -> None:
         return
     click.echo(f"{file}: a new secret key, readable by its owner only. Keep it on this host.")
     click.echo(f"public key: {pair.public}")
-    key = f"--key {shlex.quote(pair.public)}"
+    key = f"--key {shells.quote(pair.public)}"
     click.echo(f"Allow a member:   quorate keys allow LIST NAME --role {PEER} {key}")
     click.echo(f"Allow a client:   quorate keys allow LIST NAME --role {CLIENT} {key}")
 

@@ -28,6 +28,7 @@ from quorate.raft.snapshot import Snapshot
 from quorate.raft.storage.errors import DamagedStorage, NewerFormat, NoDataDirectory, StorageError, WrongOwner
 from quorate.raft.storage.identity import FILE as IDENTITY
 from quorate.raft.storage.snapshots import PART
+from quorate.system import signals
 
 DAMAGED = 1
 UNUSABLE = 2
@@ -254,7 +255,9 @@ def clean_up_on_signals() -> Iterator[None]:
     """Turn SIGTERM and SIGHUP into `SystemExit`, so that temporary files are deleted as they are after Ctrl-C."""
     is_main = threading.current_thread() is threading.main_thread()
     # A signal that is ignored, as SIGHUP is under nohup, stays ignored.
-    numbers = [each for each in (signal.SIGTERM, signal.SIGHUP) if is_main and signal.getsignal(each) == signal.SIG_DFL]
+    numbers = [
+        each for each in (signal.SIGTERM, *signals.HANGUP) if is_main and signal.getsignal(each) == signal.SIG_DFL
+    ]
 
     def stop(number: int, _frame: object) -> NoReturn:
         for each in numbers:

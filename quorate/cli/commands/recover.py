@@ -5,7 +5,6 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from shlex import quote
 from typing import Any
 
 import click
@@ -16,6 +15,7 @@ from quorate.actors.storage.survivor import check_place, recover
 from quorate.actors.text import one_line
 from quorate.cli.options import JSON
 from quorate.raft.snapshot import Snapshot
+from quorate.system.shells import quote
 
 from .offline import (
     DIRECTORY,

@@ -13,6 +13,8 @@ from typing import Any, TypeVar
 
 from rich.console import Console
 
+from quorate.system import signals
+
 from .board_process import BoardProcess, NoResult, Refused, mesh
 from .report import Report
 
@@ -57,7 +59,7 @@ async def _until_signal(play: Coroutine[Any, Any, dict[str, Any]]) -> dict[str, 
         received.append(number)
         task.cancel()
 
-    for number in (signal.SIGTERM, signal.SIGHUP):
+    for number in (signal.SIGTERM, *signals.HANGUP):
         asyncio.get_running_loop().add_signal_handler(number, end, number)
     try:
         return await task

@@ -16,6 +16,7 @@ from rich.console import Console
 from quorate.client.client import Client
 from quorate.daemon.local_daemons import DaemonProcess, signals_as_exceptions, three
 from quorate.raft.errors import RaftError
+from quorate.system.detached import KILL_COMMAND, KILL_NAME, TERMINATE_NAME
 
 from .report import Report
 
@@ -108,7 +109,8 @@ class _Play:
 
     def _kill(self, first: DaemonProcess, term: int) -> None:
         self._report.step(
-            f"SIGKILL for the leader, {first.id}", f"kill -9 {first.pid}, while the client continues to write."
+            f"{KILL_NAME} for the leader, {first.id}",
+            f"{KILL_COMMAND} {first.pid}, while the client continues to write.",
         )
         self._longest_gap_s = 0.0
         killed = time.monotonic()
@@ -153,7 +155,9 @@ class _Play:
         self._pause()
 
     def _end_all(self) -> None:
-        self._report.step("Clean shutdown", "On SIGTERM the leader hands over; all three sync and exit with code 0.")
+        self._report.step(
+            "Clean shutdown", f"On {TERMINATE_NAME} the leader hands over; all three sync and exit with code 0."
+        )
         codes = {daemon.id: daemon.stop(TIMEOUT_S) for daemon in self._daemons}
         shown = ", ".join(f"{id}: {code}" for id, code in codes.items())
         self._report.check(set(codes.values()) == {0}, f"exit codes {shown}")

@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Any
 
 import gevent
+import gevent.os
 from gevent.event import Event
-from gevent.os import make_nonblocking, nb_read, nb_write
 
 from quorate.actors.log import logger, loguru_logger
 from quorate.actors.logging.process_log import ProcessLog
@@ -25,6 +25,7 @@ from quorate.raft.membership import MAX_ID_LENGTH, MAX_MEMBERS
 from quorate.raft.storage.errors import StorageError
 from quorate.runtime.errors import FAILED, STOPPED, UNUSABLE_DIRECTORY, ConflictingSettings, InvalidSetting
 from quorate.runtime.settings import DEFAULT, NOWHERE, Given, Settings, settle
+from quorate.system.support import require_unix
 from quorate.transport_zmq.wire.limits import Limits
 
 from .envelope import MALFORMED_REQUEST, TEMPORARILY_UNAVAILABLE, Envelope, Failure, NoEnvelope, decode
@@ -60,6 +61,7 @@ class MaelstromService:
     """
 
     def __init__(self, given: Mapping[str, Given]) -> None:
+        require_unix("a Maelstrom node")  # which polls its pipes
         self._given = given
         self.settings = member_settings(given, UNNAMED)  # report invalid settings before the init message arrives
         self._member: MaelstromMember | None = None
@@ -216,15 +218,15 @@ class Lines:
         self._size = 0
         self._closing = False
         self._some = Event()
-        make_nonblocking(incoming)
-        make_nonblocking(outgoing)
+        gevent.os.make_nonblocking(incoming)
+        gevent.os.make_nonblocking(outgoing)
         self._writer = gevent.spawn(self._write_all)
 
     def read(self) -> Iterator[bytes]:
         """Yield lines, without newlines, until EOF."""
         rest = bytearray()
         skips = False  # whether the next data belongs to a line that was too long
-        while data := nb_read(self._incoming, READ_BYTES):
+        while data := gevent.os.nb_read(self._incoming, READ_BYTES):
             *ends, beginning = data.split(b"\n")
             for end in ends:
                 line = bytes(rest + end)
@@ -271,7 +273,7 @@ class Lines:
     def _write_line(self, line: bytes) -> None:
         left = memoryview(line)
         while left:
-            left = left[nb_write(self._outgoing, left) :]
+            left = left[gevent.os.nb_write(self._outgoing, left) :]
 
     def _drop(self, what: str) -> None:
         self.dropped += 1
