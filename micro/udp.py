@@ -11,6 +11,7 @@ from .supervisor import supervise
 from .transport import DatagramTransport
 
 DATAGRAM_BYTES = 1200  # small enough to avoid IP fragmentation
+_POLLIN = const(1)
 _RETRY_MS = const(2000)  # between lookups of a host name
 _RETRY_FACTOR = const(60)  # a lookup blocks the member, so a slow one also waits this multiple of its duration
 _SLOW_MS = const(500)  # a lookup that blocks for longer could outlast a tenure, with the leader's outputs on
@@ -88,8 +89,10 @@ class Socket:
         self.source = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.source.setblocking(False)
         self.source.bind(address)
-        self._arrival = select.poll()
-        self._arrival.register(self.source, select.POLLIN)
+        poll = getattr(select, "poll", None)  # CPython on Windows has none
+        self._arrival = poll and poll()
+        if self._arrival:
+            self._arrival.register(self.source, _POLLIN)
 
     def send(self, address, datagram: bytes) -> bool:
         """Send a datagram; return False if the send buffer is full."""
@@ -103,7 +106,7 @@ class Socket:
 
     def receive(self):
         """Return the next datagram with its sender's address, or None."""
-        if not self._arrival.poll(0):  # polling allocates less than the exception from an empty socket
+        if self._arrival and not self._arrival.poll(0):  # allocates less than the exception from an empty socket
             return None
         try:
             datagram, address = self.source.recvfrom(DATAGRAM_BYTES)

@@ -12,6 +12,7 @@ import select
 import socket
 import time
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Protocol, cast
 
@@ -88,8 +89,15 @@ class UdpNetwork:
 
     def receive(self, timeout_ms: int) -> list[tuple[str, bytes]]:
         boards = {opened: board for board, (opened, _) in self._sockets.items()}
+        if not boards:  # no name has resolved yet, and Windows refuses to select on nothing
+            time.sleep(timeout_ms / 1000)
+            return []
         readable, _, _ = select.select(boards, [], [], timeout_ms / 1000)
-        return [(boards[opened], opened.recv(MAX_BYTES)) for opened in readable]
+        received = []
+        for opened in readable:
+            with suppress(ConnectionResetError):  # how Windows reports that an earlier datagram was undeliverable
+                received.append((boards[opened], opened.recv(MAX_BYTES)))
+        return received
 
     def close(self) -> None:
         for opened, _ in self._sockets.values():

@@ -73,8 +73,9 @@ class DatagramPort:
 
 def _bound(host: str, port: int) -> socket.socket:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    bound = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+    bound = socket.socket(family, socket.SOCK_DGRAM)
     try:
+        bound.setblocking(False)
         if family == socket.AF_INET6:
             bound.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)  # no IPv4-mapped source addresses
         bound.bind((host, port))
