@@ -9,7 +9,7 @@ Every test is in exactly one tier, the slowest one that these rules give it:
 5. so are the `FURTHER_VARIANTS` of slow scenarios;
 6. and so are slow tests with few `INPUTS`, unless they or their inputs have changed (`tests/recent.py`).
 
-Without `--tier`, pytest runs every test that it is given, except those marked for another system: `posix`, `windows`.
+Without `--tier`, pytest runs all given tests, except those marked for another system: `linux`, `posix`, `windows`.
 On Windows, the default paths are those in `tests/windows/share.txt`, and system tests count as fast ones.
 """
 
@@ -25,7 +25,7 @@ from tests.recent import has_changed
 TESTS = Path(__file__).resolve().parent
 TIERS = FAST, SYSTEM, WINE, LONG, EXTENDED = "fast", "system", "wine", "long", "extended"
 ON_WINDOWS = sys.platform == "win32"
-OTHER_SYSTEM = "posix" if ON_WINDOWS else "windows"
+OTHER_SYSTEMS = {"linux": ["windows"], "win32": ["linux", "posix"]}.get(sys.platform, ["linux", "windows"])
 PLANTED_BUGS = TESTS / "mutations" / "test_mutations.py"
 SYSTEM_FIXTURES = {"micropython", "any_micropython", "browser"}
 # The kernel schedules all containers as one group, so these tests starve each other if they run at the same time.
@@ -245,7 +245,7 @@ def pytest_ignore_collect(collection_path, config):
 
 @pytest.hookimpl(tryfirst=True)  # before a shuffle or `-k` changes which seeds come first
 def pytest_collection_modifyitems(config, items):
-    deselect(config, items, lambda item: item.get_closest_marker(OTHER_SYSTEM))
+    deselect(config, items, lambda item: any(map(item.get_closest_marker, OTHER_SYSTEMS)))
     tier = config.getoption("tier")
     if tier is None:
         return

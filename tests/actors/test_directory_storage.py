@@ -19,6 +19,7 @@ from quorate.raft.snapshot import Snapshot
 from quorate.raft.storage.errors import WrongOwner
 from quorate.raft.storage.fingerprint import EMPTY, extended
 from quorate.raft.storage.snapshots import PIECE_BYTES
+from quorate.system import files
 from tests.support.leaks import open_descriptors
 from tests.support.waiting import until
 
@@ -93,8 +94,8 @@ def test_queued_writes_share_one_sync(storage, monkeypatch):
     storage.write(append(1, 1))
     until(lambda: mailbox.persisted == [1])
     syncs = []
-    sync = os.fdatasync
-    monkeypatch.setattr(os, "fdatasync", lambda file: syncs.append(file) or sync(file))
+    sync = files.sync
+    monkeypatch.setattr(files, "sync", lambda file: syncs.append(file) or sync(file))
     for number in range(2, 42):
         storage.write(append(number, 3 * number - 2))
     until(lambda: len(mailbox.persisted) == 41)
@@ -129,7 +130,7 @@ def test_storage_neither_writes_nor_reports_after_a_failure(storage, error, monk
         failed.append(file)
         raise OSError(error, os.strerror(error))
 
-    monkeypatch.setattr(os, "fdatasync", fail)
+    monkeypatch.setattr(files, "sync", fail)
     storage.write(append(2, 4))
     gevent.sleep(0)
     storage.write(append(3, 7))
@@ -150,7 +151,7 @@ def test_disk_failure_stops_the_node_and_reports_the_cause(tmp_path, monkeypatch
         def fail(file):
             raise OSError(errno.EIO, os.strerror(errno.EIO))
 
-        monkeypatch.setattr(os, "fdatasync", fail)
+        monkeypatch.setattr(files, "sync", fail)
         with pytest.raises(OutcomeUnknown):
             cluster.put("key", "other")
         until(lambda: not cluster.status()[0].running)

@@ -1,6 +1,7 @@
 """A member's directory survives a power loss, however deeply it is nested and whichever process created it."""
 
 import os
+import sys
 from pathlib import Path
 
 import pytest
@@ -9,17 +10,35 @@ from quorate import LocalCluster
 from quorate.actors.storage.real_disk import RealDisk, make_directory
 
 
+def before_full_sync(monkeypatch, hook):
+    """Pass a hook each descriptor that the system is asked to sync with its metadata."""
+    if sys.platform == "darwin":
+        import fcntl
+
+        module, name, expected = fcntl, "fcntl", (fcntl.F_FULLFSYNC,)
+    else:
+        module, name, expected = os, "fsync", ()
+    call = getattr(module, name)
+
+    def hooked(file, *arguments):
+        if arguments == expected:
+            hook(file)
+        return call(file, *arguments)
+
+    monkeypatch.setattr(module, name, hooked)
+
+
+def path_of(file, folder):
+    """Return the path of a descriptor, which is in a folder or above it."""
+    paths = [*folder.parents, folder, *folder.rglob("*")]
+    return next(path for path in paths if os.path.samestat(path.stat(), os.fstat(file)))
+
+
 @pytest.fixture
-def durable(monkeypatch):
+def durable(tmp_path, monkeypatch):
     """The directories that are synced, in turn, each with what it held then."""
     synced = []
-    sync = os.fsync
-
-    def note(file):
-        synced.append((Path(f"/proc/self/fd/{file}").readlink(), set(os.listdir(file))))
-        sync(file)
-
-    monkeypatch.setattr(os, "fsync", note)
+    before_full_sync(monkeypatch, lambda file: synced.append((path_of(file, tmp_path), set(os.listdir(file)))))
     return synced
 
 
@@ -49,29 +68,23 @@ def test_error_names_the_file_that_blocks_the_path(tmp_path):
 
 
 def test_concurrent_members_can_create_a_shared_parent_directory(tmp_path, monkeypatch):
-    sync = os.fsync
-
-    def meanwhile(file):
-        (tmp_path / "data").mkdir(exist_ok=True)  # another process does
-        sync(file)
-
-    monkeypatch.setattr(os, "fsync", meanwhile)
+    before_full_sync(monkeypatch, lambda _: (tmp_path / "data").mkdir(exist_ok=True))  # another process does
     RealDisk(tmp_path / "data" / "n1").close()
     assert (tmp_path / "data" / "n1").is_dir()
 
 
 @pytest.mark.contract("D3")
 def test_data_is_durable_without_fdatasync_and_fallocate(tmp_path, monkeypatch):
-    synced, sync = [], os.fsync
-    monkeypatch.delattr(os, "fdatasync")
-    monkeypatch.delattr(os, "posix_fallocate")
-    monkeypatch.setattr(os, "fsync", lambda file: synced.append(Path(f"/proc/self/fd/{file}").readlink()) or sync(file))
+    synced = []
+    monkeypatch.delattr(os, "fdatasync", raising=False)
+    monkeypatch.delattr(os, "posix_fallocate", raising=False)
+    before_full_sync(monkeypatch, lambda file: synced.append(os.fstat(file).st_ino))
     with LocalCluster(1, directory=tmp_path) as cluster:
         (log,) = (tmp_path / "n1").glob("*.wal")
         assert log.stat().st_blocks * 512 >= log.stat().st_size > 1 << 20  # no hole that a full disk could not fill
         synced.clear()
         cluster.put("x", "1")
-        assert log in synced
+        assert log.stat().st_ino in synced
     with LocalCluster(1, directory=tmp_path) as cluster:
         assert cluster.get("x") == b"1"
 

@@ -53,8 +53,6 @@ os._exit(0)  # a starved interpreter takes minutes to shut down
 """
 HOG = "import os, sys\nos.sched_setaffinity(0, {int(sys.argv[1])})\nprint(flush=True)\nwhile True: pass"
 
-linux = pytest.mark.skipif(not os.path.exists("/proc/thread-self/schedstat"), reason="needs the scheduler's statistics")
-
 
 def watched(statement, meanwhile=lambda process: None):
     """Return the cause of the stall that a statement produces, and the log."""
@@ -85,7 +83,7 @@ def test_call_that_blocks_without_using_cpu_is_blamed():
     assert "was slow: apply took" in log
 
 
-@linux
+@pytest.mark.linux
 @pytest.mark.system
 def test_call_that_blocks_while_holding_the_gil_is_no_pause():
     cause, _ = watched("ctypes.PyDLL(None).sleep(2)")
@@ -106,7 +104,7 @@ def test_paused_process_blames_no_code():
     assert "was slow" not in log
 
 
-@linux
+@pytest.mark.linux
 @pytest.mark.system
 def test_starved_process_blames_no_code():
     cpu = min(os.sched_getaffinity(0))

@@ -12,6 +12,7 @@ from quorate.raft.driver.actor import Persisted, SpaceLeft
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.ready import Write
 from quorate.raft.storage.segment import BATCH_BYTES, RECORD_BYTES
+from quorate.system import files
 from tests.support.work import Work
 
 pytestmark = pytest.mark.real_time
@@ -68,9 +69,10 @@ def write_and_reload(folder):
 
 def test_batch_costs_one_write_and_one_sync(monkeypatch, tmp_path):
     syncs, writes = [], []
-    pwrite = os.pwrite
-    monkeypatch.setattr(os, "fdatasync", syncs.append)
-    monkeypatch.setattr(os, "pwrite", lambda file, data, offset: writes.append(len(data)) or pwrite(file, data, offset))
+    write = files.write_at
+    monkeypatch.setattr(files, "sync", syncs.append)
+    monkeypatch.setattr(files, "reserve", os.ftruncate)  # some systems reserve space by writing zeros
+    monkeypatch.setattr(files, "write_at", lambda file, data, at: writes.append(len(data)) or write(file, data, at))
 
     write_and_reload(tmp_path)
 

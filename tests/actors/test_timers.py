@@ -43,7 +43,7 @@ def test_clock_is_monotonic_and_returns_whole_milliseconds():
     assert times == sorted(times)
 
 
-@pytest.mark.skipif(not hasattr(time, "CLOCK_BOOTTIME"), reason="only Linux has a clock of boot time")
+@pytest.mark.linux
 @pytest.mark.system
 def test_the_clock_counts_suspended_time():
     before = time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000

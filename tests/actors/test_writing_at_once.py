@@ -24,6 +24,7 @@ from quorate.actors.storage.space import SMALL_BYTES
 from quorate.raft.driver.actor import Persisted, StorageBroke
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.ready import Write
+from quorate.system import files
 from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.real_time  # its disks take their time in threads
@@ -46,16 +47,16 @@ class Member:
         self.broke = []
         self._number = self.last = 0
         self._now_s = 0.0
-        sync = os.fdatasync
+        sync = files.sync
 
-        def fdatasync(file):
+        def slow_sync(file):
             self._now_s += self.takes_s
             time.sleep(self.takes_s)
             if self.error is not None:
                 raise OSError(self.error, os.strerror(self.error))
             sync(file)
 
-        monkeypatch.setattr(os, "fdatasync", fdatasync)
+        monkeypatch.setattr(files, "sync", slow_sync)
         monkeypatch.setattr("quorate.actors.storage.directory.time", SimpleNamespace(perf_counter=lambda: self._now_s))
         monkeypatch.setattr("quorate.actors.storage.directory.AVERAGED_WRITES", 1)  # so that one slow write is enough
         # These periodic jobs occupy the disk thread, and no write is inline while it is busy.
@@ -210,13 +211,13 @@ def test_inline_writes_leave_all_syncs_to_the_disk_thread(tmp_path, monkeypatch,
 def test_slow_disk_never_blocks_the_loop(member, monkeypatch):
     member.takes_s = SLOW_S
     write_returned = threading.Event()
-    sync, waits = os.fdatasync, []
+    sync, waits = files.sync, []
 
     def sync_once_write_has_returned(file):
         waits.append(write_returned.wait(10))
         sync(file)
 
-    monkeypatch.setattr(os, "fdatasync", sync_once_write_has_returned)
+    monkeypatch.setattr(files, "sync", sync_once_write_has_returned)
     for _ in range(2 * QUICK_WRITES):
         write_returned.clear()
         member.write()
@@ -311,13 +312,13 @@ def test_next_batch_is_submitted_before_the_node_handles_a_completion(tmp_path, 
 
     member.tell = tell
     permits = threading.Semaphore(0)
-    sync = os.fdatasync
+    sync = files.sync
 
     def sync_when_permitted(file):
         assert permits.acquire(timeout=T)
         sync(file)
 
-    monkeypatch.setattr(os, "fdatasync", sync_when_permitted)
+    monkeypatch.setattr(files, "sync", sync_when_permitted)
     member.write()  # for the thread
     member.write()  # queued behind it
     until(lambda: not batches.waiting)

@@ -19,11 +19,13 @@ from quorate.raft.snapshot import Snapshot
 from quorate.raft.storage.files import BALLAST
 from quorate.raft.storage.fingerprint import EMPTY, extended
 from quorate.raft.storage.log import SPARE
+from quorate.system import files
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.contract("D2"), pytest.mark.real_time]
 
 
+@pytest.mark.linux
 def test_cluster_continues_while_the_leaders_disk_is_full(namespace, tmp_path):
     command = [*namespace, sys.executable, "-m", "tests.cluster.full_disk", str(tmp_path)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120)
@@ -45,19 +47,19 @@ class Small:
         self.is_full = False
         self.max_bytes = 1 << 30  # for larger files there is no space
         self.received = []
-        allocate, write = os.posix_fallocate, os.pwrite
+        allocate, write = files.reserve, files.write_at
 
-        def fallocate(file, offset, size):
+        def reserve(file, size):
             self._demand(size)
-            return allocate(file, offset, size)
+            return allocate(file, size)
 
-        def pwrite(file, data, offset):
+        def write_at(file, data, offset):
             if offset + len(data) > os.fstat(file).st_size:
                 self._demand()
             return write(file, data, offset)
 
-        monkeypatch.setattr(os, "posix_fallocate", fallocate)
-        monkeypatch.setattr(os, "pwrite", pwrite)
+        monkeypatch.setattr(files, "reserve", reserve)
+        monkeypatch.setattr(files, "write_at", write_at)
         monkeypatch.setattr(space, "RETRY_S", 0.02)
         monkeypatch.setattr("quorate.actors.storage.directory.RETRY_S", 0.02)
         self.storage = DirectoryStorage(folder, "n1", segment_bytes=20_000)

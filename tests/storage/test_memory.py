@@ -43,7 +43,7 @@ held = sum(len(entry.data) for entry in restored.entries)
 print(json.dumps([grown, held, restored.snapshot.index if restored.snapshot else 0, store.recovered.torn_tail]))
 """
 
-pytestmark = pytest.mark.skipif(not Path("/proc/self/status").exists(), reason="only Linux tells the most memory held")
+pytestmark = pytest.mark.linux  # for the peak memory of a process, without that of its parent
 
 
 @pytest.fixture

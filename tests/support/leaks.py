@@ -2,6 +2,8 @@
 
 import gc
 import os
+import stat
+import sys
 from contextlib import contextmanager, suppress
 
 import gevent
@@ -10,13 +12,20 @@ import pykka
 from quorate.transport_sim.world.runtime import SimActor
 from tests.support.timeouts import ScaledDeadline
 
+WINDOWS_DESCRIPTORS = 8192  # the limit of the C runtime
+
 
 def open_descriptors():
-    """Return a set of (number, target). Compare sets, not sizes: what earlier tests opened may close at any time."""
+    """Return a set of (number, type, inode). Compare sets, not sizes: what earlier tests opened may close at any time.
+
+    On Windows, sockets are not descriptors.
+    """
+    numbers = range(WINDOWS_DESCRIPTORS) if sys.platform == "win32" else map(int, os.listdir("/dev/fd"))
     found = set()
-    for number in os.listdir("/proc/self/fd"):
-        with suppress(FileNotFoundError):  # closed meanwhile, like that of the listing itself
-            found.add((int(number), os.readlink(f"/proc/self/fd/{number}")))
+    for number in numbers:
+        with suppress(OSError):  # closed meanwhile, like that of the listing itself
+            status = os.fstat(number)
+            found.add((number, stat.filemode(status.st_mode)[0], status.st_ino))
     return found
 
 

@@ -1,8 +1,11 @@
 """TCP connections that stop during or after ZeroMQ's handshake, and the memory that they cost."""
 
+import os
 import socket
 import struct
+import subprocess
 
+from quorate.system.usage import footprint
 from quorate.transport_zmq.sockets.address import Address
 
 MEBIBYTE = 1 << 20
@@ -10,8 +13,9 @@ GREETING = b"\xff" + bytes(8) + b"\x7f\x03\x00NULL" + bytes(16) + bytes(32)  # a
 
 
 def resident_bytes():
-    with open("/proc/self/statm", encoding="ascii") as file:
-        return int(file.read().split()[1]) * 4096
+    if known := footprint():
+        return known.resident_bytes
+    return 1024 * int(subprocess.check_output(["ps", "-o", "rss=", "-p", str(os.getpid())]))
 
 
 def half_open(address, greeting=b""):

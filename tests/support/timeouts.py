@@ -19,7 +19,8 @@ def _share():
         with open("/proc/loadavg", encoding="ascii") as file:
             last_minute, _, _, now, _ = file.read().split()
     except OSError:
-        return 1.0
+        last_minute = os.getloadavg()[0] if hasattr(os, "getloadavg") else 0
+        now = "0"
     return min(1.0, (os.cpu_count() or 1) / max(1.0, float(last_minute), int(now.partition("/")[0])))
 
 
