@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import select
 import threading
 import time
 from dataclasses import dataclass
@@ -11,6 +10,8 @@ from datetime import datetime
 from itertools import takewhile
 from queue import Empty, SimpleQueue
 from typing import Any
+
+from quorate.system.loops import wait_to_write
 
 from .line import Format, Line
 
@@ -141,7 +142,7 @@ class Writer:
             try:
                 written = os.write(self._descriptor, left)
             except BlockingIOError:  # another process has made the same pipe or terminal non-blocking
-                select.select((), (self._descriptor,), ())
+                wait_to_write(self._descriptor)
             except OSError:  # the reader is gone or the disk is full; the error cannot be logged yet
                 return min(len(lines), bytes(left).count(b"\n"))
             else:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import atexit
 import os
 import sys
+import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -22,10 +23,12 @@ from typing import Any, Protocol, Self, TypeVar
 
 import gevent
 from gevent import get_hub, monkey
-from gevent._hub_local import get_hub_if_exists
+from gevent._hub_local import get_hub_if_exists, set_hub
 from gevent.event import Event
+from gevent.hub import Hub
 
 from quorate.raft.errors import PortableError
+from quorate.system.loops import MAX_BLOCK_S
 
 from .forks import on_fork, this_process
 from .gevent_actor import GeventFuture
@@ -126,7 +129,14 @@ class _BlockingAlarm:
         self._lock.release()
 
     def wait(self, timeout: float | None) -> bool:
-        return bool(self._lock.acquire(timeout=MAX_WAIT_S if timeout is None else min(timeout, MAX_WAIT_S)))
+        left_s = MAX_WAIT_S if timeout is None else min(timeout, MAX_WAIT_S)
+        if left_s > MAX_BLOCK_S:
+            until_s = time.monotonic() + left_s
+            while left_s > MAX_BLOCK_S:
+                if self._lock.acquire(timeout=MAX_BLOCK_S):
+                    return True
+                left_s = max(0.0, until_s - time.monotonic())
+        return bool(self._lock.acquire(timeout=left_s))
 
 
 class _GeventAlarm:
@@ -318,7 +328,7 @@ class _Thread:
 
     def _serve(self) -> None:
         try:
-            self.hub = get_hub()
+            self.hub = _new_hub()
             self._bell = self.hub.loop.async_()
             self._bell.start(self._take)
             self._is_over = Event()
@@ -338,6 +348,15 @@ class _Thread:
                 function([work for _, work in group])
             except Exception:  # the rest belongs to other callers
                 self.hub.handle_error(function, *sys.exc_info())
+
+
+def _new_hub() -> Hub:
+    """Start this thread's event loop. Nodes need libev, whichever loop the program's own threads use."""
+    if "libuv" in gevent.config.loop.__module__:
+        from gevent.libev.corecext import loop
+
+        set_hub(Hub(loop(default=False)))
+    return get_hub()
 
 
 at_exit: list[Callable[[], object]] = []  # called after the host's exit handlers, while the thread still runs

@@ -415,6 +415,4 @@ def _begin_in_child() -> None:
 
 
 on_fork(_begin_in_child)
-
-
-prefer_libev()
+prefer_libev()  # on import, because a client may start the loop on which a `LocalCluster` runs later

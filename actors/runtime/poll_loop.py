@@ -7,16 +7,14 @@ from __future__ import annotations
 
 import heapq
 import selectors
-import socket
 import time
 import weakref
 from collections import deque
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from itertools import count
 
-from quorate.system.loops import MAX_BLOCK_S, new_selector
+from quorate.system.loops import MAX_BLOCK_S, Bell, new_selector
 
 from .loop import Loop, Stop
 from .tasks import CoroutineTasks, Wait
@@ -41,9 +39,8 @@ class PollLoop(CoroutineTasks, Loop):
         self._watched: dict[int, _Call] = {}
         self._runs_call = False
         self._from_threads: deque[Callable[[], object]] = deque()
-        self._bell, self._ringer = socket.socketpair()  # through which other threads wake the loop
-        for end in (self._bell, self._ringer):
-            weakref.finalize(self, end.close)
+        self._bell = Bell()
+        weakref.finalize(self, self._bell.close)
         self.watch(self._bell.fileno(), self._take_from_threads)
 
     def call_soon(self, call: _Call) -> Stop:
@@ -64,8 +61,7 @@ class PollLoop(CoroutineTasks, Loop):
     def from_threads(self) -> Callable[[Callable[[], object]], object]:
         def call(function: Callable[[], object]) -> None:
             self._from_threads.append(function)
-            with suppress(OSError):  # the interpreter is exiting
-                self._ringer.send(b"!")
+            self._bell.ring()
 
         return call
 
@@ -117,7 +113,7 @@ class PollLoop(CoroutineTasks, Loop):
             self._runs_call = False
 
     def _take_from_threads(self) -> None:
-        self._bell.recv(4096)
+        self._bell.clear()
         while self._from_threads:
             self._from_threads.popleft()()
 

@@ -55,7 +55,7 @@ class ClusterClock:
     def __init__(self, longest_stretch_ms: int, source: Clock) -> None:
         loop: Any = get_hub().loop
         if "libuv" in type(loop).__module__:
-            raise InvalidConfig("GEVENT_LOOP", "libuv", "unset or libev: clusters cannot run on other event loops")
+            raise InvalidConfig("GEVENT_LOOP", "libuv", "libev-cext, unless the cluster has background=True")
         self._longest_stretch_ms = longest_stretch_ms
         self._source = source
         self._read_ms = self._now_ms = source.now_ms()

@@ -42,18 +42,49 @@ print(len(threads), loop in threads)
 @pytest.mark.parametrize(
     "lines", [(PATCH, "from actors import LocalCluster"), ("from actors import LocalCluster", PATCH)]
 )
+@pytest.mark.posix
 def test_disk_io_runs_on_a_dedicated_thread(lines, tmp_path):
     command = [sys.executable, "-c", "\n".join([*lines, PROGRAM]), str(tmp_path)]
     ended = run(command, 20, None)
     assert (ended.stdout, ended.stderr, ended.returncode) == ("1 False\n", "", 0)
 
 
-@pytest.mark.parametrize(("where", "settings"), [("here", ""), ("in the background", "background=True")])
-def test_cluster_rejects_an_unsupported_event_loop(where, settings):
-    program = f"from actors import LocalCluster; LocalCluster({settings})"
+def test_cluster_rejects_an_unsupported_event_loop():
+    program = "from actors import LocalCluster; LocalCluster()"
     ended = run([sys.executable, "-c", program], 20, {**os.environ, "GEVENT_LOOP": "libuv"})
-    told = "GEVENT_LOOP is 'libuv'; it must be unset or libev: clusters cannot run on other event loops"
+    told = "GEVENT_LOOP is 'libuv'; it must be libev-cext, unless the cluster has background=True"
     assert ended.stderr.splitlines()[-1] == f"quorate.InvalidConfig: {told}"
+
+
+ON_LIBUV = """
+import gevent
+
+gevent.sleep(0)
+from quorate import Client, LocalCluster
+
+with LocalCluster(1, listen=True) as cluster, Client(cluster.endpoints) as client:
+    cluster.put("key", "value", timeout=20)
+    print(client.get("key", 20), gevent.config.loop.__module__)
+"""
+
+
+@pytest.mark.contract("W2")
+def test_program_on_libuv_keeps_its_loop_and_can_use_a_background_cluster():
+    ended = run([sys.executable, "-c", ON_LIBUV], 20, {**os.environ, "GEVENT_LOOP": "libuv"})
+    assert (ended.stdout, ended.stderr, ended.returncode) == ("b'value' gevent.libuv.loop\n", "", 0)
+
+
+@pytest.mark.windows
+@pytest.mark.contract("W2")
+@pytest.mark.parametrize(
+    ("beginning", "environment"),
+    [(PATCH, {}), ("import gevent; gevent.sleep(0)", {"GEVENT_LOOP": "libev-cext"})],
+    ids=["patched", "started"],
+)
+def test_cluster_runs_in_a_program_that_used_gevent_first(beginning, environment):
+    program = f"{beginning}; from quorate import LocalCluster; LocalCluster(1).put('key', 'value', timeout=20)"
+    ended = run([sys.executable, "-c", program], 20, {**os.environ, **environment})
+    assert (ended.stderr, ended.returncode) == ("", 0)
 
 
 FORKED = """
@@ -77,6 +108,7 @@ with LocalCluster(1) as cluster:
 """
 
 
+@pytest.mark.posix
 def test_forked_child_of_a_monkey_patched_program_can_start_processes():
     ended = run([sys.executable, "-c", "\n".join([PATCH, "from actors import LocalCluster", FORKED])], 20, None)
     assert (ended.stdout, ended.stderr, ended.returncode) == ("0 b'parent'\n", "", 0)

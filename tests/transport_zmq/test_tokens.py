@@ -151,7 +151,7 @@ def test_connection_without_a_credential_is_closed_after_a_while(tmp_path, closi
     until(lambda: node.statistics.handshakes >= 2)  # it reconnects each time
 
 
-@pytest.mark.skipif(not tcp.REPORTS, reason="the kernel does not report how much a connection has sent")
+@pytest.mark.skipif(not tcp.reports_progress(), reason="the kernel does not report how much a connection has sent")
 def test_connection_without_a_credential_is_closed_if_it_sends_too_much(tmp_path, closing, monkeypatch):
     for name in ("HANDSHAKE_MS", "SILENCE_MS", "CREDENTIAL_S"):
         monkeypatch.setattr(listener, name, 1_000_000)

@@ -2,37 +2,13 @@
 
 from __future__ import annotations
 
-import ctypes
-import mmap
-import sys
 import time
-from functools import cache
-from typing import Any
 
+from quorate.system.usage import allocated_bytes
 from quorate.transport_zmq.statistics import Statistics
 
 MOMENT_S = 1.0  # minimum interval between measurements, which take 0.3 ms each
 COPIES = 8  # upper bound on copies of a frame's data: in the log, the state machine, frames to peers, …
-
-
-class _Mallinfo2(ctypes.Structure):
-    """The result of glibc's `mallinfo2`, which exists since version 2.33."""
-
-    _fields_ = tuple(
-        (name, ctypes.c_size_t)
-        for name in (
-            "arena",
-            "ordblks",
-            "smblks",
-            "hblks",
-            "hblkhd",
-            "usmblks",
-            "fsmblks",
-            "uordblks",
-            "fordblks",
-            "keepcost",
-        )
-    )
 
 
 class Growth:
@@ -56,26 +32,3 @@ class Growth:
         self._began_s = time.monotonic()
         self._allocated_bytes = allocated_bytes()
         self._received_bytes = self._statistics.bytes_received
-
-
-def allocated_bytes() -> int:
-    """Return the allocated bytes, excluding freed memory if the C library reports it."""
-    mallinfo2 = _mallinfo2()
-    if mallinfo2 is not None:
-        info = mallinfo2()
-        return int(info.uordblks + info.hblkhd)
-    try:
-        with open("/proc/self/statm", encoding="ascii") as file:
-            return int(file.read().split()[1]) * mmap.PAGESIZE
-    except OSError:
-        return 0  # systems without /proc report no per-connection byte counts either
-
-
-@cache
-def _mallinfo2() -> Any:
-    if sys.platform != "linux":
-        return None
-    function = getattr(ctypes.CDLL(None), "mallinfo2", None)
-    if function is not None:
-        function.restype = _Mallinfo2
-    return function

@@ -7,11 +7,14 @@ import socket
 from collections.abc import Callable
 from typing import TypeVar
 
+from quorate.system import tcp
 from quorate.transport_zmq.errors import CannotListen
 
 from .address import Address, Resolve
 
 T = TypeVar("T")
+
+IN_USE = "Address already in use"  # systems word this differently, and some obscurely
 
 
 def hosts_of(address: Address, resolve: Resolve) -> list[str]:
@@ -42,7 +45,9 @@ def open_one(address: Address, resolve: Resolve, open: Callable[[str], T]) -> T:
             return open(host)
         except OSError as error:
             problems.append(error)
-    raise CannotListen(str(address), problems[0].strerror or str(problems[0])) from problems[0]
+    problem = problems[0]
+    why = IN_USE if problem.errno == errno.EADDRINUSE else problem.strerror or str(problem)
+    raise CannotListen(str(address), why) from problem
 
 
 def listen_tcp(address: Address, resolve: Resolve, backlog: int, new: Callable[[int], socket.socket]) -> socket.socket:
@@ -55,7 +60,7 @@ def listen_tcp(address: Address, resolve: Resolve, backlog: int, new: Callable[[
     def listen(host: str) -> socket.socket:
         listening = new(socket.AF_INET6 if ":" in host else socket.AF_INET)
         try:
-            listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            tcp.allow_restart(listening)
             if host == "::":  # accept IPv4 whatever the system's default, as ZeroMQ's ports do
                 listening.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
             listening.bind((host, address.port))

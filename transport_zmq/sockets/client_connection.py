@@ -19,7 +19,7 @@ TURN_ANSWERS = 64  # frames to read before yielding to the event loop
 QUEUE_BYTES = 256 * 1024 * 1024  # never reached: the session window and the node's limits keep requests far below it
 SILENCE_MS = 2000  # shorter than `connection.SILENCE_MS`: a user is waiting, and another node may answer sooner
 HEARTBEAT_MS = 900  # often enough for the watchdog, but no more: a node may have thousands of idle clients
-DISCONNECT_ERRNOS = (errno.EPIPE, errno.ECONNRESET)
+DISCONNECT_ERRNOS = (errno.EPIPE, zmq.ECONNRESET, zmq.ECONNABORTED)  # ZeroMQ's numbers may differ from Python's
 MAX_ABORTED_HANDSHAKES = 3  # this many aborted handshakes in a row mean that the keys are wrong
 
 

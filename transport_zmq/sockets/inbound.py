@@ -131,7 +131,7 @@ class Inbound:
         self._silent[descriptor] = time.monotonic()
         if len(self._connections) > self._max_connections:
             self._cut(next(iter(self._silent)), TOO_MANY_CONNECTIONS, f"there are {self._max_connections} already")
-        if tcp.REPORTS or self._first_message_s < math.inf:
+        if tcp.reports_progress() or self._first_message_s < math.inf:
             self._timer.start()
 
     def forget(self, descriptor: int) -> None:

@@ -6,19 +6,14 @@ Sockets are therefore recognized by their addresses.
 
 from __future__ import annotations
 
-import _socket
 import socket
-import sys
-from collections.abc import Collection, Iterator
-from contextlib import contextmanager, suppress
-from pathlib import Path
+from collections.abc import Collection
+from contextlib import suppress
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from quorate.actors.runtime import forks
-
-_DESCRIPTORS = Path("/proc/self/fd")
-_WILDCARDS: dict[int, str] = {socket.AF_INET: "0.0.0.0", socket.AF_INET6: "::"}
+from quorate.system import tcp
 
 
 class Port(NamedTuple):
@@ -41,38 +36,26 @@ def withhold(owner: object, *ports: Port) -> None:
 
 def withhold_connection(owner: object, descriptor: int, peer_port: int) -> None:
     """Like `withhold`, for the outgoing connection that ZeroMQ has reported, unless it is gone already."""
-    withhold(owner, *(port for port in _ports_of(descriptor) if port.peer and port.peer[1] == peer_port))
+    binding = tcp.binding_of(descriptor)
+    if binding and binding.peer and binding.peer[1] == peer_port:
+        withhold(owner, Port(*binding))
+    else:
+        withhold(owner)
 
 
-@contextmanager
-def _borrowed(descriptor: int) -> Iterator[_socket.socket]:
-    # gevent's class would make the host's socket non-blocking. Without the flag, so would a default timeout.
-    borrowed = _socket.socket(socket.AF_INET6, socket.SOCK_STREAM | socket.SOCK_NONBLOCK, 0, descriptor)
-    try:
-        yield borrowed
-    finally:
-        borrowed.detach()
-
-
-def _ports_of(descriptor: int) -> set[Port]:
-    """Return every `Port` that stands for a descriptor."""
-    ports: set[Port] = set()
-    if sys.platform == "linux":
-        with suppress(OSError), _borrowed(descriptor) as each:
-            if wildcard := _WILDCARDS.get(each.getsockopt(socket.SOL_SOCKET, socket.SO_DOMAIN)):
-                host, number, *_ = each.getsockname()
-                kind = each.getsockopt(socket.SOL_SOCKET, socket.SO_TYPE)
-                ports = {Port(host, number, kind), Port(wildcard, number, kind)}
-                ports.add(Port(host, number, kind, each.getpeername()))
-    return ports
+def _ports_of(binding: tcp.Binding) -> set[Port]:
+    """Return every `Port` that stands for a socket."""
+    host, number, kind, peer = binding
+    wildcard = "::" if ":" in host else "0.0.0.0"
+    return {Port(host, number, kind), Port(wildcard, number, kind), Port(host, number, kind, peer)}
 
 
 def _begin_in_child() -> None:
-    ports = {port for ports in _withheld.values() for port in ports}
-    with suppress(OSError):
-        for descriptor in [int(path.name) for path in _DESCRIPTORS.iterdir()] if ports else ():
-            if ports & _ports_of(descriptor):
-                forks.disown(descriptor)
+    if ports := {port for ports in _withheld.values() for port in ports}:
+        with suppress(OSError):
+            for descriptor, binding in tcp.bindings().items():
+                if ports & _ports_of(binding):
+                    forks.disown(descriptor)
     _withheld.clear()
 
 

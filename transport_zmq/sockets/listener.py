@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 import math
 import time
 from collections.abc import Callable
@@ -17,7 +16,7 @@ from quorate.transport_zmq.refusal import HANDSHAKE
 from quorate.transport_zmq.security.allow_list import READER
 
 from .address import Address
-from .binding import hosts_of
+from .binding import IN_USE, hosts_of
 from .inbound import Inbound
 from .inheritance import Port, withhold
 from .monitor import ACCEPTED, CONNECTED, DISCONNECTED, HANDSHAKE_FAILED, Monitor
@@ -177,10 +176,11 @@ class Listener:
                 name, _, number = self._socket.get_string(zmq.LAST_ENDPOINT).removeprefix("tcp://").rpartition(":")
                 port = int(number)
                 bound.append(Port(name.strip("[]"), port))
-        taken = [error for error in problems if error.errno == errno.EADDRINUSE and address.port]
-        if taken or len(problems) == len(hosts):
-            problem = (taken or problems)[0]
-            raise CannotListen(str(address), zmq.strerror(problem.errno or 0)) from problem
+        taken = [error for error in problems if error.errno == zmq.EADDRINUSE and address.port]
+        if taken:
+            raise CannotListen(str(address), IN_USE) from taken[0]
+        if len(problems) == len(hosts):
+            raise CannotListen(str(address), zmq.strerror(problems[0].errno or 0)) from problems[0]
         withhold(self, *bound)
         return address._replace(port=port)
 

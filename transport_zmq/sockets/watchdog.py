@@ -20,7 +20,7 @@ BULK_BYTES = 4096  # heartbeats and small requests in flight stay below this siz
 
 def unanswered_ms(silence_ms: int) -> int:
     """Return the ZeroMQ heartbeat timeout to set: 0 (disabled) on systems that support `Watchdog`."""
-    return 0 if tcp.REPORTS else silence_ms
+    return 0 if tcp.reports_progress() else silence_ms
 
 
 class Watchdog:
@@ -53,7 +53,7 @@ class Watchdog:
         """Watch this connection instead of the previous one."""
         self._descriptor, self._peer = descriptor, tcp.peer_of(descriptor)
         self._last, self._stalled_checks, self.carries_bulk = tcp.Progress(0, 0, 0), 0, False
-        if tcp.REPORTS:
+        if tcp.reports_progress():
             self._alarm.set()
 
     def stop(self) -> None:

@@ -12,6 +12,8 @@ from typing import Any
 from quorate.actors.runtime.loop import Event, Lock, Loop, PendingResult, Stop, TimedOut
 from quorate.transport_zmq.errors import WrongLoop
 
+from .readers import Readers
+
 
 class AsyncioFuture:
     """A result that one coroutine awaits. It is discarded if that coroutine was cancelled or has timed out.
@@ -30,6 +32,8 @@ class AsyncioFuture:
 
 class AsyncioLoop(Loop):
     """Wraps the running asyncio loop; raises `WrongLoop` if there is none. `Loop` documents the methods."""
+
+    _readers: Readers | None = None
 
     def __init__(self) -> None:
         try:
@@ -84,17 +88,23 @@ class AsyncioLoop(Loop):
         return self._loop.call_later(seconds, call).cancel
 
     def watch(self, descriptor: int, call: Callable[[], None]) -> Stop:
-        self._loop.add_reader(descriptor, call)
+        try:
+            self._loop.add_reader(descriptor, call)
+        except NotImplementedError:
+            if self._readers is None or self._readers.is_closed:
+                self._readers = Readers(self)
+            return self._readers.watch(descriptor, call)
         return partial(self._loop.remove_reader, descriptor)
 
     def spawn(self, function: Callable[[], Coroutine[Any, Any, None]]) -> Stop:
         return self._loop.create_task(function()).cancel
 
     def from_threads(self) -> Callable[[Callable[[], object]], object]:
+        loop = self._loop  # so that a thread does not keep this object alive
 
         def call(function: Callable[[], object]) -> None:
             with suppress(RuntimeError):  # the loop is closed
-                self._loop.call_soon_threadsafe(function)
+                loop.call_soon_threadsafe(function)
 
         return call
 
