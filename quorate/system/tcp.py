@@ -120,9 +120,7 @@ if sys.platform == "linux":
     import fcntl
     import termios
 
-    _BORROWED = (
-        tcp.SOCK_STREAM | tcp.SOCK_NONBLOCK
-    )  # without the flag, a default timeout would change the socket's mode
+    _BORROWED = tcp.SOCK_STREAM | tcp.SOCK_NONBLOCK  # without the flag, a default timeout would change its mode
 
     def bindings() -> dict[int, Binding]:
         """Return this process's IP sockets by descriptor. Only Linux lists them."""
