@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import inspect
 import sys
 import warnings
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial, wraps
-from inspect import iscoroutinefunction
 from types import CoroutineType
 from typing import Any, TypeVar, cast
 
@@ -62,10 +62,17 @@ def disjoint_groups(groups: Iterable[object], member: Callable[[object], str]) -
     return parts
 
 
+def signature_of(function: Callable[..., Any], *, follow_wrapped: bool = True) -> inspect.Signature:
+    """Like `inspect.signature`, which since Python 3.14 raises if an annotation names something undefined."""
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF)
+    return inspect.signature(function, follow_wrapped=follow_wrapped)
+
+
 def check_function(name: str, function: Any, argument: str, *, is_async: bool, async_class: str) -> None:
     """Raise `InvalidConfig` unless calling a function with one argument, and awaiting it if `is_async`, runs it."""
-    import inspect  # imported lazily: the command line does not need it
-
     is_function = inspect.isroutine(function) or isinstance(function, partial)
     call = function if is_function else type(function).__call__  # `inspect` does not look into a callable object
     is_generator = inspect.isgeneratorfunction(call) or inspect.isasyncgenfunction(call)
@@ -74,7 +81,7 @@ def check_function(name: str, function: Any, argument: str, *, is_async: bool, a
         raise InvalidConfig(name, function, f"{kind} without `yield`")
     try:
         with suppress(ValueError):  # it has no signature
-            inspect.signature(function).bind(None)
+            signature_of(function).bind(None)
     except TypeError:
         raise InvalidConfig(name, function, f"a function that takes one argument, the {argument}") from None
 
@@ -107,4 +114,4 @@ def warns_of_positional_timeout(put: Put) -> Put:
             warn(keywords)
         return await put(*arguments, **keywords)
 
-    return cast(Put, wraps(put)(call_async if iscoroutinefunction(put) else call))
+    return cast(Put, wraps(put)(call_async if inspect.iscoroutinefunction(put) else call))

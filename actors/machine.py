@@ -49,10 +49,11 @@ def import_machine(name: str) -> Callable[[], Any]:
         sys.path.append(folder)  # appended last, so that a local file cannot shadow an installed module
     try:
         module = importlib.import_module(module_name)
+        found = getattr(module, class_name, None)
+        resolve_types(found)
     except Exception as error:
         problem = f"{module_name} cannot be imported ({type(error).__name__}: {error})"
         raise InvalidConfig("machine", name, f"an importable class, but {problem}") from error
-    found = getattr(module, class_name, None)
     if found is None and module_name in SHORT_NAMES and hasattr(module, "DISTRIBUTION"):
         problem = f"{module_name} has no {class_name}; that is Quorate's alias, since {folder} has no such module"
         raise InvalidConfig("machine", name, f"a class or function, but {problem}")
@@ -61,6 +62,11 @@ def import_machine(name: str) -> Callable[[], Any]:
         raise InvalidConfig("machine", name, f"a class or function, but {problem}")
     made: Callable[[], Any] = found
     return made
+
+
+def resolve_types(factory: object) -> None:
+    """Raise `InvalidMachine` if this is an invalid typed machine, whose forward references have delayed its check."""
+    getattr(factory, "_typed", None)
 
 
 def make_machine(factory: object) -> StateMachine:

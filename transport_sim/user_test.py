@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
+from quorate.actors.arguments import signature_of
 from quorate.actors.storage.policy import NEVER
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.kv import KeyValue
@@ -117,7 +118,7 @@ def checked_jobs(jobs: Any, sync: str | None) -> tuple[Callable[..., Any], ...]:
 
 def _is_job(function: Any) -> bool:
     try:
-        inspect.signature(function).bind(None, None)
+        signature_of(function).bind(None, None)
     except TypeError:
         return False
     return inspect.isgeneratorfunction(function)

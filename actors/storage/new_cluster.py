@@ -10,11 +10,11 @@ restores share nothing but the wall clock, so the numbers also skip ahead to the
 
 from __future__ import annotations
 
-import inspect
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TypeGuard
 
+from quorate.actors.arguments import signature_of
 from quorate.actors.errors import ReplayDiffers
 from quorate.actors.log import logger
 from quorate.actors.machine import can_be_added, is_store, make_machine, with_sessions
@@ -165,7 +165,7 @@ def with_numbers_skipped(saved: Saved, count: int, machine: Callable[[], StateMa
         return lambda: _content(core)
     try:
         made = make_machine(machine)
-        if _can_skip_numbers(made) and "floor" not in inspect.signature(made.skip_numbers).parameters:
+        if _can_skip_numbers(made) and "floor" not in signature_of(made.skip_numbers).parameters:
             return _skipped_without_floor(machine, saved, count, floor)
         return skipped_by(made, saved, count, floor)
     except (DamagedStorage, InvalidConfig):

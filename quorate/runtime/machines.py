@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from quorate.actors.machine import import_machine, make_machine
+from quorate.actors.machine import import_machine, make_machine, resolve_types
 from quorate.actors.machine_trial import try_snapshots
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.kv import KeyValue
@@ -30,6 +30,7 @@ class MachineFactory:
     def __init__(self, name: str, source: str, given: Callable[[], Any] | None = None) -> None:
         if given is not None:
             name, source = getattr(given, "__name__", repr(given)), "argument"
+            resolve_types(given)
         try:
             self._class = given or _imported(name)
             try_snapshots(self._class)

@@ -17,11 +17,12 @@ from operator import attrgetter
 from random import Random
 from reprlib import repr as shortened
 from types import MappingProxyType
-from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, ForwardRef, Literal, NamedTuple, TypeVar, Union, get_args, get_origin, get_type_hints
 
+from .aliases import is_alias, value_of
 from .bounds import Bounds, bounds_in
 from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
-from .errors import InvalidMachine
+from .errors import UNDEFINED, InvalidMachine, undefined_name_error
 from .kinds import Composite, Kind, reachable
 from .records import Field, Models, Named, Record, Tuples, TypedDicts
 from .scalars import ADDRESSES, CONVERTED, PLAIN_TYPES, Choice, EnumValues, Member, Plain, Urls, is_url
@@ -108,19 +109,15 @@ def _layers(annotation: Any) -> Iterator[Any]:
             annotation = parts[0]
         elif origin in _UNIONS and len(parts) == 2 and NONE in parts:
             annotation = parts[parts[0] is NONE]
-        elif _is_alias(annotation) and annotation not in get_args(annotation.__value__):
-            annotation = annotation.__value__
+        elif is_alias(annotation) and _name_in(annotation, "pydantic") not in _PYDANTIC:
+            annotation = value_of(annotation)
         else:
             return
 
 
-def _is_alias(annotation: Any) -> bool:
-    return type(annotation).__name__ == "TypeAliasType"
-
-
 def _name_in(annotation: Any, *packages: str) -> str:
     """Return the name of a class or alias if one of the packages defines it, else ""."""
-    is_named = isinstance(annotation, type) or _is_alias(annotation)
+    is_named = isinstance(annotation, type) or is_alias(annotation)
     return annotation.__name__ if is_named and str(annotation.__module__).partition(".")[0] in packages else ""
 
 
@@ -143,19 +140,17 @@ def annotations_of(thing: Any, module: str) -> dict[str, Any]:
         InvalidMachine: a name in an annotation cannot be resolved.
     """
     names = vars(sys.modules[module]) if module in sys.modules else {}
+    own = [thing, *vars(thing).get("__type_params__", ())] if isinstance(thing, type) else []
     try:
         return get_type_hints(
             # Use a stand-in class: in the real one, a command named `list` would shadow the type.
             type("", (), {"__annotations__": _unresolved(thing), "__module__": module}),
             globalns=names,
-            localns={thing.__name__: thing} if isinstance(thing, type) and thing.__name__ not in names else {},
+            localns={each.__name__: each for each in own if each.__name__ not in names},
             include_extras=True,
         )
-    except NameError as error:
-        raise InvalidMachine(
-            f"the annotations of {thing.__qualname__} cannot be resolved: {error}; define or import the name at the "
-            "top of the module, outside of TYPE_CHECKING"
-        ) from None
+    except UNDEFINED as error:
+        raise undefined_name_error(f"the annotations of {thing.__qualname__}", error) from error
 
 
 def _unresolved(thing: Any) -> dict[str, Any]:
@@ -171,11 +166,16 @@ def _unresolved(thing: Any) -> dict[str, Any]:
     outer = {*annotate.__globals__, *vars(builtins), *cells}
     members = cells["__classdict__"].cell_contents.items()
     cells["__classdict__"] = types.CellType(
-        {name: value for name, value in members if name not in outer or isinstance(value, type) or get_origin(value)}
+        {name: value for name, value in members if name not in outer or _is_type(value)}
     )
     annotations = dict(types.FunctionType(annotate.__code__, annotate.__globals__, closure=tuple(cells.values()))(1))
-    inspect.unwrap(thing).__annotations__ = annotations  # for `inspect.signature` and other readers
+    for each in (thing, inspect.unwrap(thing)):
+        each.__annotations__ = annotations  # for cloudpickle and other readers
     return annotations
+
+
+def _is_type(value: Any) -> bool:
+    return isinstance(value, type) or get_origin(value) is not None or is_alias(value)
 
 
 class Kinds:
@@ -183,13 +183,14 @@ class Kinds:
 
     Attributes:
         latest: the highest `Since` version of any record field.
+        has_generic_alias: whether any type has an alias with type arguments.
     """
 
     def __init__(self) -> None:
         self.latest = 1
+        self.has_generic_alias = False
         self._named: dict[type, Named] = {}
         self._hashed: list[tuple[str, Kind]] = []  # sets and dicts, with the kind of their items or keys
-        self._aliases: list[Any] = []  # the aliases being resolved
         self._uses_enum_values = False  # whether the model being resolved has that option
 
     def of(self, annotation: Any, is_whole: bool = True) -> Kind:
@@ -210,8 +211,9 @@ class Kinds:
             return self.of(annotation.__supertype__, False)
         if (name := _name_in(annotation, "pydantic")) in _PYDANTIC:
             return _bounded(self.of(_PYDANTIC[name]), _ZONES.get(name, {}))
-        if _is_alias(annotation):
-            return self._alias(annotation, is_whole)
+        if is_alias(annotation):
+            self.has_generic_alias |= origin is not None
+            return self.of(value_of(annotation), is_whole)
         if annotation is None:
             annotation = NONE
         if annotation in (Any, object):
@@ -229,7 +231,7 @@ class Kinds:
             return self._collection(text, collection, parts)
         if isinstance(annotation, type):
             return self._class(annotation, text)
-        raise _unsupported_type_error(text)
+        raise _unsupported_type_error(annotation)
 
     def field(
         self, owner: str, name: str, annotation: Any, default: Callable[[], Any] | None, is_optional: bool = True
@@ -259,15 +261,6 @@ class Kinds:
                     raise InvalidMachine(
                         f"{text} cannot hash {inner.text}, which is mutable and recursive; use a list, or store ids"
                     )
-
-    def _alias(self, alias: Any, is_whole: bool) -> Kind:
-        if alias in self._aliases:
-            raise InvalidMachine(f"the type alias {alias.__name__} is recursive; use a dataclass, or Any")
-        self._aliases.append(alias)
-        try:
-            return self.of(alias.__value__, is_whole)
-        finally:
-            self._aliases.pop()
 
     def _collection(self, text: str, cls: Any, parts: tuple[Any, ...]) -> Kind:
         if cls is tuple and parts[1:] != (...,):
@@ -307,14 +300,13 @@ class Kinds:
             return self._named[cls]
         describe = next((each for recognizes, each in _RECORDS if recognizes(cls)), None)
         if describe is None:
-            raise _unsupported_type_error(text)
+            raise _unsupported_type_error(cls)
         kind, members = describe(cls)
         self._named[cls] = kind
-        aliases, self._aliases = self._aliases, []  # an alias may refer to itself through a class
         outer = self._uses_enum_values
         self._uses_enum_values = isinstance(kind, Models) and cls.model_config.get("use_enum_values", False)
         fields = [self.field(cls.__name__, *member) for member in members]
-        self._aliases, self._uses_enum_values = aliases, outer
+        self._uses_enum_values = outer
         for field in fields:
             check_default(f"{cls.__name__}.{field.name}", field.since, field.default is not None)
         check_unique(cls.__name__, [field.name for field in fields])
@@ -404,8 +396,13 @@ def _typed_dict(cls: Any) -> tuple[Named, list[_Member]]:
 def _model(cls: Any) -> tuple[Named, list[_Member]]:
     if cls.model_config.get("extra") == "allow" or cls.__private_attributes__:
         raise InvalidMachine(f"{cls.__name__} has extra or private attributes, which would be lost; make them fields")
-    if not cls.__pydantic_complete__ and not cls.model_rebuild(raise_errors=False):
-        raise InvalidMachine(f"the annotations of {cls.__name__} cannot be resolved; call its model_rebuild() first")
+    try:
+        cls.model_rebuild()  # does nothing if the model is complete
+    except UNDEFINED as error:
+        raise InvalidMachine(
+            f"the annotations of {cls.__name__} cannot be resolved; define {error.name}, and then call "
+            f"{cls.__name__}.model_rebuild()"
+        ) from error
     members: list[_Member] = []
     for name, field in cls.model_fields.items():
         marks = [extra for extra in field.metadata if isinstance(extra, Since | Was)]
@@ -429,7 +426,7 @@ def in_place(place: str, make: Callable[[], Kind]) -> Kind:
     try:
         return make()
     except InvalidMachine as error:
-        raise InvalidMachine(f"{place}: {error}") from None
+        raise InvalidMachine(f"{place}: {error}") from error.__cause__
 
 
 def check_default(place: str, since: int, has_default: bool) -> None:
@@ -438,7 +435,19 @@ def check_default(place: str, since: int, has_default: bool) -> None:
         raise InvalidMachine(f"{place} was added in version {since}, so it needs a default: older data lacks it")
 
 
-def _unsupported_type_error(text: str) -> InvalidMachine:
+def _unsupported_type_error(annotation: Any) -> InvalidMachine:
+    text = written(annotation)
+    origin = get_origin(annotation)
+    if isinstance(origin, type) and any(recognizes(origin) for recognizes, _ in _RECORDS):
+        # Snapshots and unions find a record's fields by its class, which `Box[int]` and `Box[str]` share.
+        return InvalidMachine(
+            f"the generic class {text} cannot be replicated; define a class with concrete field types"
+        )
+    if isinstance(annotation, TypeVar):
+        return InvalidMachine(f"{annotation.__name__} is a type variable; use a concrete type in its place")
+    if isinstance(annotation, str | ForwardRef):
+        name = getattr(annotation, "__forward_arg__", annotation)
+        return InvalidMachine(f"the type {name!r} cannot be a string here; remove the quotes")
     return InvalidMachine(f"values of type {text} cannot be replicated; use {KNOWN}")
 
 
@@ -457,8 +466,8 @@ def check_constants(cls: type, annotated: Collection[str]) -> None:
     it.
     """
     for base in cls.__mro__:
-        if "_typed" in vars(base):
-            continue  # a machine class, checked when it was defined
+        if base is not cls and "_typed" in vars(base):
+            continue  # a machine class, which has had its own check
         for name, value in vars(base).items():
             if name not in annotated and not name.startswith("__") and can_change(value):
                 kind = type(value)

@@ -7,6 +7,7 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
+from quorate.raft.features import FEATURE_LEVEL, RELEASE_LEVEL
 from quorate.raft.machines.kv import INVALID, KeyValue, Result
 
 from .annotations import Kinds, annotations_of
@@ -29,7 +30,7 @@ REJECTED_BY_STORE = KeyValue().encode_result(Result(INVALID, None, ""))
 """How the answer begins until a cluster has added its first machine. No machine's answer begins like this."""
 
 
-def refused(refusal: Refused, encoding: Encoding) -> bytes:
+def refused(refusal: Refused, encoding: Encoding, level: int) -> bytes:
     """Encode a `Refused` raised by the machine's code. Attributes that cannot be serialized are omitted."""
     text = str(refusal).encode(errors="backslashreplace").decode()
     if encoding.is_first:
@@ -38,7 +39,7 @@ def refused(refusal: Refused, encoding: Encoding) -> bytes:
     attributes = {}
     for name, value in sorted(vars(refusal).items()):
         with suppress(Misfit, UnicodeEncodeError):
-            plain = _attribute_kind(cls, name).encode(value, encoding)
+            plain = _attribute_kind(cls, name, level).encode(value, encoding)
             pack(plain)
             attributes[name] = plain
     return pack_refusal(REFUSED, type(refusal).__name__, text, attributes)
@@ -50,7 +51,7 @@ def refusal_from(name: str, text: str, attributes: dict[str, Any] | None = None)
     error: Exception = cls.received(text, {})
     for each, plain in (attributes or {}).items():
         with suppress(Exception):  # the class may be from another version
-            vars(error)[each] = _attribute_kind(cls, each).read(plain, VALUE_2)
+            vars(error)[each] = _attribute_kind(cls, each, FEATURE_LEVEL).read(plain, VALUE_2)
     return error
 
 
@@ -62,7 +63,7 @@ def unfit(place: str, problem: Misfit | UnicodeEncodeError, encoding: Encoding) 
 
 
 @lru_cache(maxsize=1024)
-def _attribute_kind(cls: Any, name: str) -> Kind:
+def _attribute_kind(cls: Any, name: str, level: int) -> Kind:
     """Return an attribute's kind, from its annotation in the class or in `__init__`. Defaults to `Any`."""
     for base in cls.__mro__:
         initializer = vars(base).get("__init__")
@@ -71,7 +72,8 @@ def _attribute_kind(cls: Any, name: str) -> Kind:
                 kinds = Kinds()
                 kind = kinds.of(annotations_of(owner, base.__module__)[name])
                 kinds.finish()
-                return kind
+                if level >= RELEASE_LEVEL or not kinds.has_generic_alias:  # earlier releases cannot resolve those
+                    return kind
     return Natural()
 
 

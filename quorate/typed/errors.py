@@ -7,7 +7,10 @@ from quorate.raft.errors import NoEffect, UsageError
 
 
 class InvalidMachine(UsageError, TypeError):
-    """The class is not a valid machine. Raised when the class is defined."""
+    """The class is not a valid machine.
+
+    Raised when the class is defined or, if it names a type that is not defined by then, when it is first used.
+    """
 
 
 class WrongArgument(UsageError, TypeError):
@@ -69,3 +72,15 @@ class UnknownCommand(Refused):
         what = f"the argument {argument} of {command} as it was sent" if argument else command
         super().__init__(f"the members do not know {what}; deploy the class that has it to the members first")
         self.argument = argument
+
+
+# What evaluating an annotation raises if a name is not defined yet, also in a module that is still being imported.
+UNDEFINED = (NameError, AttributeError)
+
+
+def undefined_name_error(place: str, cause: Exception) -> InvalidMachine:
+    """Return the error for one of `UNDEFINED`. Raise it from that cause, by which `Machine` knows to try again."""
+    return InvalidMachine(
+        f"{place} cannot be resolved: {cause}; define or import the name in the module, outside of TYPE_CHECKING, "
+        "and before the machine is first used"
+    )

@@ -6,6 +6,7 @@ wherever any other state machine does.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overload
 
@@ -16,7 +17,7 @@ from quorate.raft.members.releases import PROVISIONAL
 
 from .alarms import MAX_ALARMS
 from .description import DESCRIBE, DESCRIBE_STATE, state_description_of
-from .errors import InvalidMachine
+from .errors import UNDEFINED, InvalidMachine
 from .hooks import Hooks
 from .packing import pack
 from .records import initial
@@ -81,6 +82,7 @@ class Machine:
     _typed: ClassVar[Specification]
     _stops_on_error: ClassVar[bool] = False
     __quorate_drops__: ClassVar[frozenset[str]] = frozenset()
+    __quorate_is_deferred__: ClassVar[bool] = False
     _inside: Replica
 
     def __init_subclass__(cls, stop_on_error: bool | None = None, drops: Collection[str] = (), **kwargs: Any) -> None:
@@ -95,7 +97,7 @@ class Machine:
             cls._is_named = True
         elif not cls._is_named:
             cls.name = cls.__name__
-        cls._typed = Specification(cls, cls.version, _RESERVED, _SETTINGS)
+        _specify_or_defer(cls)
 
     def __new__(cls, *args: Any, **kwargs: Any) -> Self:
         """Create the state, so that a subclass needs no `super().__init__()`."""
@@ -321,6 +323,39 @@ class Machine:
     def decode_answer(self, command: bytes, answer: bytes) -> object:
         """Return the result or error that the command's caller gets, for the simulator's failure reports."""
         return self._typed.commands.answered(command, answer)
+
+
+def _specify_or_defer(cls: type[Machine]) -> None:
+    """Read and check a new class now or, if it names types that are defined further down, at its first use."""
+    # When a module or a notebook's cell runs again, such names are still bound to the classes of the last run.
+    namespace = getattr(sys.modules.get(cls.__module__), "__dict__", {})
+    if not getattr(namespace.get(cls.__qualname__), "__quorate_is_deferred__", False):
+        try:
+            cls._typed = _specification(cls)
+            return
+        except InvalidMachine as error:
+            if not isinstance(error.__cause__, UNDEFINED):
+                raise
+    cls.__quorate_is_deferred__ = True
+    cls._typed = cast("Specification", _Deferred())
+
+
+def _specification(cls: type[Machine]) -> Specification:
+    for base in cls.__bases__:
+        getattr(base, "_typed", None)  # a deferred base class needs its own check
+    return Specification(cls, cls.version, _RESERVED, _SETTINGS)
+
+
+class _Deferred:
+    """A class attribute that replaces itself with the class's `Specification` when it is first read."""
+
+    def __init__(self) -> None:
+        self._results: list[Specification] = []
+
+    def __get__(self, instance: Machine | None, cls: type[Machine]) -> Specification:
+        self._results.append(_specification(cls))
+        cls._typed = self._results[0]  # racing threads must all get the same one
+        return cls._typed
 
 
 _RESERVED = frozenset(name for name in dir(Machine) if not name.startswith("_")) - _SETTINGS | {"close"}

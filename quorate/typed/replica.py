@@ -208,7 +208,7 @@ class Replica:
                     with self.watchdog.watching(machine.name, declared.name, self.failures.is_silent):
                         result = declared.call(machine, *arguments)
             except Refused as refusal:
-                return answers.refused(refusal, self._encoding(shape))
+                return answers.refused(refusal, self._encoding(shape), self.level)
             kind = declared.result
             try:
                 if type(result) in kind.types:

@@ -17,6 +17,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Any, NamedTuple
 
+from quorate.actors.arguments import signature_of
 from quorate.actors.errors import ResultNotKept
 from quorate.actors.log import logger
 from quorate.raft.errors import PortableError
@@ -87,7 +88,7 @@ class Declared:
         if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
             raise InvalidMachine(f"{place} is async or a generator; it must return its result directly")
         annotations = annotations_of(function, function.__module__)
-        signature = inspect.signature(function)
+        signature = signature_of(function)
         given = list(signature.parameters.values())[1:]
         self._signature = signature.replace(parameters=given)
         if "return" not in annotations:

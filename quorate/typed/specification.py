@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import binascii
-import inspect
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import cache, cached_property, lru_cache, partial
 from typing import Any, ClassVar, Final, get_origin
 
+from quorate.actors.arguments import signature_of
 from quorate.actors.runtime.native_threads import prepare_for_threads
 
 from .annotations import Kinds, annotations_of, check_constants, check_unique
@@ -61,7 +61,9 @@ class Specification:
     ) -> None:
         prepare_for_threads(self)
         self.machine: Any = cls
-        annotations = annotations or _annotations(cls)
+        if annotations is None:
+            annotations = _annotations(cls)
+            check_constants(cls, annotations)
         self._arguments = version, reserved, settings, annotations
         self._views: dict[object, Specification] = {}
         self.carried: list[str] = []
@@ -72,7 +74,6 @@ class Specification:
         self.kinds = kinds = Kinds()
         self.alarms = Field(ALARMS, kinds.of(_ALARMS), list)
         fields = []
-        check_constants(cls, annotations)
         for name, annotation in annotations.items():
             if name in settings or ClassVar in (annotation, get_origin(annotation)):
                 continue
@@ -181,7 +182,7 @@ class Specification:
     def signature(self, method: str) -> dict[str, tuple[str, Kind]]:
         """Return the canonical type and the kind of a method's named parameters. `Any` replaces an unusable type."""
         found, extraction = {}, self._extract()  # a copy, because `part` adds to it
-        for at, each in enumerate(list(inspect.signature(getattr(self.machine, method)).parameters.values())[1:]):
+        for at, each in enumerate(list(signature_of(getattr(self.machine, method)).parameters.values())[1:]):
             if each.kind >= each.VAR_POSITIONAL:
                 break
             try:
@@ -195,13 +196,13 @@ class Specification:
     def _parameters(self, method: str) -> list[Any]:
         function = getattr(self.machine, method)
         annotations = annotations_of(function, function.__module__)
-        return [annotations.get(each, Any) for each in inspect.signature(function).parameters][1:]
+        return [annotations.get(each, Any) for each in signature_of(function).parameters][1:]
 
     @cache  # noqa: B019 (classes live as long as the process)
     def check_call(self, method: str, count: int) -> None:
         """Raise `TypeError` unless a method takes this many positional arguments."""
         try:
-            inspect.signature(getattr(self.machine, method), follow_wrapped=False).bind(None, *range(count))
+            signature_of(getattr(self.machine, method), follow_wrapped=False).bind(None, *range(count))
         except TypeError as error:
             raise TypeError(f"the alarm {method} does not match its method: {error}") from None
 

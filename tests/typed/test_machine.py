@@ -480,7 +480,6 @@ async def waiting(self) -> None: ...
         (fields(x=Job), "Bad.x: Job has no empty value; give the field a default, or allow None"),
         ({**fields(x=int), "x": "a"}, "Bad: x must be int, not str"),
         (fields(apply=int), "Bad.apply: this name is reserved by Machine"),
-        (fields(x="Missing"), "annotations of Bad cannot be resolved: name 'Missing' is not defined"),
         ({"close": command(lambda self: None)}, "Bad.close: this name is reserved by Machine"),
         (method(untyped), "Bad.untyped has no return annotation; write -> None"),
         (method(endless), "Bad.endless: id: values of type complex cannot"),

@@ -13,14 +13,19 @@ import re
 import sys
 import threading
 from contextlib import ExitStack, suppress
+from functools import partial
 from types import CellType, FunctionType, ModuleType
-from typing import Any
+from typing import Any, Never, get_origin
 
 import cloudpickle
+
+from quorate.typed.aliases import is_alias, value_of
 
 # Only pytest can reliably import test modules, and they import pytest, which is slow.
 _TEST_MODULE = re.compile(r"test_\w*|\w*_test|conftest")
 _SENTINELS = {id(getattr(dataclasses, name)): name for name in ("MISSING", "KW_ONLY", "_HAS_DEFAULT_FACTORY")}
+# A lazy annotation may name what only type checkers import, or a type that a method of the same name hides.
+_UNRESOLVED = (NameError, AttributeError, TypeError)
 _REGISTRY_LOCK = threading.Lock()  # cloudpickle's list of by-value modules is global
 
 
@@ -49,10 +54,12 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
             return _LazyModule if is_slow else importlib.import_module, (value.__name__,)
         if isinstance(value, FunctionType):
             return self._reduce_function(value)
+        if is_alias(value) and get_origin(value) is None:
+            return _reduce_alias(value)
         reduced = super().reducer_override(value)
         if isinstance(value, type) and reduced is not NotImplemented and len(reduced) > 2:
             _, arguments, (attributes, _), *_ = reduced
-            with suppress(NameError):  # since Python 3.14, annotations are lazy and not in `vars`
+            with suppress(*_UNRESOLVED):  # since Python 3.14, annotations are lazy and not in `vars`
                 attributes["__annotations__"] = value.__annotations__
             if not isinstance(value, enum.EnumType):
                 arguments[3]["__qualname__"] = value.__qualname__
@@ -63,11 +70,12 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
     def _reduce_function(self, function: FunctionType) -> Any:
         try:
             reduced = super().reducer_override(function)
-        except NameError:  # a lazy annotation names something that only type checkers import
+        except _UNRESOLVED:
             bare = FunctionType(
                 function.__code__, function.__globals__, None, function.__defaults__, function.__closure__
             )
-            bare.__kwdefaults__, bare.__dict__ = function.__kwdefaults__, function.__dict__
+            for name in ("__name__", "__qualname__", "__module__", "__kwdefaults__", "__dict__"):
+                setattr(bare, name, getattr(function, name))
             reduced = super().reducer_override(bare)
         if reduced is NotImplemented or not function.__closure__:
             return reduced
@@ -75,6 +83,19 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         make, (*arguments, _), *rest = reduced
         cells = tuple(self._cells.setdefault(id(cell), CellType()) for cell in function.__closure__)
         return make, (*arguments, cells), *rest
+
+
+def _reduce_alias(alias: Any) -> Any:
+    """Copy a `type` alias that the other process cannot import. cloudpickle sends only its name."""
+    module = str(alias.__module__)
+    is_importable = module != "__main__" and module not in cloudpickle.list_registry_pickle_by_value()
+    if is_importable and getattr(sys.modules.get(module), alias.__name__, None) is alias:
+        return NotImplemented
+    try:
+        value = value_of(alias)
+    except TypeError:  # it is recursive or incomplete, so only type checkers use it
+        value = Never
+    return partial(type(alias), type_params=alias.__type_params__), (alias.__name__, value)
 
 
 class _LazyModule:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import inspect
 import sys
 from typing import Any, NoReturn
 
 from django.utils.module_loading import import_string
+
+from quorate.actors.arguments import signature_of
 
 from .framework import BaseTaskBackend, InvalidTask, Task
 
@@ -29,7 +30,7 @@ def find_task(path: str) -> Task[..., Any]:
 def check_arguments(task: Task[..., Any], args: list[Any], kwargs: dict[str, Any]) -> None:
     """Raise `TypeError` unless the task's function accepts these arguments."""
     context = [None] if task.takes_context else []
-    signature = inspect.signature(task.func, follow_wrapped=False)  # a decorator may supply arguments
+    signature = signature_of(task.func, follow_wrapped=False)  # a decorator may supply arguments
     try:
         signature.bind(*context, *args, **kwargs)
     except TypeError as error:
