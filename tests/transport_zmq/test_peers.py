@@ -10,6 +10,7 @@ from quorate.raft.members.leader_loss import MemberDown
 from quorate.raft.messages import Append, Heartbeat, HeartbeatEcho, SnapshotChunk
 from quorate.raft.snapshot import Snapshot
 from quorate.transport_zmq.errors import CannotListen, InsecureBind, InvalidAddress
+from quorate.transport_zmq.peers import peer
 from quorate.transport_zmq.sockets.connection import ZEROMQ_FRAMES
 from quorate.transport_zmq.sockets.listener import TURN_FRAMES
 from quorate.transport_zmq.statistics import NO_PEER, NODE_DOWN, QUEUE_FULL, TOO_LARGE_TO_SEND, UNCONNECTED
@@ -162,7 +163,28 @@ def test_peer_that_never_reads_uses_bounded_memory_and_does_not_block_the_sender
     assert n1.statistics.frames_sent == kept + 1
 
 
-def test_heartbeats_are_not_queued_behind_a_snapshot(closing):
+@pytest.mark.contract("W5")
+@pytest.mark.parametrize(
+    ("files", "host", "channels"),
+    [(256, "127.0.0.1", 1), (256, "far.invalid", 2), (1024, "127.0.0.1", 2), (None, "127.0.0.1", 2)],
+)
+def test_only_a_loopback_peer_gets_one_channel_when_descriptors_are_scarce(closing, monkeypatch, files, host, channels):
+    monkeypatch.setattr(peer, "open_file_limit", lambda: files)
+    n1 = closing(Port("n1", resolve=lambda _: ["127.0.0.1"]))
+    n2 = closing(Port("n2"))
+    n1.transport.follow(configuration(n1=n1.address, n2=n2.address.replace("127.0.0.1", host)))
+    link = n1.link_to("n2")
+    until(lambda: link.channel.connected and link.snapshot_channel.connected)
+    chunk = SnapshotChunk("n1", 3, Snapshot(5, 3, 0, configuration(n1="")), 5, 0, b"x" * 900_000, False)
+
+    n1.transport.send([("n2", BEAT), ("n2", chunk)])
+
+    until(lambda: len(n2.messages) == 2)
+    assert len({link.channel, link.snapshot_channel}) == channels
+
+
+def test_heartbeats_are_not_queued_behind_a_snapshot(closing, monkeypatch):
+    monkeypatch.setattr(peer, "FEW_FILES", 0)
     n1 = closing(Port("n1"))
     slow = closing(UnknownPeer("127.0.0.1:1", kind=zmq.PULL)).socket
     slow.set(zmq.RCVHWM, 1)

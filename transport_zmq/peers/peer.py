@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from quorate.actors.log import logger
 from quorate.raft.messages import Message, SnapshotChunk
+from quorate.system.processes import open_file_limit
 from quorate.transport_zmq.errors import InvalidAddress
 from quorate.transport_zmq.sockets.address import Address, is_board
 from quorate.transport_zmq.sockets.channel import Channel
@@ -17,13 +18,15 @@ from quorate.transport_zmq.statistics import NO_PEER, TOO_LARGE_TO_SEND
 from quorate.transport_zmq.wire.framing import Framer
 from quorate.transport_zmq.wire.limits import Limits
 
+FEW_FILES = 256  # macOS's default limit on open files
+
 
 @dataclass
 class Link:
     """A pair of channels to one peer address, so that heartbeats never queue behind snapshot chunks or calls."""
 
     channel: Channel
-    snapshot_channel: Channel
+    snapshot_channel: Channel  # the same one if `_gets_one_channel`
     nonce: int = 0  # identifies probes on the current connection
     answered_by: int = 0  # the incarnation that echoed the nonce
 
@@ -157,7 +160,8 @@ class Peer:
             self.accepts_calls = False
             self._on_connected(self)
 
-        link = Link(self._channel(address, on_connected), self._channel(address))
+        channel = self._channel(address, on_connected)
+        link = Link(channel, channel if _gets_one_channel(address) else self._channel(address))
         return link
 
     def _server_keys(self) -> list[str | None]:
@@ -204,3 +208,12 @@ class Peer:
             else:
                 logger.error("{} has an invalid address: {}", self.name, error)
             return None
+
+
+def _gets_one_channel(address: Address) -> bool:
+    """Whether to save the second channel, which takes eight descriptors on macOS if both ends are in this process.
+
+    That is worth it only where descriptors are scarce, and safe only on the loopback, where frames hardly queue.
+    """
+    files = open_file_limit()
+    return address.is_loopback and files is not None and files <= FEW_FILES
