@@ -51,7 +51,6 @@ gevent.sleep(0.3)
 print(json.dumps(block), flush=True)
 os._exit(0)  # a starved interpreter takes minutes to shut down
 """
-HOG = "import os, sys\nos.sched_setaffinity(0, {int(sys.argv[1])})\nprint(flush=True)\nwhile True: pass"
 
 
 def watched(statement, meanwhile=lambda process: None):
@@ -108,9 +107,10 @@ def test_paused_process_blames_no_code():
 @pytest.mark.system
 def test_starved_process_blames_no_code():
     cpu = min(os.sched_getaffinity(0))
+    spin = f"import os\nos.sched_setaffinity(0, [{cpu}])\nprint(flush=True)\nwhile True: pass"
     with ExitStack() as stack:
         for _ in range(4):  # enough that a single wait for the CPU lasts as long as a hang
-            hog = stack.enter_context(subprocess.Popen([sys.executable, "-c", HOG, str(cpu)], stdout=-1))
+            hog = stack.enter_context(subprocess.Popen([sys.executable, "-c", spin], stdout=-1))
             stack.callback(hog.kill)
             hog.stdout.readline()
         cause, log = watched(f"os.sched_setaffinity(0, {{{cpu}}}); os.nice(19); starve(0.4)")

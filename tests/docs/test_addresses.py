@@ -7,7 +7,7 @@ import pytest
 
 from tests.architecture.sources import shipped
 from tests.docs.markdown import anchors, slug
-from tests.docs.pages import CHECKOUT
+from tests.support.daemons import CHECKOUT
 
 LIST = Path(__file__).with_name("addresses.txt")
 LISTED = {line for line in LIST.read_text(encoding="utf-8").splitlines() if not line.startswith("#")}

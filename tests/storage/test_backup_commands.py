@@ -329,10 +329,12 @@ def forbidden(made, tmp_path):
         (folder / "backup").chmod(0o644)
         folder.chmod(0o555)
         if user == 0:
-            os.setresuid(65534, 65534, 0)  # the real id too, by which click checks paths
+            os.setreuid(65534, 0)  # the real id too, by which click checks paths
+            os.seteuid(65534)
         yield folder
         if user == 0:
-            os.setresuid(0, 0, 0)
+            os.seteuid(0)
+            os.setreuid(0, 0)
         folder.chmod(0o755)
         (folder / "n1").chmod(0o700)
 
