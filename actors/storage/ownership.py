@@ -37,7 +37,7 @@ _AUXILIARY_FILES = _WRITTEN_IN_PLACE + tuple(name + end for name in _REPLACED fo
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
 _FIRST_BYTES = b"QUORATE"  # the prefix of every member file, unless it is empty or all zeros
 _MAX_NAME_BYTES = 255
-_OF_PROCESSES = re.compile(r"owner|\d+\.[a-z]+\.\d+(\.[0-9a-f]+){3,}")
+_OF_PROCESSES = re.compile(r"owner|address|\d+\.[a-z]+\.\d+(\.[0-9a-f]+){3,}")
 
 
 class DirectoryInTheWay(StorageError):

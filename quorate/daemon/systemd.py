@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 import socket
+from contextlib import closing
 
 from quorate.actors.log import logger
 from quorate.actors.text import one_line
+from quorate.system import local_sockets
 
 READY = "READY=1"
 STOPPING = "STOPPING=1"
@@ -25,7 +27,7 @@ def notify(status: str, *news: str) -> None:
         return
     address = "\0" + where[1:] if where.startswith("@") else where
     try:
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as sender:
+        with closing(local_sockets.unix_socket(socket.SOCK_DGRAM)) as sender:
             sender.connect(address)
             sender.send(state.encode())
     except OSError as error:

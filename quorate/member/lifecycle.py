@@ -41,9 +41,9 @@ from .leadership import BaseJobs
 from .sharing.owner import IDLE_POLL_S as IDLE_POLL_S  # it was here in 0.2
 from .sharing.process import Process
 from .sharing.protocol import Rendezvous
+from .sharing.rendezvous import DirectoryRendezvous
 from .sharing.roster import RELOADER_VARIABLES as RELOADER_VARIABLES  # it was here in 0.3
 from .sharing.roster import is_child_of_master, is_child_of_reloader
-from .sharing.unix import UnixRendezvous
 
 if TYPE_CHECKING:
     from .guests.search import Dialer
@@ -68,7 +68,7 @@ class OwnRendezvous(Rendezvous, Protocol):
 
 
 def _system_rendezvous(directory: Path) -> OwnRendezvous:
-    rendezvous = UnixRendezvous(directory)  # creates the directory
+    rendezvous = DirectoryRendezvous(directory)  # creates the directory
     dev.hide_from_git(directory)
     return rendezvous
 

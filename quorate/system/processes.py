@@ -9,6 +9,9 @@ from collections.abc import Callable
 from contextlib import suppress
 
 _OPEN_MAX = 10_240  # macOS may allow no more open files, whatever its hard limit says
+
+CAN_FORK = sys.platform != "win32"
+
 _MADV_WIPEONFORK = 18  # Linux's, which `mmap` does not name
 
 
@@ -59,3 +62,21 @@ def raise_open_file_limit(wanted: int) -> None:
                 with suppress(ValueError, OSError):
                     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
                     return
+
+
+def parent_pid() -> int:
+    """Return the id of the program that has started this one. On Windows, launchers may stand between the two."""
+    if sys.platform == "win32":
+        from . import windows_session
+
+        return windows_session.parent_pid()
+    else:
+        return os.getppid()
+
+
+def pid_namespace() -> int:
+    """Return a number that differs between containers with process ids of their own; 0 if the system does not say."""
+    try:
+        return os.stat("/proc/self/ns/pid").st_ino if sys.platform == "linux" else 0
+    except OSError:
+        return 0

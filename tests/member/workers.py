@@ -2,9 +2,9 @@
 
 import ast
 import os
-import select
 import signal
 import subprocess
+from concurrent.futures import ThreadPoolExecutor, wait
 
 from tests.support.daemons import CLEAN_ENV
 from tests.support.waiting import until
@@ -58,8 +58,11 @@ class Worker:
     def __call__(self, expression):
         """Return the value of an expression, or the class and the text of its error."""
         print(expression, file=self.process.stdin, flush=True)
-        until(lambda: select.select([self.process.stdout], [], [], 0.01)[0], f"does {expression} return", 90)
-        return ast.literal_eval(self.process.stdout.readline())
+        reader = ThreadPoolExecutor(1)  # Windows cannot select on a pipe
+        line = reader.submit(self.process.stdout.readline)
+        reader.shutdown(wait=False)
+        until(lambda: wait([line], 0.01).done, f"does {expression} return", 90)
+        return ast.literal_eval(line.result())
 
     def until(self, expression):
         until(lambda: self(expression) is True, lambda: f"{expression}: {self(expression)} {self.log.read_text()}")

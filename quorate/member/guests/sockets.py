@@ -21,7 +21,7 @@ from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.storage.real_disk import DirectoryInUse
 from quorate.member.sharing.owner import MAX_ATTACHED, Owner
 from quorate.member.sharing.protocol import MAX_BACKLOG_BYTES, Message, Pipe, Receiver
-from quorate.member.sharing.unix import UnixRendezvous
+from quorate.member.sharing.rendezvous import DirectoryRendezvous
 from quorate.runtime.keys import MemberKeys
 from quorate.runtime.settings import Settings
 from quorate.transport_zmq.errors import CannotListen, InvalidSecret, KeyFileError
@@ -194,11 +194,9 @@ class SystemDialer:
         try:
             if not directory.is_dir():
                 return None  # the rendezvous would create it
-            with closing(UnixRendezvous(directory)) as rendezvous:
+            with closing(DirectoryRendezvous(directory)) as rendezvous:
                 return rendezvous.connect()
-        except DirectoryInUse:
-            raise NotReached(f"{directory} is in use by another user, or by this process") from None
-        except OSError as error:
+        except (DirectoryInUse, OSError) as error:
             raise NotReached(str(error)) from None
 
     async def dial(self, address: Address, timeout_s: float) -> Pipe:

@@ -35,6 +35,11 @@ def silent(pid: int) -> str:
     )
 
 
+def unreachable(pid: int, error: OSError) -> str:
+    """Name an owner to which this process cannot connect, and the cause."""
+    return f"cannot connect to the socket of the process that runs the member (pid {pid or 'unknown'}): {error}"
+
+
 class Delays:
     """Warns of whoever holds a process up, and holds back the calls that need its code.
 

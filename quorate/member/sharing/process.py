@@ -40,7 +40,7 @@ from quorate.runtime.settings import Settings
 from quorate.transport_zmq.errors import CannotListen
 
 from .attachment import Attachment
-from .delays import Delays, held_by, silent
+from .delays import Delays, held_by, silent, unreachable
 from .editions import HEAD_START_S as HEAD_START_S  # it was here in 0.3
 from .editions import Editions
 from .health import Failed, Health, Starting, Working
@@ -492,9 +492,12 @@ class Seeking(State):
     def __init__(self, process: Process, since_s: float | None = None) -> None:
         super().__init__(process)
         self._since_s = since_s
+        self._problem = ""  # why the last attempt to connect has failed
         process.editions.restart_wait()
 
     def silence(self) -> str:
+        if self._problem:
+            return self._problem
         return held_by(self.process.editions.holders) or (silent(self.owner_pid) if self.owner_pid else "")
 
     async def step(self) -> None:
@@ -527,7 +530,12 @@ class Seeking(State):
             self.owner_pid = self._last_pid()
         elif process.editions.holders:
             self._since_s = max(self._since_s, now_s - RELEASE_S / 2)  # the last of them may yet have to release it
-        pipe = process.rendezvous.connect()
+        try:
+            pipe = process.rendezvous.connect()
+        except OSError as error:
+            self._problem = unreachable(self._last_pid(), error)
+            return  # it may pass, and this process can still take over
+        self._problem = ""
         if pipe is None:
             return  # an owner listens only once it has launched the member
         process.state = Attaching(process, self._since_s, pipe.peer_pid or self._last_pid())

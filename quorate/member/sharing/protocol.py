@@ -220,7 +220,7 @@ class Rendezvous(Protocol):
     def unlock(self) -> None: ...
 
     def connect(self) -> Pipe | None:
-        """Connect to the owner, if it listens."""
+        """Connect to the owner, if it listens. An `OSError` says why it cannot be reached for now."""
 
 
 class Launcher(Protocol):

@@ -21,6 +21,7 @@ from quorate.system import files, processes
 from .protocol import Edition, Presence, Role
 
 OWNER = "owner"
+ADDRESS = "address"  # see `private_place.py`
 OWNER_BYTES = 256  # it is overwritten in place, which needs no free space
 MAX_TRIES = 5
 MASTER_MODULE = "gunicorn.arbiter"
@@ -46,9 +47,7 @@ class FileRoster:
         self._folder = Path(os.path.realpath(directory), PROCESSES)  # the program may change its working directory
         self._entry: _Entry | None = None
         self._is_master = False
-        self._namespace = 0
-        with suppress(OSError):  # containers that share the directory may have the same process ids
-            self._namespace = os.stat("/proc/self/ns/pid").st_ino % 2**31 << 32
+        self._namespace = processes.pid_namespace() % 2**31 << 32  # containers may have the same process ids
 
     @property
     def has_folder(self) -> bool:
@@ -60,11 +59,11 @@ class FileRoster:
         return Role.MASTER if self._is_master else Role.WORKER
 
     def reloader_pid(self) -> int | None:
-        return os.getppid() if is_child_of_reloader() or _is_child_of_uvicorn() else None
+        return processes.parent_pid() if is_child_of_reloader() or _is_child_of_uvicorn() else None
 
     def lineage(self) -> tuple[int, int]:
         is_serving = _is_child_of_master or self.reloader_pid() is not None
-        return self._namespace + self.pid, self._namespace + os.getppid() if is_serving else 0
+        return self._namespace + self.pid, self._namespace + processes.parent_pid() if is_serving else 0
 
     def enter(self, edition: Edition, role: Role) -> None:
         try:
@@ -101,21 +100,26 @@ class FileRoster:
         text = encode(Presence(self.pid, Role.WORKER, edition))
         with suppress(OSError):
             self._folder.mkdir(0o700, exist_ok=True)
-            with open(files.open_file(self._folder / OWNER, os.O_WRONLY | os.O_CREAT), "wb") as file:
+            with open(files.open_file(self._folder / OWNER, os.O_WRONLY | os.O_CREAT | files.NO_FOLLOW), "wb") as file:
                 file.write(text.ljust(OWNER_BYTES).encode())
 
     def last_owner(self) -> Presence | None:
         try:
-            return decode((self._folder / OWNER).read_text(errors="replace").strip())
+            return decode((self._folder / OWNER).read_text("ascii", errors="replace").strip())
         except OSError:
             return None
 
-    def remove_if_empty(self) -> None:
-        """Leave nothing behind. Call this with the directory's lock, so that no owner is noted meanwhile."""
+    def forget_owner(self) -> None:
+        """Empty the folder if no process is left. Call this with the lock, so that no owner is noted meanwhile."""
         if not self.present():
             with suppress(OSError):
+                (self._folder / ADDRESS).unlink(missing_ok=True)
                 (self._folder / OWNER).unlink(missing_ok=True)
-                self._folder.rmdir()
+
+    def remove_if_empty(self) -> None:
+        """Leave nothing behind. Call this without the lock: Windows may list a deleted file until it is closed."""
+        with suppress(OSError):
+            self._folder.rmdir()
 
     def _create(self, presence: Presence) -> _Entry:
         """Create and lock an entry. Until it is locked, another process may sweep it away, or the empty folder."""
