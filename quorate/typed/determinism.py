@@ -26,13 +26,14 @@ MAX_DEPTH = 50  # deeper, the profiler's own frames could be the ones that hit t
 _CLOCKS = ("time", "monotonic", "perf_counter", "process_time", "thread_time", "clock_gettime")
 _SOURCES = {
     *[("time", name + unit) for name in _CLOCKS for unit in ("", "_ns")],
-    *[(os.name, name) for name in ("urandom", "getrandom", "times")],
+    *[("os", name) for name in ("urandom", "getrandom", "times")],
     ("_uuid", "generate_time_safe"),
 }
+_PUBLIC_MODULES = {"posix": "os", "nt": "os"}
 _DEFAULT_TO_NOW = {"gmtime": 0, "localtime": 0, "ctime": 0, "asctime": 0, "strftime": 1}  # with this many arguments
 # These read the clock for their own purposes, or run finalizers.
 _HARMLESS = {"logging", "loguru", "structlog", "prometheus_client", "opentelemetry", "importlib", "weakref"}
-_LIBRARIES = ("<", sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"))
+_LIBRARIES = ("<", *[os.path.normcase(sysconfig.get_path(name)) for name in ("stdlib", "purelib")])
 
 
 class Watchdog:
@@ -150,7 +151,8 @@ class _Watch:
         if name in ("random", "getrandbits") and isinstance(owner, random.Random):
             # The global generator is shared with the host's threads, so a seed does not help.
             return "" if id(owner) in self._seeded and owner is not vars(random)["_inst"] else f"random.{name}"
-        return f"{function.__module__.replace(os.name, 'os')}.{name}" if (function.__module__, name) in _SOURCES else ""
+        module = _PUBLIC_MODULES.get(function.__module__, function.__module__)
+        return f"{module}.{name}" if (module, name) in _SOURCES else ""
 
     def _report(self, frame: FrameType | None, source: str) -> None:
         frames = []
@@ -162,11 +164,15 @@ class _Watch:
         if frame is None:  # another greenlet
             return
         outermost = next(each for each in reversed(frames) if _package(each) != "quorate")
-        user = next((each for each in frames if not each.f_code.co_filename.startswith(_LIBRARIES)), outermost)
+        user = next((each for each in frames if not _is_in_library(each)), outermost)
         for each in frames[: frames.index(user)]:
             if _package(each) in ("uuid", "secrets", "random"):  # name what the user wrote, not `os.urandom`
                 source = f"{_package(each)}.{each.f_code.co_name}"
         self.found.setdefault(f"{user.f_code.co_filename}:{user.f_lineno}", source)
+
+
+def _is_in_library(frame: FrameType) -> bool:
+    return os.path.normcase(frame.f_code.co_filename).startswith(_LIBRARIES)
 
 
 def _package(frame: FrameType) -> str:

@@ -268,6 +268,9 @@ def _named_zone(key: str) -> ZoneInfo:
             return ZoneInfo(key)
     except (ZoneInfoNotFoundError, ValueError, IsADirectoryError, NotADirectoryError, ImportError):
         pass
+    except PermissionError as error:
+        if not (error.filename and Path(error.filename).is_dir()):  # how Windows refuses a key such as "Europe"
+            raise
     raise Unacceptable("has a time zone that is unknown here; install the same tzdata on clients and members")
 
 

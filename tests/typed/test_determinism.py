@@ -14,7 +14,6 @@ from datetime import UTC, date, datetime
 from functools import partial
 
 import pytest
-from pydantic import BaseModel, Field
 
 from quorate import CommandFailed, Machine, Refused, command, query
 from quorate.typed.determinism import MAX_EVENTS, WATCHED_CALLS
@@ -29,14 +28,6 @@ class Stamped:
 @dataclass
 class Named:
     id: uuid.UUID = field(default_factory=uuid.uuid4)
-
-
-class Event(BaseModel):
-    at: datetime = Field(default_factory=datetime.now)
-
-
-class Order(BaseModel):
-    id: uuid.UUID = Field(default_factory=uuid.uuid4)
 
 
 class Finalized:
@@ -73,7 +64,7 @@ def warnings(caplog):
     return [each.getMessage() for each in caplog.records if "self.now()" in each.getMessage()]
 
 
-NOW, EVENT, SHARED = datetime.now(UTC), Event(), random.Random()
+NOW, SHARED = datetime.now(UTC), random.Random()
 SOURCES = [
     ("time.time", lambda: time.time()),
     ("time.monotonic_ns", lambda: time.monotonic_ns()),
@@ -89,19 +80,33 @@ SOURCES = [
     ("os.urandom", lambda: os.urandom(1)),
     ("uuid.uuid1", lambda: uuid.uuid1(node=1)),
     ("uuid.uuid4", lambda: Named()),
-    ("uuid.uuid4", lambda: Order()),
     ("datetime.now as a default_factory", lambda: Stamped()),
-    ("datetime.now as a default_factory", lambda: Event()),
-    ("datetime.now as a default_factory", lambda: Event.model_validate({})),
 ]
 HARMLESS = {
     "logging": lambda: logging.getLogger("shop").error("sold"),
     "seeded": lambda: random.Random(7).sample(range(9), 3),
     "conversions": lambda: (time.strftime("%Y", time.gmtime(0)), datetime.fromtimestamp(0, UTC), NOW.time()),
-    "given": lambda: (Stamped(NOW), Event(at=NOW), Event.model_validate(EVENT)),
+    "given": lambda: Stamped(NOW),
     "uuid5": lambda: uuid.uuid5(uuid.NAMESPACE_DNS, "a"),
     "finalizer": lambda: Finalized() and None,
 }
+
+if sys.platform != "win32":  # pydantic does not load under Wine
+    from pydantic import BaseModel, Field
+
+    class Event(BaseModel):
+        at: datetime = Field(default_factory=datetime.now)
+
+    class Order(BaseModel):
+        id: uuid.UUID = Field(default_factory=uuid.uuid4)
+
+    EVENT = Event()
+    SOURCES += [
+        ("uuid.uuid4", lambda: Order()),
+        ("datetime.now as a default_factory", lambda: Event()),
+        ("datetime.now as a default_factory", lambda: Event.model_validate({})),
+    ]
+    HARMLESS["given to a model"] = lambda: (Event(at=NOW), Event.model_validate(EVENT))
 
 
 @pytest.mark.parametrize(("source", "body"), SOURCES)
@@ -124,11 +129,11 @@ def test_no_false_alarm(running, caplog, name):
 
 @pytest.mark.parametrize("handler", [lambda number, frame: time.time(), lambda *_: time.time()])
 def test_signal_handler_is_not_part_of_the_command(running, caplog, handler):
-    before = signal.signal(signal.SIGUSR1, handler)
+    before = signal.signal(signal.SIGTERM, handler)
     try:
-        do(running(lambda: signal.raise_signal(signal.SIGUSR1)), "run")
+        do(running(lambda: signal.raise_signal(signal.SIGTERM)), "run")
     finally:
-        signal.signal(signal.SIGUSR1, before)
+        signal.signal(signal.SIGTERM, before)
 
     assert warnings(caplog) == []
 

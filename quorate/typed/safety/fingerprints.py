@@ -133,7 +133,7 @@ class _Graph:
         self._fields = fields.keys()
         self._nodes: dict[int, _Node] = {}
         self._package = cls.__module__.partition(".")[0]
-        self._folder = _import_root(cls)
+        self._folder = _import_root(cls).replace(os.sep, "/")
         for position, base in enumerate(cls.__mro__):
             for name, item in attributes_of(base):
                 self.members.setdefault(name, []).extend((position, item))
@@ -194,8 +194,10 @@ class _Graph:
             return hex(value)  # `repr` rejects huge ints
         if cls is float and is_clock_reading(value):
             return "now"
-        if cls is str and self._folder and (value + os.sep).startswith(self._folder + os.sep):
-            return "checkout" + ascii(value.removeprefix(self._folder))
+        if cls is str and self._folder:
+            path = value.replace(os.sep, "/")
+            if f"{path}/".startswith(f"{self._folder}/"):
+                return "checkout" + ascii(path.removeprefix(self._folder))
         return ascii(value) if cls in _SCALARS else "*"
 
     def _sort_key(self, value: Any, depth: int = SORT_DEPTH) -> str:

@@ -40,6 +40,7 @@ from .bytecode import is_users_module, nested
 
 _DAY_S = 86_400
 _ABSENT = object()
+_LOCAL_PATH = type(Path())
 _ATTRIBUTE_LOADS = ("LOAD_ATTR", "LOAD_METHOD")
 _CACHE = re.compile("cache|memo", re.IGNORECASE)
 # The library modules whose objects are values: those that `pickle` describes, and those that their attributes do.
@@ -264,7 +265,7 @@ def _source(module: str) -> bytes | None:
         folders = list(found.submodule_search_locations or ())
         file = found.origin
     try:
-        return Path(file).read_bytes() if file else None
+        return Path(file).read_bytes().replace(b"\r\n", b"\n") if file else None  # Git may convert line endings
     except OSError:
         return None
 
@@ -273,7 +274,7 @@ def _source(module: str) -> bytes | None:
 
 
 def _class(cls: type, is_dependency: bool) -> Iterator[Any]:
-    yield cls.__name__
+    yield "PosixPath" if cls is _LOCAL_PATH else cls.__name__  # the same on every system
     if _is_users(str(cls.__module__)):
         yield from (type(cls), cls.__bases__)
         yield from (each for each in attributes_of(cls) if not is_dependency or _is_fixed(*each))
@@ -312,7 +313,7 @@ def _instance(value: Any) -> Iterator[Any]:
     elif cls is Context:  # its flags record what has happened
         yield re.sub(r"flags=\[.*?\]", "", repr(value))
     elif issubclass(cls, PurePath):
-        yield str(value)
+        yield value.as_posix() if cls is _LOCAL_PATH else str(value)
     elif cls is datetime and 1970 < value.year < 3000 and is_clock_reading(value.timestamp()):
         return
     elif cls in (property, classmethod, staticmethod) or cls.__module__ in ("contextlib", "functools"):
