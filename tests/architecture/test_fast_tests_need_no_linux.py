@@ -13,8 +13,12 @@ from tests.tiers import FAST, PATHS, TESTS, listed_path
 
 pytestmark = pytest.mark.contract("W5")
 
-# These have a fallback, or are about the differences.
-EXEMPT = {"support/timeouts.py", "fuzz/strange_file.py", "architecture/test_fast_tests_need_no_linux.py"}
+EXEMPT = {
+    "architecture/test_fast_tests_need_no_linux.py",
+    "docs/pages.py",  # fast tests read pages, but do not run them
+    "fuzz/strange_file.py",  # has a fallback
+    "support/timeouts.py",  # has a fallback
+}
 PLACE = re.compile(r"""["'](/proc|/sys|/dev/shm|/dev/full)\b""")
 NAME = re.compile(r'(?:os|time|socket|signal|select|resource|fcntl|mmap|errno)(?:\.|, ")(\w+)(?!.*raising=False)')
 MARKER = re.compile(r"mark\.(linux|system|real_time|long|extended)\b")
