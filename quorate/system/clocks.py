@@ -22,8 +22,8 @@ else:
             return time.CLOCK_MONOTONIC
         return clock
 
-    _CLOCK = _choose_clock()
+    CLOCK = _choose_clock()
 
     def now_ms() -> int:
         """Return the time of a monotonic clock."""
-        return time.clock_gettime_ns(_CLOCK) // 1_000_000
+        return time.clock_gettime_ns(CLOCK) // 1_000_000

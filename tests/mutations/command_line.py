@@ -35,9 +35,10 @@ COMMAND_LINE = (
         "timeout)",
         "tests/cli/test_store_commands.py::test_cas_keeps_the_lease_only_on_request",
     ),
-    _bug(
+    in_package(
+        "quorate/system",
         "command starts although its lock is about to expire",
-        "supervisor",
+        "jobs/supervisor",
         "        if self._is_due():\n",
         "        if False:\n",
         "tests/shell/test_supervisor.py::test_command_does_not_start_once_it_is_due_to_be_terminated",

@@ -80,7 +80,10 @@ def generate(file: Path, as_json: bool) -> None:
         return
     click.echo(f"{file}: a new secret key, readable by its owner only. Keep it on this host.")
     click.echo(f"public key: {pair.public}")
-    key = f"--key {shells.quote(pair.public)}"
+    if shells.can_quote(pair.public):
+        key = f"--key {shells.quote(pair.public)}"
+    else:
+        key = f"--key-file {shells.quote(str(file))}"
     click.echo(f"Allow a member:   quorate keys allow LIST NAME --role {PEER} {key}")
     click.echo(f"Allow a client:   quorate keys allow LIST NAME --role {CLIENT} {key}")
 

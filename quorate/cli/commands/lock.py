@@ -13,20 +13,23 @@ import gevent.select
 
 from quorate.actors.errors import Unavailable
 from quorate.cli.options import NumberRange
-from quorate.cli.supervisor import POLL_S, Outcome, now_s
 from quorate.client.client import Client
+from quorate.client.store.lease_keepalive import now_s
 from quorate.raft.errors import OutcomeUnknown, RaftError
 from quorate.recipes.callers import this_thread
 from quorate.recipes.errors import NotHeld
 from quorate.recipes.lock import Lock
 from quorate.recipes.wait_queue import TTL_S
+from quorate.system.jobs import Job, Outcome, exit_with
+from quorate.system.signals import Signals
 
 from .asking import UNAVAILABLE, as_line, as_typed, asks, fail
-from .jobs import Job, Signals, WithTrailingCommand, exit_with, require_executable
+from .jobs import WithTrailingCommand, require_executable, run_job
 
 NOT_ACQUIRED = 75  # EX_TEMPFAIL; few programs use this code or the next
 LOST = 76
 
+POLL_S = 0.1
 MAX_NAME_BYTES = 1000
 MAX_SECONDS = 365 * 24 * 3600
 MAX_GRACE_S = 5.0
@@ -85,6 +88,7 @@ def command(
     breaks the lock, the next holder may start before COMMAND has ended.
 
     The forwarded signals are HUP, INT, QUIT, TERM, USR1 and USR2. COMMAND can read the terminal, and Ctrl-Z works.
+    Windows has only Ctrl-C: where the group would get SIGTERM, it is killed.
 
     \b
       quorate lock nightly -- ./backup.sh
@@ -158,7 +162,7 @@ class _CommandLock(Lock):
         outcome = None
         try:
             job = Job(argv, variables, signals, deadline=self._deadline, grace_s=grace_s)
-            outcome = job.run(as_json, gevent.select.select)  # the lease is renewed while this waits
+            outcome = run_job(job, as_json, gevent.select.select)  # the lease is renewed while this waits
             if self._deadline() is None:
                 self._exit_lost("its key was deleted or overwritten, or its lease was revoked", as_json)
             if outcome.missed_deadline:  # not `lost`: the lease may have run out after the group was gone

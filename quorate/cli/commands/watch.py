@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import json
-import signal
 import sys
 from collections.abc import Callable
 from contextlib import closing
@@ -14,9 +13,11 @@ import click
 
 from quorate.cli.output import PIPE_CLOSED as PIPE_CLOSED
 from quorate.client.store.as_json import as_change
+from quorate.system.jobs import Job, exit_with
+from quorate.system.signals import Signals
 
 from .asking import as_line, asks_servers_or_mesh, complain, with_key
-from .jobs import Job, Signals, WithTrailingCommand, exit_with, require_executable
+from .jobs import WithTrailingCommand, require_executable, run_job
 
 if TYPE_CHECKING:
     from quorate.client.client import Client
@@ -139,11 +140,11 @@ def _run(argv: tuple[str, ...], event: Event, stdin: bytes, as_json: bool, wait:
         "QUORATE_WATCH_VALUE": _as_variable(event.value),
     }
     with Signals() as signals:
-        outcome = Job(argv, variables, signals, stdin=stdin).run(as_json, wait)
+        outcome = run_job(Job(argv, variables, signals, stdin=stdin), as_json, wait)
     code = outcome.returncode
     if signals.caught:
         exit_with(-signals.caught[0])
-    if code == -signal.SIGPIPE or (outcome.had_terminal and code in (-signal.SIGINT, -signal.SIGQUIT)):
+    if outcome.was_cancelled:
         exit_with(code, outcome.had_terminal)
     if code:
         failure = f"exited with code {code}" if code > 0 else f"was killed by signal {-code}"

@@ -3,9 +3,9 @@
 `quorate lock` and `quorate watch` start this file as a script. It is a separate process, outside their process group,
 so that it still acts when they are killed or stopped. It imports only the standard library, to start quickly.
 
-The parent sends `(argv, deadline_s, grace_s)`, and then any of:
+The parent sends `(argv, clock, deadline_s, grace_s)`, and then any of:
 
-    (DEADLINE, seconds)    the time, by `now_s`, at which the group must be dead
+    (DEADLINE, seconds)    the time, by that clock, at which the group must be dead
     (SIGNAL, number)       forward a signal to the group
     (TERMINATE, None)      terminate the group now; closing the pipe has the same effect
 
@@ -14,17 +14,20 @@ The supervisor sends:
     (STARTED, group)
     (STOPPED, number, by_terminal)
     (FAILED, errno)        the command could not be executed
-    (FINISHED, *outcome)   the fields of an `Outcome`
+    (FINISHED, *ending)    the fields of an `Ending`
 """
 
 from __future__ import annotations
+
+import sys
+
+assert sys.platform != "win32"
 
 import math
 import os
 import select
 import signal
 import subprocess
-import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -38,11 +41,10 @@ FATAL_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, s
 POLL_S = 0.1  # timeouts do not count a system suspend, and no signal reports that a group is empty
 KILL_WAIT_S = 10.0  # how long to wait for a group to disappear after SIGKILL
 
-_CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)  # the clock that measures leases
 _PR_SET_CHILD_SUBREAPER = 36
 
 
-class Outcome(NamedTuple):
+class Ending(NamedTuple):
     """How a command and its process group ended."""
 
     returncode: int  # negative for a signal, as in `subprocess`
@@ -50,10 +52,6 @@ class Outcome(NamedTuple):
     had_terminal: bool = False  # if so, Ctrl-C reached only the command's group
     left_processes: bool = False  # the command exited, and the rest of its group had to be terminated
     has_survivors: bool = False  # SIGKILL did not empty the group
-
-
-def now_s() -> float:
-    return time.clock_gettime(_CLOCK)
 
 
 def signal_group(group: int, number: int) -> bool:
@@ -96,7 +94,7 @@ class Supervisor:
         self._reports = reports
         self._parent_group = parent_group
         self._wakeup = _wake_on_signals()
-        self._argv, self._deadline_s, self._grace_s = orders.recv()
+        self._argv, self._clock, self._deadline_s, self._grace_s = orders.recv()
         self._terminate_s = math.inf
         self._group = 0
         self._returncode: int | None = None
@@ -107,7 +105,7 @@ class Supervisor:
     def run(self) -> None:
         """Run the command, and report when its whole group is gone."""
         if self._is_due():
-            self._report(FINISHED, *Outcome(-signal.SIGKILL, missed_deadline=True))
+            self._report(FINISHED, *Ending(-signal.SIGKILL, missed_deadline=True))
             return
         _adopt_orphans()
         try:
@@ -118,13 +116,13 @@ class Supervisor:
             return
         self._group = self._process.pid
         if self._wait(lambda: min(self._terminate_s, self._deadline_s - self._grace_s)):
-            missed_deadline, left_processes, is_gone = now_s() >= self._deadline_s, False, True
+            missed_deadline, left_processes, is_gone = self._now_s() >= self._deadline_s, False, True
         else:
             missed_deadline, left_processes = self._is_due(), self._returncode is not None
             is_gone = self._terminate()
         had_terminal = pass_terminal(self._group, self._parent_group)
         returncode = -signal.SIGKILL if self._returncode is None else self._returncode
-        self._report(FINISHED, *Outcome(returncode, missed_deadline, had_terminal, left_processes, not is_gone))
+        self._report(FINISHED, *Ending(returncode, missed_deadline, had_terminal, left_processes, not is_gone))
 
     def _before_exec(self) -> None:
         # The child reports its own group, so the parent knows it even if the supervisor is killed right now.
@@ -132,19 +130,22 @@ class Supervisor:
         if self._wants_terminal:
             pass_terminal(self._parent_group, os.getpid())
 
+    def _now_s(self) -> float:
+        return time.clock_gettime(self._clock)
+
     def _is_due(self) -> bool:
-        return bool(now_s() >= self._deadline_s - self._grace_s)
+        return bool(self._now_s() >= self._deadline_s - self._grace_s)
 
     def _terminate(self) -> bool:
         """Send SIGTERM, and SIGKILL after the grace period or at the deadline. Return whether the group is gone."""
-        kill_s = min(now_s() + self._grace_s, self._deadline_s)
-        if now_s() < kill_s:
+        kill_s = min(self._now_s() + self._grace_s, self._deadline_s)
+        if self._now_s() < kill_s:
             signal_group(self._group, signal.SIGTERM)
             signal_group(self._group, signal.SIGCONT)  # a stopped process cannot handle SIGTERM
             if self._wait(lambda: kill_s):
                 return True
         signal_group(self._group, signal.SIGKILL)
-        give_up_s = now_s() + KILL_WAIT_S
+        give_up_s = self._now_s() + KILL_WAIT_S
         return self._wait(lambda: give_up_s)
 
     def _wait(self, until_s: Callable[[], float]) -> bool:
@@ -154,7 +155,7 @@ class Supervisor:
             self._reap()
             if self._returncode is not None and not signal_group(self._group, 0):
                 return True
-            left_s = until_s() - now_s()
+            left_s = until_s() - self._now_s()
             if left_s <= 0:
                 return False
             sources = [self._wakeup] if self._orders.closed else [self._wakeup, self._orders.fileno()]
@@ -188,7 +189,7 @@ class Supervisor:
                 else:
                     self._returncode = self._process.returncode = os.waitstatus_to_exitcode(status)
                     # The rest of the group may be about to finish, like the reader of a >(...).
-                    self._terminate_s = min(self._terminate_s, now_s() + self._grace_s)
+                    self._terminate_s = min(self._terminate_s, self._now_s() + self._grace_s)
 
     def _on_stop(self, number: int) -> None:
         if number not in (signal.SIGTTIN, signal.SIGTTOU):
@@ -201,7 +202,7 @@ class Supervisor:
             self._report(STOPPED, number, foreground_group() is not None)
 
     def _resume(self) -> None:
-        if now_s() < self._deadline_s:
+        if self._now_s() < self._deadline_s:
             if self._wants_terminal:
                 pass_terminal(self._parent_group, self._group)
             signal_group(self._group, signal.SIGCONT)
@@ -225,13 +226,14 @@ def _wake_on_signals() -> int:
 def _adopt_orphans() -> None:
     """Reap the command's orphans here: zombies keep a group alive, and a container's init may never reap them."""
     if sys.platform == "linux":
-        with suppress(ImportError, OSError):
+        with suppress(ImportError, OSError, AttributeError):
             import ctypes
 
             ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, *map(ctypes.c_ulong, (1, 0, 0, 0)))
 
 
 def main() -> None:
+    """Supervise one command. The arguments are the two pipes and the parent's process group."""
     orders, reports, parent_group = map(int, sys.argv[1:])
     for descriptor in (orders, reports):
         os.set_inheritable(descriptor, False)
