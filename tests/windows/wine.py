@@ -19,7 +19,12 @@ from tests.support.daemons import CHECKOUT
 from tests.support.waiting import until
 
 FETCHED = CHECKOUT / ".windows"
+SCRIPTS = PureWindowsPath("Q:/venv/Scripts")
 WITHIN_S = 120
+DISABLED = (
+    *("mscoree", "mshtml", "winedbg.exe", "winemenubuilder.exe"),  # they need a desktop
+    "mountmgr.sys",  # it slows every `stat` down, and forgets the volume of an open file that is renamed
+)
 
 
 @contextmanager
@@ -47,8 +52,8 @@ class Wine:
             "TMPDIR": cleanup.enter_context(TemporaryDirectory()),  # for the server's socket
             "WINEPREFIX": str(prefix),
             "WINEDEBUG": "-all",
-            "WINEDLLOVERRIDES": "mscoree,mshtml,winedbg.exe,winemenubuilder.exe=",  # each would wait for a user
-            "WINEPATH": r"Q:\venv\Scripts;P:\Library\bin",
+            "WINEDLLOVERRIDES": ",".join(DISABLED) + "=",
+            "WINEPATH": rf"{SCRIPTS};P:\Library\bin",
         }
 
     def boot(self):
@@ -65,8 +70,9 @@ class Wine:
                 return str(PureWindowsPath(drive, "/", path.relative_to(root)))
         raise ValueError(f"Windows cannot see {path}: copy it into `wine.folder`")
 
-    def start(self, *command, folder=None, **variables):
-        """Start a program, such as `python` or `quorate`, with further environment variables."""
+    def start(self, program, *arguments, folder=None, **variables):
+        """Start `python`, `quorate` or the program at a Windows path, with further environment variables."""
+        command = [SCRIPTS.joinpath(program).with_suffix(".exe"), *arguments]  # Wine searches in a process of its own
         words = [self.path(word) if isinstance(word, Path) else str(word) for word in command]
         process = Process(["wine", *words], folder or self.folder, self.environment | variables)
         self._processes.append(process)
