@@ -12,6 +12,7 @@ import traceback
 from collections.abc import Callable
 from functools import cache
 from operator import attrgetter
+from pathlib import PurePath
 from typing import Any, NoReturn, cast
 
 from quorate.actors.supervision.leadership import Leadership
@@ -310,11 +311,17 @@ def _getter(fields: tuple[str, ...]) -> Callable[[Any], object]:
 
 def described(error: Exception) -> str:
     """Format an exception as its message and source location."""
-    where = traceback.extract_tb(error.__traceback__)[-1]
-    return f"{type(error).__name__}: {error} ({where.filename}:{where.lineno})"
+    return f"{type(error).__name__}: {error} ({_location(error)})"
 
 
 def place_of(error: Exception) -> str:
     """Return a key that identifies an error: its type and source location."""
-    where = traceback.extract_tb(error.__traceback__)[-1]
-    return f"{type(error).__name__} at {where.filename}:{where.lineno}"
+    return f"{type(error).__name__} at {_location(error)}"
+
+
+def _location(error: Exception) -> str:
+    """Return where an error was raised. The path starts at the package, so that a trace is the same on any computer."""
+    *_, (frame, line) = traceback.walk_tb(error.__traceback__)
+    package = frame.f_globals.get("__package__") or ""
+    path = PurePath(*package.split("."), PurePath(frame.f_code.co_filename).name)
+    return f"{path.as_posix()}:{line}"
