@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import errno
-import os
 import secrets
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TextIO
+
+from quorate.system import files
 
 MAX_NAME_LENGTH = 100  # characters of the target's name kept in the temporary name
 
@@ -30,8 +31,8 @@ def replacing(path: Path) -> Iterator[TextIO]:
         with stream:
             yield stream
             stream.flush()
-            os.fsync(stream.fileno())
-        os.replace(unfinished, path)
+            files.sync_all(stream.fileno())
+        files.replace(unfinished, path)
     except BaseException:
         with suppress(OSError):
             unfinished.unlink()

@@ -1,14 +1,18 @@
 """Machines that depend on the order of a set or on `hash` are found, although all replicas share one hash seed."""
 
 import dataclasses
+import os
+import pickle
 import subprocess
 import sys
+import time
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from quorate import Machine, Simulation, command
-from quorate.transport_sim.hash_seeds.comparison import PROCESSES
+from quorate.transport_sim.hash_seeds.comparison import PROCESSES, ReplayFailed, SecondProcess
 from quorate.transport_sim.result import NotVaried
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -205,8 +209,6 @@ def test_monkeypatched_name_causes_no_violation(monkeypatch):
 
 
 def test_changed_environment_variable_causes_no_violation(monkeypatch):
-    import os
-
     class Configured(Queue):
         def apply(self, command):
             return os.environ.get("LIMIT"), super().apply(command)
@@ -220,11 +222,22 @@ def test_changed_environment_variable_causes_no_violation(monkeypatch):
 
 def test_dead_second_process_is_replaced():
     simulation = Simulation(1, 3, seconds=2, machine=Queue, clients=[work])
-    PROCESSES.process._worker._process.kill()
-    PROCESSES.process._worker._process.wait()
+    PROCESSES.process._worker.child.process.kill()
+    code = PROCESSES.process._worker.child.process.wait()
     result = simulation.run()
-    assert "the worker process exited with code -9" in result.unchecked
+    assert f"the worker process exited with code {code}" in result.unchecked
     assert violations(Queue, range(1)) == []
+
+
+def test_machine_that_hangs_while_it_is_loaded_times_out(monkeypatch):
+    class Hangs:
+        def __reduce__(self):
+            return time.sleep, (3600,)
+
+    monkeypatch.setattr("quorate.transport_sim.hash_seeds.comparison.TIMEOUT_S", 0.1)
+    more_than_a_pipe_holds = [("apply", bytes(2**21))]
+    with closing(SecondProcess(1)) as process, pytest.raises(ReplayFailed, match="no answer within"):
+        process.digests(pickle.dumps(Hangs()), more_than_a_pipe_holds, [])
 
 
 SCRIPT = """
@@ -254,7 +267,7 @@ def test_second_process_does_not_rerun_the_main_script(tmp_path, order, code):
     script = SCRIPT.replace("ORDER", order)
     ran = subprocess.run(
         [sys.executable, "-W", "error", "-c", script],
-        cwd=tmp_path, env={"PYTHONPATH": str(CHECKOUT)}, capture_output=True, text=True, check=False,
+        cwd=tmp_path, env=os.environ | {"PYTHONPATH": str(CHECKOUT)}, capture_output=True, text=True, check=False,
     )  # fmt: skip
     assert (ran.returncode, ran.stdout) == (code, "begins\n"), ran.stderr
     assert ("give different results with PYTHONHASHSEED=" in ran.stderr) == bool(code)

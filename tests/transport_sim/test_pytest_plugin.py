@@ -86,17 +86,21 @@ def test_account(simulation):
 )
 
 
-def run_pytest(folder, *arguments, code=None, **environment):
+def run_pytest(folder, *arguments, code=None, typed=None, **environment):
+    """Run pytest with arguments, or as the command line `typed` in the system's shell."""
     if code is not None:
         (folder / "test_bank.py").write_text(code)
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     inherited.pop("PYTHONHASHSEED", None)
+    inherited["PYTEST_ADDOPTS"] = "-p transport_sim.pytest_plugin -p no:cacheprovider"
+    inherited["PYTHONIOENCODING"] = "utf-8"
     return subprocess.run(
-        [sys.executable, "-m", "pytest", "-p", "transport_sim.pytest_plugin", "-p", "no:cacheprovider", *arguments],
+        f'"{sys.executable}" -m {typed}' if typed else [sys.executable, "-m", "pytest", *arguments],
+        shell=bool(typed),
         cwd=folder,
         env={**inherited, "PYTHONPATH": str(CHECKOUT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", **environment},
         capture_output=True,
-        text=True,
+        encoding="utf-8",
         timeout=120,
         check=False,
     )
@@ -112,14 +116,12 @@ def test_failure_prints_a_working_replay_command(tmp_path):
     first = run_pytest(tmp_path, code=FAILING)
     assert first.returncode == 1, first.stdout
     section = first.stdout.partition("- simulation -")[2]
-    replay = re.search(
-        r"replay: pytest ('test_bank.py::TestAccounts::test_account\[a b\]') --sim-seed (\d+)\n", section
-    )
+    replay = re.search(r"replay: (pytest .test_bank.py::TestAccounts::test_account\[a b\]. --sim-seed \d+)\n", section)
     assert replay is not None, first.stdout
     told = re.search(r"seed \d+: invariant: never_negative does not hold on n\d.*", section)[0]
     assert "assert account.balance >= 0" in first.stdout, "the line of the user's code"
 
-    again = run_pytest(tmp_path, replay[1].strip("'"), "--sim-seed", replay[2])
+    again = run_pytest(tmp_path, typed=replay[1])
     assert again.returncode == 1
     assert told in again.stdout
 
@@ -130,7 +132,34 @@ def test_replay_command_works_from_the_directory_where_pytest_started(tmp_path):
     inner.mkdir()
     (tmp_path / "test_bank.py").write_text(FAILING)
     ran = run_pytest(inner, "../test_bank.py", PYTHONHASHSEED="5")
-    assert "replay: PYTHONHASHSEED=5 pytest '../test_bank.py::TestAccounts::test_account[a b]' --sim-seed" in ran.stdout
+    test = "../test_bank.py::TestAccounts::test_account[a b]"
+    if sys.platform == "win32":
+        assert f'replay: pytest "{test}" --sim-seed' in ran.stdout
+        assert "set the environment variable PYTHONHASHSEED to 5" in ran.stdout
+    else:
+        assert f"replay: PYTHONHASHSEED=5 pytest '{test}' --sim-seed" in ran.stdout
+
+
+@pytest.mark.contract("W2")
+def test_awkward_test_ids_get_their_own_traces_and_a_replay_command(tmp_path):
+    names = ["a", "A", "a:b", "a?b", "x" * 300, '"$HOME" & %OS%']
+    code = f"""
+import pytest
+
+def fail(client):
+    yield client.sleep(0.01)
+    raise ValueError
+
+@pytest.mark.simulation(nodes=1, seconds=1)
+@pytest.mark.parametrize("name", {names!r})
+def test_it(simulation, name):
+    simulation(clients=[fail], second_process=False)
+"""
+    ran = run_pytest(tmp_path, "--sim-trace", "traces", code=code)
+    assert len({path.name.lower() for path in (tmp_path / "traces").iterdir()}) == len(names), ran.stdout
+
+    again = run_pytest(tmp_path, typed=re.findall(r"^replay: (.*)", ran.stdout, re.MULTILINE)[-1])
+    assert f"FAILED test_bank.py::test_it[{names[-1]}]" in again.stdout, again.stderr
 
 
 def test_traces_of_failing_runs_are_kept(tmp_path):
@@ -139,7 +168,8 @@ def test_traces_of_failing_runs_are_kept(tmp_path):
     ran = run_pytest(tmp_path, "--sim-trace", "traces", code=FAILING)
     assert ran.returncode == 1
     (path,) = (tmp_path / "traces").iterdir()
-    assert f"trace: traces/{path.name}; quorate sim explain traces/{path.name} --output run.html" in ran.stdout
+    shown = path.relative_to(tmp_path)
+    assert f"trace: {shown}; quorate sim explain {shown} --output run.html" in ran.stdout
     with opened(path) as trace:
         assert any(event["event"] == "violation" for event in trace.events())
 

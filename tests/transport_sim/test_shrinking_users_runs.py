@@ -2,11 +2,12 @@
 
 import math
 import os
+import threading
 import time
 
 import pytest
 
-from quorate import Simulation, shrink
+from quorate import Simulation, Unavailable, shrink
 from quorate.transport_sim.replay.replaying import Recipe
 from quorate.transport_sim.replay.shrinking import NothingToShrink, Shrunk
 from quorate.transport_sim.replay.users_runs import SmallRun
@@ -102,8 +103,6 @@ def test_run_without_a_violation_cannot_be_shrunk():
 
 
 def test_clients_that_retry_immediately_do_not_hang_a_run():
-    from quorate import Unavailable
-
     tries = []
 
     def stubborn(client):
@@ -125,6 +124,57 @@ def test_long_event_history_keeps_only_the_newest_events():
     assert len(told) == MAX_LINES + 1
 
 
+# Without forks, as on macOS and Windows
+
+
+@pytest.fixture
+def no_forks(monkeypatch):
+    monkeypatch.setattr("quorate.system.children.CAN_FORK", False)
+
+
+def short_run(client):
+    return Simulation(1, 1, "none", 0.9, machine=Locks, clients=[client], second_process=False)
+
+
+@pytest.mark.system
+@pytest.mark.contract("W2")
+def test_candidate_that_hangs_is_killed_without_forks(no_forks, monkeypatch, tmp_path):
+    monkeypatch.setattr("quorate.transport_sim.replay.shrinking.MIN_RUN_TIMEOUT_S", 1)
+    hung = tmp_path / "hung"
+    parent = os.getpid()
+    runs = []
+
+    def hangs_once_if_its_call_is_left_out(client):
+        runs.append(client.name)
+        try:
+            yield client.call(b"free")
+        except Unavailable:
+            if os.getpid() != parent and not hung.exists():
+                hung.touch()
+                threading.Event().wait()
+        else:
+            raise ValueError(f"run {len(runs)} of this closure")
+
+    small = shrink(short_run(hangs_once_if_its_call_is_left_out), seconds=math.inf, jobs=1)
+
+    assert hung.exists()
+    assert small.shrunk.decisions_after == 1
+    assert "run 1 of this closure" in small.message
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("needs", ["a patch", "a lock"])
+def test_failure_that_needs_this_process_is_shrunk_without_forks(needs, no_forks, monkeypatch):
+    monkeypatch.setattr(math, "patched", "only here", raising=False)
+    unpicklable = threading.Lock() if needs == "a lock" else None
+
+    def fails(client):
+        yield client.call(b"free")
+        raise ValueError(math.patched, unpicklable)
+
+    assert "only here" in shrink(short_run(fails), jobs=1).message
+
+
 # Forks
 
 
@@ -134,6 +184,7 @@ def forked(function, tasks, timeout_s=math.inf, until=math.inf):
 
 
 @pytest.mark.system
+@pytest.mark.posix
 def test_forked_tasks_return_in_order_and_do_not_affect_the_parent():
     seen = []
 
@@ -147,6 +198,7 @@ def test_forked_tasks_return_in_order_and_do_not_affect_the_parent():
 
 
 @pytest.mark.system
+@pytest.mark.posix
 def test_forked_task_that_hangs_dies_or_raises_still_gets_a_result():
     def work(task):
         if task == "hangs":

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.transport_sim.workers import MAX_AHEAD, NoAnswer, TimeIsUpError, Workers
-from tests.support.timeouts import ScaledDeadline
+from quorate.system.files import try_lock
+from quorate.transport_sim.workers import MAX_AHEAD, NoAnswer, TimeIsUpError, Worker, Workers
 from tests.support.waiting import until
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -23,7 +23,9 @@ def work(task):
         time.sleep(value)
     elif what in ("spin", "announce"):
         if what == "announce":
-            Path(value, str(os.getpid())).touch()
+            path = Path(value, str(os.getpid()))
+            assert try_lock(os.open(path, os.O_RDWR | os.O_CREAT))
+            path.with_suffix(".locked").touch()
         while True:
             pass
     elif what == "die":
@@ -69,6 +71,7 @@ def test_hung_worker_times_out_while_the_others_continue():
         assert max(answers) < given_up, "the others waited for the one that hangs"
 
 
+@pytest.mark.posix
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_dead_worker_is_replaced_and_only_its_task_is_lost(jobs):
     with Workers(work, jobs) as workers:
@@ -79,7 +82,7 @@ def test_dead_worker_is_replaced_and_only_its_task_is_lost(jobs):
 def test_worker_that_dies_while_idle_is_replaced():
     with Workers(work, 1) as workers:
         (pid,) = workers.answers([("pid", None)])
-        os.kill(pid, signal.SIGKILL)
+        os.kill(pid, signal.SIGTERM)
         first, second = workers.answers([("say", 1), ("say", 2)])
     assert isinstance(first, NoAnswer)
     assert second == 2
@@ -121,30 +124,42 @@ def test_deadline_expires_during_a_task():
         assert time.monotonic() >= until
 
 
-@pytest.mark.parametrize("fork", [False, True])
+@pytest.mark.parametrize("fork", [False, pytest.param(True, marks=pytest.mark.posix)])
 def test_workers_do_not_outlive_their_parent(fork, tmp_path):
     """Not even one that works: its parent is killed and can end nobody."""
     program = (
-        "import sys; from tests.transport_sim.test_workers import work; from transport_sim.workers import Workers\n"
+        "import sys; from tests.transport_sim.test_workers import Workers, work\n"
         f"with Workers(work, 2, fork={fork}) as workers:\n"
         "    next(workers.answers([('announce', sys.argv[1])] * 2))\n"
     )
     process = subprocess.Popen(
-        [sys.executable, "-c", program, tmp_path], cwd=ROOT, env={**os.environ, "PYTHONPATH": str(ROOT)}
+        [sys._base_executable, "-c", program, tmp_path],  # killing a launcher would kill the workers too
+        cwd=ROOT,
+        env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
     )
-    deadline = ScaledDeadline(60)
-    while len(pids := [int(file.name) for file in tmp_path.iterdir()]) < 2 and not deadline.expired:
-        time.sleep(0.02)
-    process.kill()
-    process.wait()
-    assert len(pids) == 2
-
-    until(lambda: not any(is_alive(pid) for pid in pids), "have the workers exited", sleep=time.sleep)
-
-
-def is_alive(pid):
-    """Whether there is such a process, and it is no zombie that nobody has reaped yet."""
     try:
-        return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0] != "Z"
-    except OSError:
-        return False
+        until(lambda: len([*tmp_path.glob("*.locked")]) == 2, "for the workers to start", 60, sleep=time.sleep)
+        assert running(tmp_path) == 2
+    finally:
+        process.kill()
+        process.wait()
+
+    until(lambda: not running(tmp_path), "have the workers exited", sleep=time.sleep)
+
+
+def test_busy_worker_can_be_killed(tmp_path):
+    """In a virtual environment on Windows, the process that we know is only the worker's launcher."""
+    worker = Worker(work)
+    worker.submit(("announce", tmp_path))
+    until(lambda: running(tmp_path), "for the worker to start", 60, sleep=time.sleep)
+    worker.kill()
+    until(lambda: not running(tmp_path), "for the worker to exit", sleep=time.sleep)
+
+
+def running(folder):
+    """Count the workers that have announced themselves, and still hold their locks."""
+    count = 0
+    for mark in folder.glob("*.locked"):
+        with mark.with_suffix("").open("r+b") as file:
+            count += not try_lock(file.fileno())
+    return count

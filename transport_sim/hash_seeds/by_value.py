@@ -14,7 +14,7 @@ import sys
 import threading
 from contextlib import ExitStack, suppress
 from functools import partial
-from types import CellType, FunctionType, ModuleType
+from types import CellType, CodeType, FunctionType, ModuleType
 from typing import Any, Never, get_origin
 
 import cloudpickle
@@ -56,6 +56,9 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
             return self._reduce_function(value)
         if is_alias(value) and get_origin(value) is None:
             return _reduce_alias(value)
+        if isinstance(value, CodeType):  # shrinking identifies a failure by its file and line
+            _, arguments = self.dispatch_table[CodeType](value)
+            return _code_in, (value.co_filename, arguments)
         reduced = super().reducer_override(value)
         if isinstance(value, type) and reduced is not NotImplemented and len(reduced) > 2:
             _, arguments, (attributes, _), *_ = reduced
@@ -96,6 +99,10 @@ def _reduce_alias(alias: Any) -> Any:
     except TypeError:  # it is recursive or incomplete, so only type checkers use it
         value = Never
     return partial(type(alias), type_params=alias.__type_params__), (alias.__name__, value)
+
+
+def _code_in(file: str, arguments: tuple[Any, ...]) -> CodeType:
+    return CodeType(*arguments).replace(co_filename=file)
 
 
 class _LazyModule:

@@ -24,9 +24,7 @@ from .replay import Journal, Replayer, Request, Step, origins
 TIMEOUT_S = 60  # for the replay of one run
 HASH_SEEDS = range(1, 9)  # a set of two strings has the same order under all these seeds in 1 of 128 cases
 
-# A process that took SLOW_START_S of CPU time to start serves SLOW_START_FACTOR times as many runs.
-SLOW_START_S = 0.4
-SLOW_START_FACTOR = 10
+SLOW_START_FACTOR = 10  # a process that was slow to start serves this many times as many runs
 
 
 @dataclass(frozen=True)
@@ -161,8 +159,9 @@ class SecondProcess:
     def __init__(self, hash_seed: int) -> None:
         self.hash_seed = hash_seed
         self.runs = 0
-        self.start_s = 0.0  # CPU time spent on start-up and on loading the first machine
+        self.started_slowly = False
         self._machine = b""
+        self._is_loading = False
         try:
             self._worker = Worker(Replayer(), quiet=True, hash_seed=hash_seed, import_main=False)
         except Exception as error:  # there may be no interpreter to start, or a test may have patched `subprocess`
@@ -172,7 +171,8 @@ class SecondProcess:
         """Start loading a machine in the background."""
         if machine != self._machine:
             self._machine = machine
-            self._worker.submit(("load", (sys.path, machine)))
+            self._worker.submit(("load", (sys.path, machine)), TIMEOUT_S)
+            self._is_loading = True
 
     def digests(self, machine: bytes, steps: list[Step], probes: list[int]) -> list[bytes]:
         """Replay a run in the worker, and return a digest of each result and snapshot (see `replay.outputs`)."""
@@ -189,11 +189,17 @@ class SecondProcess:
 
     def _call(self, machine: bytes, request: Request) -> Any:
         self.prepare(machine)
+        if self._is_loading:  # if that hangs, sending a request that exceeds the pipe's buffer would hang too
+            self._result()
         self._worker.submit(request, TIMEOUT_S)
+        return self._result()
+
+    def _result(self) -> Any:
+        self._is_loading = False
         answer = self._worker.result()
         if isinstance(answer, NoAnswer):
             raise ReplayFailed(f"the replay in a second process failed: {answer.why}")
-        value, problem, self.start_s = answer
+        value, problem, self.started_slowly = answer
         if problem:
             raise ReplayFailed(problem)
         return value
@@ -204,10 +210,14 @@ class Rotation(threading.local):
 
     For each machine, the first process serves one run, the second two, and so on. So even a few runs cover several hash
     seeds, and many runs start few processes.
+
+    Attributes:
+        is_paused: keep to one hash seed, so that a run's verdict does not depend on the runs before it.
     """
 
     def __init__(self) -> None:
         self.process: SecondProcess | None = None
+        self.is_paused = False
         self._owner = 0  # our pid; a fork needs a second process of its own
         self._started = 0
         self._machine = ""
@@ -222,12 +232,13 @@ class Rotation(threading.local):
             if self.process is not None:
                 self.process.runs = 0
         process = self.process
-        if process and process.runs < self._quota * (1 if process.start_s < SLOW_START_S else SLOW_START_FACTOR):
+        if process and process.runs < self._quota * (SLOW_START_FACTOR if process.started_slowly else 1):
             return process
         self.close()
         others = [seed for seed in HASH_SEEDS if str(seed) != os.environ.get("PYTHONHASHSEED")]
         self.process = process = SecondProcess(others[self._started % len(others)])
-        self._started += 1
+        if not self.is_paused:
+            self._started += 1
         self._quota += 1
         return process
 

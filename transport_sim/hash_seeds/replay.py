@@ -21,6 +21,11 @@ RESTART = "restart"  # in place of a method; its argument is a `Restart`
 Step = tuple[str, Any]  # a method of the machine, and its argument
 Request = tuple[str, tuple[Any, ...]]  # a method of `Replayer`, and its arguments
 
+# A start is slow if loading the first machine takes the CPU time beyond SLOW_START_S, and multiplies it by
+# SLOW_START_RATIO. Without the ratio, a system on which every process starts slowly would try fewer hash seeds.
+SLOW_START_S = 0.4
+SLOW_START_RATIO = 3
+
 
 class Restart(NamedTuple):
     """A release of a typed machine takes over: it starts from a snapshot, if any, and replays some calls."""
@@ -48,15 +53,16 @@ class Replayer:
     def __init__(self) -> None:
         self._makes: Any = None
         self._problem = ""
-        self._start_s = 0.0
+        self._started_slowly: bool | None = None
 
-    def __call__(self, request: Request) -> tuple[Any, str, float]:
-        """Handle a request; return its result, any error from loading the machine, and the start-up CPU time."""
+    def __call__(self, request: Request) -> tuple[Any, str, bool]:
+        """Handle a request; return its result, any error from loading the machine, and whether the start was slow."""
         method, arguments = request
-        return getattr(self, f"_{method}")(*arguments), self._problem, self._start_s
+        return getattr(self, f"_{method}")(*arguments), self._problem, bool(self._started_slowly)
 
     def _load(self, path: list[str], machine: bytes) -> None:
         sys.path[:] = path
+        before_s = time.process_time()
         try:
             self._makes, self._problem = pickle.loads(machine), ""
         except BaseException as error:  # a module may even exit when it is imported
@@ -64,7 +70,8 @@ class Replayer:
                 None,
                 f"a second process cannot load the machine: {type(error).__name__}: {error}",
             )
-        self._start_s = self._start_s or time.process_time()
+        if self._started_slowly is None:
+            self._started_slowly = time.process_time() >= max(SLOW_START_S, SLOW_START_RATIO * before_s)
 
     def _digests(self, steps: list[Step], probes: Collection[int]) -> list[bytes]:
         return [digest(output) for output in outputs(self._makes, steps, probes)]

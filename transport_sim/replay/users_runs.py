@@ -2,22 +2,29 @@
 
 from __future__ import annotations
 
+import math
 import os
+import pickle
 from collections.abc import Callable
-from dataclasses import dataclass, replace
-from typing import Any
+from dataclasses import dataclass, field, fields, replace
+from functools import partial
+from typing import Any, TypeVar
 
+from quorate.system import children
 from quorate.transport_sim.cluster import place_of
 from quorate.transport_sim.hash_seed_check import PLACE
+from quorate.transport_sim.hash_seeds.comparison import PROCESSES
 from quorate.transport_sim.result import Result
 from quorate.transport_sim.simulation import Simulation
 from quorate.transport_sim.traces.recording import Line
 from quorate.transport_sim.traces.story import story
 from quorate.transport_sim.user_test import UserTest
-from quorate.transport_sim.workers import NoAnswer, Workers
+from quorate.transport_sim.workers import NoAnswer, Worker, Workers
 
 from .replaying import Recipe
 from .shrinking import FIRST_RUN_TIMEOUT_S, NothingToShrink, Shrunk, Trial, search
+
+Answer = TypeVar("Answer")
 
 SHRINKING_S = 60.0
 
@@ -41,6 +48,22 @@ class UsersRecipe(Recipe):
     def simulation(self, trace: Callable[[Line], None] | None = None, **more: Any) -> Simulation:
         more |= vars(self.user_test)
         return super().simulation(trace, second_process=self.second_process, workloads=self.workloads, **more)
+
+
+@dataclass(frozen=True)
+class _PackedRecipe(UsersRecipe):
+    """A recipe that can be sent to a new interpreter. Each run there gets a fresh copy of the user's closures."""
+
+    packed: bytes = field(default=b"", repr=False)  # `user_test` and `workloads`, pickled by value
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        settings = {each.name: getattr(self, each.name) for each in fields(Recipe)}
+        return _unpack, (self.packed, self.second_process, settings)
+
+
+def _unpack(packed: bytes, second_process: bool, settings: dict[str, Any]) -> UsersRecipe:
+    user_test, workloads = pickle.loads(packed)
+    return UsersRecipe(**settings, user_test=user_test, second_process=second_process, workloads=workloads)
 
 
 @dataclass(frozen=True)
@@ -77,7 +100,8 @@ def shrink(simulation: Simulation, seconds: float = SHRINKING_S, jobs: int | Non
 
         print(shrink(Simulation(7, machine=Account, clients=[spend, spend])))
 
-    Candidates run in forks of this process, except on macOS, where they run in this process.
+    Candidates run in forks of this process, or in new interpreters on macOS and Windows. If the failure does not
+    reproduce in those, for example because it needs a patched name, they run in this process and have no timeout.
 
     Args:
         simulation: the failing run, which need not have been run yet.
@@ -88,18 +112,56 @@ def shrink(simulation: Simulation, seconds: float = SHRINKING_S, jobs: int | Non
         NothingToShrink: the run does not fail.
     """
     recipe = UsersRecipe(**simulation.settings)
-    with Workers(_run, jobs or os.cpu_count() or 1, FIRST_RUN_TIMEOUT_S, fork=True) as forks:
-        first = next(forks.answers([recipe]))
+    if not children.CAN_FORK:
+        recipe = _packed(recipe) or recipe
+    with _workers(_run, recipe, jobs or os.cpu_count() or 1, FIRST_RUN_TIMEOUT_S) as workers:
+        first = next(workers.answers([recipe]))
         if not isinstance(first, NoAnswer) and first.broken is not None:
             # Unless the failure came from the hash seed check, skip the second process in the many candidate runs.
             recipe = replace(recipe, second_process=first.broken[1] == PLACE)
-        found = search(recipe, forks, seconds, lambda runs, left: None)
-    with Workers(_describe, 1, fork=True) as fork:
-        described = next(fork.answers([found.after]))
+        found = search(recipe, workers, seconds, lambda runs, left: None)
+    with _workers(_describe, recipe, 1, math.inf) as workers:
+        described = next(workers.answers([found.after]))
     if isinstance(described, NoAnswer):
         raise NothingToShrink(f"the smallest run cannot be reproduced: {described.why}")
     message, lines, replay = described
     return SmallRun(found, message, tuple(lines), replay)
+
+
+def _packed(recipe: UsersRecipe) -> _PackedRecipe | None:
+    """Pack a recipe for new interpreters; return None unless the run fails there as it does here."""
+    from quorate.transport_sim.hash_seeds.by_value import dumps
+
+    try:
+        packed = _PackedRecipe(**vars(recipe), packed=dumps((recipe.user_test, recipe.workloads)))
+    except Exception:  # pickling a user's objects can raise anything
+        return None
+    with _workers(_run, packed, 1, FIRST_RUN_TIMEOUT_S) as workers:
+        there = next(workers.answers([packed]))
+    if isinstance(there, NoAnswer):
+        if there.hangs:
+            raise NothingToShrink(f"seed {recipe.seed} cannot be reproduced: {there.why}")
+        return None
+    if there.broken is None:
+        return None
+    # Whether a dependence on the hash seed shows here too is a matter of chance.
+    return packed if there.broken[1] == PLACE or there.broken == _run(recipe).broken else None
+
+
+def _workers(
+    function: Callable[[Recipe], Answer], recipe: Recipe, jobs: int, timeout_s: float
+) -> Workers[Recipe, Answer]:
+    """Return workers for variants of a recipe. They all order sets in the same way, as forks do."""
+    if not isinstance(recipe, _PackedRecipe):
+        return Workers(function, jobs, timeout_s, fork=True)
+    pinned = os.environ.get("PYTHONHASHSEED", "")
+    new_worker = partial(Worker, quiet=True, hash_seed=int(pinned) if pinned.isdigit() else 0, import_main=False)
+    return Workers(partial(_without_rotation, function), jobs, timeout_s, new_worker=new_worker)
+
+
+def _without_rotation(function: Callable[[Recipe], Answer], recipe: Recipe) -> Answer:
+    PROCESSES.is_paused = True
+    return function(recipe)
 
 
 def _run(recipe: Recipe) -> Trial:
