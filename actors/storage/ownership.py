@@ -19,6 +19,7 @@ from quorate.raft.storage.errors import NoDataDirectory, StorageError
 from quorate.raft.storage.identity import FILE as IDENTITY
 from quorate.raft.storage.identity import Identity, read_identity
 from quorate.raft.storage.snapshots import PART
+from quorate.system.files import is_leftover, is_valid_name, open_file
 
 from . import address_file, first_limits, notes_file, skipped
 from .real_disk import LOCK, ReadableDirectory, RealDisk, held
@@ -36,7 +37,6 @@ _WRITTEN_IN_PLACE = (LOCK, notes_file.FILE, notes_file.DIVERGED)
 _AUXILIARY_FILES = _WRITTEN_IN_PLACE + tuple(name + end for name in _REPLACED for end in ("", ".new"))
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
 _FIRST_BYTES = b"QUORATE"  # the prefix of every member file, unless it is empty or all zeros
-_MAX_NAME_BYTES = 255
 _OF_PROCESSES = re.compile(r"owner|address|\d+\.[a-z]+\.\d+(\.[0-9a-f]+){3,}")
 
 
@@ -57,9 +57,7 @@ class DirectoryInTheWay(StorageError):
 
 def names_a_folder(node: str) -> bool:
     """Whether a member id is a valid directory name: not a path, nor a name reserved for unfinished directories."""
-    return not ("/" in node or "\0" in node or node in (".", "..") or is_unfinished(node)) and (
-        len(os.fsencode(node)) <= _MAX_NAME_BYTES
-    )
+    return is_valid_name(node) and not is_unfinished(node)
 
 
 def is_unfinished(name: str) -> bool:
@@ -116,7 +114,7 @@ def check_may_begin(directory: Path, besides: Collection[Path] = ()) -> None:
         if any(Path(file).is_relative_to(os.path.realpath(entry)) for file in known):
             may_stay = not _is_ours(entry.name)
         else:
-            may_stay = entry.name == _OF_FILE_SYSTEMS or _is_creation_leftover(entry)
+            may_stay = entry.name == _OF_FILE_SYSTEMS or is_leftover(entry.name) or _is_creation_leftover(entry)
         if not may_stay:
             raise DirectoryInTheWay(directory, repr(entry.name))
 
@@ -157,7 +155,7 @@ def clear(directory: Path) -> None:
     disk = RealDisk(directory)
     try:
         delete_stored(disk)
-        (directory / LOCK).unlink()
+        disk.delete(LOCK)
         if (directory / SOCKET).is_socket():
             (directory / SOCKET).unlink()
         if _lists_processes(directory / PROCESSES):
@@ -198,6 +196,6 @@ def _is_creation_leftover(file: Path) -> bool:
         return (file.name == SOCKET and file.is_socket()) or _lists_processes(file)
     if file.name == notes_file.FILE:
         return notes_file.holds_notes(file)
-    with file.open("rb") as opened:
+    with open(open_file(file, os.O_RDONLY), "rb") as opened:  # a starting member may have it open
         begin = opened.read(len(_FIRST_BYTES))
     return begin == _FIRST_BYTES or not any(begin)

@@ -69,15 +69,25 @@ def write_at(file: int, data: bytes, offset: int) -> None:
 
 def reserve(file: int, size: int) -> None:
     """Fill a new file with zeros, so that a full disk is detected now."""
+    if sys.platform == "win32":
+        from . import windows_files
+
+        windows_files.reserve(file, size)
+    elif not _allocate(file, size):
+        for offset in range(0, size, _ZEROS_BYTES):
+            write_at(file, bytes(min(_ZEROS_BYTES, size - offset)), offset)
+
+
+def _allocate(file: int, size: int) -> bool:
+    """Reserve space without writing to it; return False if the system or the file system cannot."""
     if hasattr(os, "posix_fallocate"):
         try:
             os.posix_fallocate(file, 0, size)
-            return
+            return True
         except OSError as error:
             if error.errno not in _UNSUPPORTED:
                 raise
-    for offset in range(0, size, _ZEROS_BYTES):
-        write_at(file, bytes(min(_ZEROS_BYTES, size - offset)), offset)
+    return False
 
 
 def sync(file: int) -> None:

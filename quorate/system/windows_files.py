@@ -76,6 +76,13 @@ def open_file(path: Path, flags: int, keep_movable: bool) -> int:
     return _retry_while_busy(attempt, _ERROR_SHARING_VIOLATION)
 
 
+def reserve(file: int, size: int) -> None:
+    """See `files.reserve`. Extending a file allocates its space, which reads as zeros; `os.ftruncate` writes them."""
+    os.lseek(file, size, os.SEEK_SET)
+    if not _kernel32.SetEndOfFile(HANDLE(msvcrt.get_osfhandle(file))):
+        raise ctypes.WinError(ctypes.get_last_error())
+
+
 def replace(path: Path, target: Path) -> None:
     """See `files.replace`. If the target is open, its name is missing for a moment; see `files.clean_up`."""
     if path.is_dir():
