@@ -235,7 +235,7 @@ def is_at(file: int, path: Path) -> bool:
         path = windows_files.unlimited(path)
     try:
         named = path.stat()
-        if os.path.samestat(named, os.fstat(file)):
+        if _is_same(named, os.fstat(file)):
             return True
         if not stat.S_ISREG(named.st_mode):
             return False
@@ -244,9 +244,14 @@ def is_at(file: int, path: Path) -> bool:
         return False
     try:
         # The mismatch proves nothing if even a file that was just opened differs from its path.
-        return not os.path.samestat(named, os.fstat(probe))
+        return not _is_same(named, os.fstat(probe))
     finally:
         os.close(probe)
+
+
+def _is_same(named: os.stat_result, opened: os.stat_result) -> bool:
+    # Device 0 means unknown, which Wine reports for a file that was renamed while it was open.
+    return named.st_ino == opened.st_ino and opened.st_dev in (named.st_dev, 0)
 
 
 def is_valid_name(name: str) -> bool:
