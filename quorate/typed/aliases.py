@@ -56,3 +56,8 @@ def _evaluated(alias: Any) -> Any:
         return alias.__value__
     except UNDEFINED as error:
         raise undefined_name_error(f"the type alias {alias.__name__}", error) from error
+    except TypeError as error:
+        raise InvalidMachine(
+            f"the type alias {alias.__name__} is invalid: {error}; if a method hides one of its types, move the alias "
+            "out of the class"
+        ) from None

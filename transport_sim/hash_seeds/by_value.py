@@ -98,7 +98,8 @@ def _reduce_alias(alias: Any) -> Any:
         value = value_of(alias)
     except TypeError:  # it is recursive or incomplete, so only type checkers use it
         value = Never
-    return partial(type(alias), type_params=alias.__type_params__), (alias.__name__, value)
+    cls: Any = type(alias)
+    return partial(cls, type_params=alias.__type_params__), (alias.__name__, value)
 
 
 def _code_in(file: str, arguments: tuple[Any, ...]) -> CodeType:
