@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from types import CodeType, FrameType, TracebackType
 
@@ -46,4 +47,5 @@ def users_calls(traceback: TracebackType | None) -> list[TracebackType]:
 
 
 def _call(code: CodeType, line: int | None) -> str:
-    return f"{code.co_name} {'/'.join(code.co_filename.split('/')[-2:])}:{line}"
+    parts = code.co_filename.replace(os.sep, "/").split("/")
+    return f"{code.co_name} {'/'.join(parts[-2:])}:{line}"
