@@ -8,10 +8,12 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
+from quorate.actors.accepted_changes import RESULTS
 from quorate.actors.storage.ownership import identity_of
 from quorate.raft.storage.errors import StorageError
 from quorate.runtime.errors import InvalidSetting
 from quorate.runtime.settings import DEFAULT, NOWHERE, Given, Settings
+from quorate.system import files, processes
 
 NAME = "quorate-dev"  # a directory records its member's name, so neither mode can open the other's
 FOLDER = ".quorate-dev"  # holds the default directories
@@ -55,6 +57,9 @@ def finish(settings: Settings) -> Settings:
     if owner is not None and owner.node != NAME:
         bound = f"unset, or another directory: this one belongs to the real member {owner.node}"
         raise InvalidSetting("data-dir", str(settings.data_dir), bound, "in dev mode")
+    if not processes.CAN_ASK_TO_EXIT:
+        # A kill leaves no last snapshot, so every edit of a command that had just run would be refused.
+        settings = replace(settings, accept_changes=tuple(sorted({*settings.accept_changes, RESULTS})))
     return replace(settings, is_dev=True, config=settings.config.replaced(max_entry_bytes=MAX_ENTRY_BYTES))
 
 
@@ -104,6 +109,8 @@ def _default_directory(machine: object) -> Path:
         module = sys.modules.get(machine.__module__)
         file = getattr(module, "__file__", None)
     name = "store" if machine is None else getattr(machine, "__name__", "machine")
+    if not files.is_valid_name(name):
+        name = name.strip("<>")  # a lambda's
     if file is None:
         return Path(FOLDER, name)
     source = Path(file).resolve()

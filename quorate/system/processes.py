@@ -8,10 +8,10 @@ import sys
 from collections.abc import Callable
 from contextlib import suppress
 
-_OPEN_MAX = 10_240  # macOS may allow no more open files, whatever its hard limit says
-
 CAN_FORK = sys.platform != "win32"
+CAN_ASK_TO_EXIT = sys.platform != "win32"  # without SIGTERM, whatever stops a program kills it
 
+_OPEN_MAX = 10_240  # macOS may allow no more open files, whatever its hard limit says
 _MADV_WIPEONFORK = 18  # Linux's, which `mmap` does not name
 
 

@@ -38,13 +38,14 @@ def local_app_data() -> Path:
 @cache
 def parent_pid() -> int:
     """Return the nearest ancestor that runs the same interpreter, or else the parent."""
-    interpreter, pid = _program_and_parent(os.getpid())
+    interpreter, own_parent = _program_and_parent(os.getpid())
+    pid = own_parent
     for _ in range(_MAX_LAUNCHERS + 1):
         program, parent = _program_and_parent(pid)
         if program and program == interpreter:
             return pid
         pid = parent
-    return os.getppid()
+    return own_parent
 
 
 def _program_and_parent(pid: int) -> tuple[str, int]:

@@ -12,6 +12,7 @@ import pytest
 from quorate.member.sharing import roster
 from quorate.member.sharing.protocol import Edition, Presence, Role
 from tests.member.members import free_peers
+from tests.member.reloaded import DJANGO, FLASK, UVICORN
 from tests.member.workers import ADD, TALLY
 from tests.support.daemons import CHECKOUT, CLEAN_ENV
 from tests.support.waiting import until
@@ -184,29 +185,6 @@ member.start()
 
 def answer():
     return f"{{member.local.only_{0}()}} {{member.calls.release(timeout=60)}}"
-"""
-FLASK = """
-import sys, flask, shop
-app = flask.Flask(__name__)
-app.get("/")(shop.answer)
-if __name__ == "__main__":
-    app.run(port=int(sys.argv[1]), use_reloader=True)
-"""
-DJANGO = """
-import sys, shop
-from django import conf, http, urls
-from django.core.management import execute_from_command_line
-conf.settings.configure(ROOT_URLCONF=__name__, SECRET_KEY="x", DEBUG=True)
-urlpatterns = [urls.path("", lambda request: http.HttpResponse(shop.answer()))]
-execute_from_command_line(["web.py", "runserver", sys.argv[1]])
-"""
-UVICORN = """
-import sys, uvicorn, shop
-from starlette.responses import Response
-async def app(scope, receive, send):
-    await Response(shop.answer())(scope, receive, send)
-if __name__ == "__main__":
-    uvicorn.run("web:app", port=int(sys.argv[1]), reload=True, lifespan="off")
 """
 GUNICORN = "-m gunicorn web:app -w 2 --no-control-socket -b 127.0.0.1:{}"
 

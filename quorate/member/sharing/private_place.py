@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Protocol
 
 from quorate.actors.log import logger
+from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.storage.ownership import PROCESSES
 from quorate.actors.text import one_line
@@ -49,19 +50,15 @@ class Listener:
         self._is_posted = False
         self._warnings: set[str] = set()
         self._resources = ExitStack()
+        self._timer = Alarm(CHECK_S, self._check, GEVENT)
         self._check()
-        self._stop_checking = GEVENT.spawn(self._keep_checking)
 
     def close(self) -> None:
-        self._stop_checking()
+        self._timer.cancel()
         self._resources.close()
 
-    async def _keep_checking(self) -> None:
-        while True:
-            await GEVENT.sleep(CHECK_S)
-            self._check()
-
     def _check(self) -> None:
+        self._timer.set()
         if self._path is None or not os.path.exists(self._path):
             self._start_over()
         if not self._is_posted:
