@@ -176,15 +176,12 @@ def test_commands_work(daemon, client):
     Path("secret").touch(0o600)
     Path("secret").write_text(runner.invoke(cli, ["secret", "generate"]).output)
     online = ONLINE.format(lease=client.grant(600, timeout=T).id)
-    wrong = {}
     for script, options in ((online, TIMEOUT), (OFFLINE, ())):
         for line in script.strip().splitlines():
             code, *arguments = line.split()
             result = runner.invoke(cli, [*arguments, *options], catch_exceptions=False)
-            if result.exit_code != int(code):
-                wrong[line] = result.exit_code, result.output
+            assert result.exit_code == int(code), f"{line}: {result.output}"
 
-    assert not wrong, "\n".join(map(str, wrong.items()))
     assert b"\r" not in Path("ключи.jsonl").read_bytes()
 
 
@@ -250,3 +247,8 @@ def test_work_stops_cleanly_on_ctrl_c(daemon, tmp_path):
         until(lambda: b"working on" in log.read_bytes(), log.read_bytes)
 
         assert press_ctrl_c(work) == 0
+
+
+@pytest.mark.windows
+def test_demo_passes(daemon):
+    assert "✓".encode() in subprocess.check_output([*QUORATE, "demo"], env=environment(daemon))
