@@ -15,12 +15,15 @@ from contextlib import closing, suppress
 from functools import cache
 from typing import Any, NamedTuple, TypeVar
 
+CAN_END = sys.platform != "win32"
+"""Whether `end` has an effect. On Windows, ZeroMQ aborts the process if one of its connections is shut down."""
+
 DROPPED_BYTES = 64 * 1024 * 1024  # bytes discarded per `recv` call; MSG_TRUNC needs no buffer
 
 _INFO = struct.Struct("@52x I 64x Q Q")  # the part of `struct tcp_info` up to the received bytes; since Linux 4.1
 _BYTES = struct.Struct("@i")
 _SO_NWRITE = 0x1024  # of macOS, which `socket` does not name
-_NO_LINGER = struct.pack("@HH" if sys.platform == "win32" else "@ii", 1, 0)  # SO_LINGER on, with a timeout of 0
+_NO_LINGER = struct.pack("@ii", 1, 0)  # SO_LINGER on, with a timeout of 0
 
 T = TypeVar("T")
 
@@ -113,7 +116,8 @@ def end(descriptor: int, peer: Any, *, at_once: bool = False) -> None:
             socket.shutdown(tcp.SHUT_RDWR)
             _discard_received(socket)
 
-    _with(descriptor, shut_down)
+    if CAN_END:
+        _with(descriptor, shut_down)
 
 
 if sys.platform == "linux":

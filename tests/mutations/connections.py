@@ -95,8 +95,7 @@ CONNECTIONS = (
     in_network(
         "what is cut off is read to its end",
         "quorate/system/tcp",
-        "            while socket.recv(DROPPED_BYTES, tcp.MSG_TRUNC | tcp.MSG_DONTWAIT):\n"
-        "                pass  # drain it, or ZeroMQ would still read and buffer what the kernel holds\n",
+        "            _discard_received(socket)\n",
         "",
         INBOUND,
     ),

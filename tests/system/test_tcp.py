@@ -36,6 +36,7 @@ def test_port_in_use_is_refused():
         listen(first.getsockname()[1])
 
 
+@pytest.mark.posix
 @pytest.mark.parametrize("at_once", [False, True])
 def test_connection_is_ended_only_if_it_has_the_expected_peer(ends, at_once):
     near, far = ends

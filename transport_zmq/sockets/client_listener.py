@@ -55,7 +55,7 @@ class ClientListener(Listener):
 
     def send(self, connection: bytes, frame: bytes) -> str:
         """Send a frame: returns `SENT`, `FULL` if the client reads too slowly, or `GONE` if it has disconnected."""
-        if self._socket.closed:  # the port is changing its key
+        if self._socket.closed:  # the port is being reopened
             return GONE
         try:
             self._socket.send(connection, NOBLOCK_MORE)

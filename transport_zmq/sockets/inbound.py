@@ -4,7 +4,7 @@ ZeroMQ reports connects and disconnects, and the descriptor on which each frame 
 limits the size of a message part but not the number of parts, and buffers them all until the last arrives. It accepts
 connections until the process runs out of descriptors, and then retries in a busy loop. And it keeps connections whose
 key has been revoked. This module works around all three through the kernel: it reads how many bytes a connection has
-received, and shuts connections down.
+received, and shuts connections down. Only Linux can do the first, and Windows can do neither.
 
 A descriptor may have been reused by the time it is handled here, so the remote address is compared first. At worst,
 another client has to reconnect.
@@ -164,10 +164,12 @@ class Inbound:
         else:
             self._statistics.refuse(PARTS, "", "a closed connection")
 
-    def cut(self, descriptor: int, reason: str, detail: str) -> None:
-        """Close the connection on a descriptor, if there is one."""
-        if descriptor in self._connections:
-            self._cut(descriptor, reason, detail)
+    def cut(self, descriptor: int, reason: str, detail: str) -> bool:
+        """Close the connection on a descriptor; return False if there is none."""
+        if descriptor not in self._connections:
+            return False
+        self._cut(descriptor, reason, detail)
+        return True
 
     def keys_changed(self, is_good: Callable[[str], bool]) -> None:
         """Close connections whose key fails `is_good`, and those with no known key yet, which must reauthenticate."""

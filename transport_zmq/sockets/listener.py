@@ -30,7 +30,7 @@ TURN_S = 0.01
 HANDSHAKE_MS = 5000  # a connection that has not completed its handshake by then is closed
 SILENCE_MS = 10_000  # a connection that sends or acknowledges nothing for this long is dead
 CREDENTIAL_S = 30.0  # a connection that has not presented a credential by then is closed
-REOPEN_S = 0.005  # interval between attempts to reopen the port with a new key
+REOPEN_S = 0.005  # interval between attempts to reopen the port
 STUCK_S = 5.0  # after this long, failed attempts are logged, and made at this interval
 BACKLOG = 4096  # the listen backlog; the kernel may lower it
 
@@ -73,7 +73,7 @@ class Listener:
         self._frame_bytes = frame_bytes
         self._max_connections = connections
         self._reopen_alarm = Alarm(REOPEN_S, self._reopen)
-        self._closed_s = 0.0  # when the port was closed in order to change its key
+        self._closed_s = 0.0  # when the port was closed in order to reopen it
         self._hosts = hosts_of(address, network.resolve)
         self._open(address)
 
@@ -95,20 +95,26 @@ class Listener:
         """Close connections whose keys are no longer allowed. Call after reloading the key files.
 
         ZeroMQ cannot change the key of an open port, so the port is reopened if this node's own key has changed.
+        It is also reopened on a system that cannot close single connections.
         """
         security = self._network.security
         if security is None or self._socket.closed:
             return
-        if security.keys.public == self._key:
+        if security.keys.public == self._key and tcp.CAN_END:
             self._inbound.keys_changed(lambda key: security.allows(key, self._role))
         else:
-            self.close()
-            self._closed_s = time.monotonic()
-            self._reopen_alarm.set()
+            self._restart()
 
     def cut(self, descriptor: int, reason: str, detail: str) -> None:
         """Close the connection on a descriptor, if any, and count it under one of `refusal.REASONS`."""
-        self._inbound.cut(descriptor, reason, detail)
+        if self._inbound.cut(descriptor, reason, detail) and not tcp.CAN_END:
+            self._restart()
+
+    def _restart(self) -> None:
+        """Close the port with all its connections, and open it again. Senders reconnect."""
+        self.close()
+        self._closed_s = time.monotonic()
+        self._reopen_alarm.set()
 
     def _open(self, address: Address) -> None:
         network, security = self._network, self._network.security
@@ -156,7 +162,7 @@ class Listener:
         except (CannotListen, zmq.ZMQError) as error:
             is_stuck = time.monotonic() - self._closed_s > STUCK_S
             if is_stuck:
-                logger.error("cannot reopen a port with the new secret, still trying: {}", error)
+                logger.error("cannot reopen a port, still trying: {}", error)
             self._reopen_alarm.set(STUCK_S if is_stuck else REOPEN_S)
 
     def _prepare(self) -> None:
