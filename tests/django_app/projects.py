@@ -66,15 +66,20 @@ class Project:
 
 
 class Server:
-    """A process with a process group of its own."""
+    """A process with a process group of its own, except on Windows."""
 
     def __init__(self, arguments, folder, environment, cleanup):
         (port,) = free_ports(1)
         self._log = folder.parent / f"{port}.log"
         command = [sys.executable, *shlex.split(arguments.format(port=port))]
+        if sys.platform == "win32":
+            # Bypass the virtual environment's launcher, so that the pid is the server's.
+            options = {"executable": sys._base_executable, "env": environment | {"__PYVENV_LAUNCHER__": sys.executable}}
+        else:
+            options = {"process_group": 0, "env": environment}
         with self._log.open("w") as log:
             streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
-            self.process = subprocess.Popen(command, cwd=folder, env=environment, process_group=0, **streams)
+            self.process = subprocess.Popen(command, cwd=folder, **options, **streams)
         cleanup.callback(lambda: print(self.log))
         cleanup.callback(self.kill)
         options = {"timeout": WITHIN_S, "headers": {"Connection": "close"}, "trust_env": False}
@@ -82,7 +87,7 @@ class Server:
 
     @property
     def log(self):
-        return self._log.read_text(encoding="utf-8")
+        return self._log.read_text(encoding="locale")
 
     def until(self, condition, what):
         """Wait for a condition, but fail at once if the process exits."""
@@ -108,6 +113,9 @@ class Server:
         return self.process.returncode
 
     def kill(self):
-        with suppress(ProcessLookupError):
-            os.killpg(self.process.pid, signal.SIGKILL)
+        if sys.platform == "win32":
+            self.process.kill()
+        else:
+            with suppress(ProcessLookupError):
+                os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()

@@ -21,6 +21,7 @@ COMMANDS = """
 """
 
 
+@pytest.mark.posix  # gunicorn
 @pytest.mark.parametrize("situation", ["no settings", "peers down", "dev mode"])
 def test_commands_need_no_cluster(project, situation):
     add_shop(project)

@@ -112,7 +112,7 @@ def assert_left_nothing(project):
     assert not list(project.temporary.glob("quorate*"))
 
 
-@pytest.mark.parametrize("start", ["serial", "fork", "spawn"])
+@pytest.mark.parametrize("start", ["serial", pytest.param("fork", marks=pytest.mark.posix), "spawn"])
 def test_manage_py_test_ignores_production(project, start):
     project.append("shop/admin.py", SELL)  # a call while Django is being set up
     options = [] if start == "serial" else ["--parallel", "2", "--testrunner", "runner.Runner"]

@@ -93,6 +93,21 @@ def test_development_server_runs_schedules_and_the_task_of_a_migration(project):
     assert server.until(lambda: pids(project, "tick"), "for a tick") == {server.process.pid}
 
 
+@pytest.mark.windows
+def test_ctrl_c_lets_the_worker_finish_its_task(project):
+    variables = production(project)
+    server = project.start(RUNSERVER, **variables)
+    id = server.get("/enqueue/hold_after_ctrl_c").text
+
+    worker = project.start(WORKER, **variables)
+    worker.until(lambda: "stopping once" in worker.log, "for the stop to begin")
+    project.append("release-1", "")
+
+    assert worker.wait() == 0
+    assert outcome(server, id) == ["SUCCESSFUL", 1, worker.process.pid]
+
+
+@pytest.mark.posix
 def test_task_of_a_killed_worker_is_finished_by_one_that_is_stopping(project):
     variables = production(project)
     server = project.start(RUNSERVER, **variables)
@@ -112,6 +127,7 @@ def test_task_of_a_killed_worker_is_finished_by_one_that_is_stopping(project):
     assert outcome(server, id) == ["SUCCESSFUL", 2, worker.process.pid]
 
 
+@pytest.mark.posix
 def test_deploy_neither_fails_nor_waits_for_async_tasks_in_a_web_process(project):
     project.configure('TASKS["default"]["OPTIONS"] = {"WORKERS": 2, "GRACE": 1}')
     server = project.start(GUNICORN, **production(project))

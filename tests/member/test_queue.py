@@ -32,6 +32,7 @@ def test_threads_share_a_queue_until_its_member_closes(tmp_path):
 
 
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+@pytest.mark.posix
 def test_forked_child_takes_its_own_job_and_leaves_its_parents(tmp_path):
     with Member(dev=True, data_dir=tmp_path) as member:
         queue = Queue(member, "q", int, ttl=600)

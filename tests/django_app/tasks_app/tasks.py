@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import signal
 import time
 from pathlib import Path
 
@@ -39,6 +40,12 @@ def hold(context):
     while not Path(f"release-{context.attempt}").exists():
         time.sleep(0.02)
     return os.getpid()
+
+
+@task(takes_context=True)
+def hold_after_ctrl_c(context):
+    signal.raise_signal(signal.SIGINT)  # Windows, too, raises it outside the main thread
+    return hold.func(context)
 
 
 @task(takes_context=True)
