@@ -23,7 +23,7 @@ SCRIPTS = PureWindowsPath("Q:/venv/Scripts")
 WITHIN_S = 120
 DISABLED = (
     *("mscoree", "mshtml", "winedbg.exe", "winemenubuilder.exe"),  # they need a desktop
-    "mountmgr.sys",  # it slows every `stat` down, and forgets the volume of an open file that is renamed
+    "mountmgr.sys",  # it slows every `stat` down
 )
 
 
@@ -59,7 +59,8 @@ class Wine:
     def boot(self):
         self._create_prefix()
         self._cleanup.callback(self._shut_down)
-        self._control("wineserver", f"--persistent={WITHIN_S}").check_returncode()
+        # Every system call waits for the server, so it must not queue for a CPU. Without the right, `nice` only warns.
+        self._control("nice", "-n", "-15", "wineserver", f"--persistent={WITHIN_S}").check_returncode()
         # The first program starts Wine's services, which would keep its pipes open.
         self._control("wine", "cmd", "/c", "exit").check_returncode()
 

@@ -1,0 +1,37 @@
+"""The tutorial, as written. Bash and curl are Linux's, and all that they start of Python is Windows'."""
+
+import shlex
+
+import pytest
+
+from tests.docs.pages import CHECKOUT, blocks, missing, run
+
+pytestmark = pytest.mark.contract("W2")
+
+# Python needs pipes for its streams. Wine turns SIGINT into Ctrl-C, which a console would send to the virtual
+# environment's launcher and to its child alike. `kill` reaches only one process, so uvicorn runs without the launcher.
+PROGRAMS = r"""
+unset ${!QUORATE_@} ${!PYTHON@} ${!PYTEST_@}
+set -o pipefail
+python() { : | wine python "$@" 2>&1 | cat; }
+quorate() { : | wine quorate "$@" 2>&1 | cat; }
+uvicorn() {
+    __PYVENV_LAUNCHER__='Q:\venv\Scripts\python.exe' exec wine 'P:\python.exe' -m uvicorn "$@" < <(:) > >(cat) 2>&1
+}
+"""
+
+
+def test_tutorial_runs_as_written(wine):
+    page = blocks((CHECKOUT / "docs/tutorial.md").read_text(encoding="utf-8"))
+    variables = [f"{name}={value}" for name, value in wine.environment.items() if name != "PATH"]
+
+    printed = run(page, wine.folder, shlex.join(["export", *variables]) + PROGRAMS)
+
+    for number, block in enumerate(page):
+        if block.language == "text":
+            assert missing(block.text, printed[number - 1]) is None, f"line {block.line}: {printed[number - 1]}"
+    assert "platform win32" in "".join(printed.values())
+    for name in ("n1", "n2", "n3"):
+        log = (wine.folder / f"page/{name}.log").read_text(encoding="cp1252")
+        assert "Application shutdown complete" in log
+        assert "Traceback" not in log, log
