@@ -37,8 +37,9 @@ class Backlog:
 
     def add(self, accepted: socket.socket, address: tuple[object, ...]) -> None:
         """Queue a socket behind the others of its caller. Large requests have a queue of their own."""
+        accepted.setblocking(False)
         try:
-            start = accepted.recv(PEEK_BYTES, socket.MSG_PEEK | socket.MSG_DONTWAIT)
+            start = accepted.recv(PEEK_BYTES, socket.MSG_PEEK)
         except OSError:  # nothing has arrived yet, or the client is gone
             start = b""
         claim = _AUTHORIZATION.search(start)

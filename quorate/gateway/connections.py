@@ -154,14 +154,13 @@ class Connection(HttpToolsProtocol):
         self._unparsed_bytes = 0  # the input since the last complete head or piece of a body
 
     def open(self, accepted: socket.socket, tls: ssl.SSLContext | None) -> None:
-        """Start to serve a socket, beginning with the TLS handshake."""
+        """Start to serve a non-blocking socket, beginning with the TLS handshake."""
 
         def opened(task: asyncio.Task[object]) -> None:
             self._opening = None
             if task.cancelled() or task.exception() is not None:
                 self._listener.forget(self)
 
-        accepted.setblocking(False)
         accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         self._opening = self.loop.create_task(self.loop.connect_accepted_socket(lambda: self, accepted, ssl=tls))
         self._opening.add_done_callback(opened)

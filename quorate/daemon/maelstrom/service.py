@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Any
 
 import gevent
-import gevent.os
 from gevent.event import Event
 
 from quorate.actors.log import logger, loguru_logger
@@ -25,6 +24,7 @@ from quorate.raft.membership import MAX_ID_LENGTH, MAX_MEMBERS
 from quorate.raft.storage.errors import StorageError
 from quorate.runtime.errors import FAILED, STOPPED, UNUSABLE_DIRECTORY, ConflictingSettings, InvalidSetting
 from quorate.runtime.settings import DEFAULT, NOWHERE, Given, Settings, settle
+from quorate.system import pipes
 from quorate.system.support import require_unix
 from quorate.transport_zmq.wire.limits import Limits
 
@@ -218,15 +218,15 @@ class Lines:
         self._size = 0
         self._closing = False
         self._some = Event()
-        gevent.os.make_nonblocking(incoming)
-        gevent.os.make_nonblocking(outgoing)
+        pipes.set_blocking(incoming, False)
+        pipes.set_blocking(outgoing, False)
         self._writer = gevent.spawn(self._write_all)
 
     def read(self) -> Iterator[bytes]:
         """Yield lines, without newlines, until EOF."""
         rest = bytearray()
         skips = False  # whether the next data belongs to a line that was too long
-        while data := gevent.os.nb_read(self._incoming, READ_BYTES):
+        while data := pipes.read(self._incoming, READ_BYTES):
             *ends, beginning = data.split(b"\n")
             for end in ends:
                 line = bytes(rest + end)
@@ -256,8 +256,8 @@ class Lines:
         self._some.set()
         self._writer.join(timeout_s)
         self._writer.kill()
-        os.set_blocking(self._incoming, True)
-        os.set_blocking(self._outgoing, True)
+        pipes.set_blocking(self._incoming, True)
+        pipes.set_blocking(self._outgoing, True)
 
     def _write_all(self) -> None:
         try:
@@ -273,7 +273,7 @@ class Lines:
     def _write_line(self, line: bytes) -> None:
         left = memoryview(line)
         while left:
-            left = left[gevent.os.nb_write(self._outgoing, left) :]
+            left = left[pipes.write(self._outgoing, left) :]
 
     def _drop(self, what: str) -> None:
         self.dropped += 1
