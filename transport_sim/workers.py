@@ -123,7 +123,7 @@ class Workers(Generic[Task, Answer]):
         jobs: int,
         timeout_s: float = math.inf,
         fork: bool = False,
-        new_worker: Callable[[Callable[[Task], Answer]], Worker[Task, Answer]] = Worker,
+        new_worker: Callable[[Callable[[Task], Answer]], Worker[Any, Any]] = Worker,
     ) -> None:
         self.timeout_s = timeout_s
         self._function = function

@@ -266,11 +266,12 @@ def test_invalid_marker_is_reported(tmp_path, marker, told):
     assert told in ran.stdout
 
 
-def test_cluster_fixture_is_new_for_each_test_and_follows_its_marker(tmp_path):
+@pytest.mark.contract("W2")
+def test_cluster_and_member_fixtures_are_new_for_each_test(tmp_path):
     code = """
 import pytest
 
-from quorate import Client, Machine, command
+from quorate import Client, Machine, Member, command
 
 
 class Counter(Machine):
@@ -296,12 +297,21 @@ def test_marked(quorate_cluster, attempt):
         assert counter.add(timeout=60) == 1
 
 
+member = Member(Counter, dev=True)
+
+
+@pytest.mark.parametrize("attempt", [1, 2])
+def test_member(quorate_member, attempt):
+    quorate_member(member).start()
+    assert member.calls.add(timeout=60) == 1
+
+
 @pytest.mark.quorate_cluster(nodes=0)
 def test_invalid(quorate_cluster):
     pass
 """
     ran = run_pytest(tmp_path, "--strict-markers", code=code)
-    assert "3 passed, 1 error" in ran.stdout, ran.stdout
+    assert "5 passed, 1 error" in ran.stdout, ran.stdout
     assert "nodes is 0; it must be an integer from 1 to 9" in ran.stdout
 
 
