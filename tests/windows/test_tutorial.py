@@ -10,11 +10,13 @@ pytestmark = pytest.mark.contract("W2")
 
 # Python needs pipes for its streams. Wine turns SIGINT into Ctrl-C, which a console would send to the virtual
 # environment's launcher and to its child alike. `kill` reaches only one process, so uvicorn runs without the launcher.
+# curl waits for a replica until the page's deadline, which scales with the machine's load, unlike its own minute.
 PROGRAMS = r"""
 unset ${!QUORATE_@} ${!PYTHON@} ${!PYTEST_@}
 set -o pipefail
-python() { : | wine python "$@" 2>&1 | cat; }
-quorate() { : | wine quorate "$@" 2>&1 | cat; }
+curl() { command curl "$@" --retry 3600; }
+python() { : | wine 'Q:\venv\Scripts\python.exe' "$@" 2>&1 | cat; }
+quorate() { : | wine 'Q:\venv\Scripts\quorate.exe' "$@" 2>&1 | cat; }
 uvicorn() {
     __PYVENV_LAUNCHER__='Q:\venv\Scripts\python.exe' exec wine 'P:\python.exe' -m uvicorn "$@" < <(:) > >(cat) 2>&1
 }

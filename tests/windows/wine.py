@@ -59,8 +59,7 @@ class Wine:
     def boot(self):
         self._create_prefix()
         self._cleanup.callback(self._shut_down)
-        # Every system call waits for the server, so it must not queue for a CPU. Without the right, `nice` only warns.
-        self._control("nice", "-n", "-15", "wineserver", f"--persistent={WITHIN_S}").check_returncode()
+        self._control("wineserver", f"--persistent={WITHIN_S}").check_returncode()
         # The first program starts Wine's services, which would keep its pipes open.
         self._control("wine", "cmd", "/c", "exit").check_returncode()
 
