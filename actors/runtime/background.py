@@ -17,6 +17,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
+from importlib import import_module
 from itertools import groupby
 from operator import itemgetter
 from typing import Any, Protocol, Self, TypeVar
@@ -353,9 +354,8 @@ class _Thread:
 def _new_hub() -> Hub:
     """Start this thread's event loop. Nodes need libev, whichever loop the program's own threads use."""
     if "libuv" in gevent.config.loop.__module__:
-        from gevent.libev.corecext import loop
-
-        set_hub(Hub(loop(default=False)))
+        libev = import_module("gevent.libev.corecext")
+        set_hub(Hub(libev.loop(default=False)))
     return get_hub()
 
 

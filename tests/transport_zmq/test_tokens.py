@@ -142,6 +142,7 @@ def test_request_without_a_credential_is_neither_parsed_nor_answered(node, closi
     assert not stranger.socket.poll(0)
 
 
+@pytest.mark.posix
 def test_connection_without_a_credential_is_closed_after_a_while(tmp_path, closing, monkeypatch):
     monkeypatch.setattr(listener, "CREDENTIAL_S", 0.1)
     node = cluster(closing, tmp_path, ids=("n1",), ring=SecretFiles(tmp_path))[0]

@@ -59,7 +59,7 @@ class Readers:
             self._thread.resume()
 
 
-def _call_if_alive(method: weakref.WeakMethod[Callable[[list[int]], None]], descriptors: list[int]) -> None:
+def _call_if_alive(method: Callable[[], Callable[[list[int]], None] | None], descriptors: list[int]) -> None:
     if call := method():
         call(descriptors)
 
