@@ -70,7 +70,10 @@ def open_file(path: Path, flags: int, keep_movable: bool) -> int:
         handle = _kernel32.CreateFileW(name, DWORD(access), _SHARE_ALL, None, disposition, 0, None)
         if handle == HANDLE(-1).value:
             code = ctypes.get_last_error()
-            raise OSError(0, ctypes.FormatError(code).rstrip("."), str(path), code)
+            if code == _ERROR_ACCESS_DENIED and os.path.isdir(path):
+                raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), str(path))
+            error = ctypes.WinError(code)
+            raise OSError(error.errno, os.strerror(error.errno or 0), str(path), code)  # in the words of `os.open`
         return msvcrt.open_osfhandle(handle, os.O_NOINHERIT | flags & os.O_APPEND)
 
     return _retry_while_busy(attempt, _ERROR_SHARING_VIOLATION)
