@@ -158,7 +158,7 @@ def make(folder):
     (folder / "large").unlink()
     for name, found in (("member", of_directory(folder / "member")), ("cluster.backup", backup)):
         text = json.dumps(found, indent=1, ensure_ascii=False) + "\n"
-        (folder / f"{name}.json").write_text(text, encoding="utf-8")
+        (folder / f"{name}.json").write_text(text, encoding="utf-8", newline="\n")
 
 
 if __name__ == "__main__":

@@ -2,7 +2,6 @@
 
 import json
 import os
-import resource
 import shutil
 import subprocess
 import sys
@@ -81,6 +80,7 @@ with LocalCluster(1, directory=sys.argv[1], config=often) as cluster:
 
 
 @pytest.mark.system
+@pytest.mark.posix
 def test_backup_does_not_disturb_a_running_member(tmp_path):
     command = [sys.executable, "-c", COUNTER, str(tmp_path / "data")]
     process = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
@@ -196,6 +196,7 @@ def test_existing_files_are_not_overwritten(made, tmp_path):
     assert sorted(path.name for path in tmp_path.iterdir()) == ["file", "taken"]
 
 
+@pytest.mark.posix
 def test_non_regular_file_is_never_replaced(made, tmp_path):
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
@@ -219,7 +220,7 @@ def test_missing_or_invalid_backup_is_reported(made, tmp_path):
     ):
         for file, code, problem in (
             (nothing, 2, f"{nothing}: No such file or directory"),
-            (tmp_path, 2, f"{tmp_path}' is a directory"),
+            (tmp_path, 2, f"{tmp_path.name}' is a directory"),
             (text, 1, f"{text} is damaged at offset 0, or not a backup"),
             (made / "data" / "n1" / "ballot", 1, "is damaged at offset 0, or not a backup"),
         ):
@@ -292,7 +293,10 @@ def test_backup_of_corrupt_member_fails(made, tmp_path):
     assert not (tmp_path / "backup").exists()
 
 
+@pytest.mark.posix
 def test_full_disk_is_reported_and_leaves_no_files(made, tmp_path):
+    import resource
+
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     member, backup = made / "data" / "n1", made / "cluster.backup"
     commands = (
@@ -339,6 +343,7 @@ def forbidden(made, tmp_path):
         (folder / "n1").chmod(0o700)
 
 
+@pytest.mark.posix
 def test_permission_errors_are_reported(forbidden):
     backup, secret, member = (forbidden / name for name in ("backup", "secret", "n1"))
     for command, place in (

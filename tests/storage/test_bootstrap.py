@@ -64,6 +64,7 @@ def test_crash_at_any_operation_leaves_a_complete_directory_or_none():
 
 @pytest.mark.contract("D3", "D5", "M9")
 @pytest.mark.system
+@pytest.mark.posix
 def test_restore_killed_at_any_operation_leaves_all_members_or_none(tmp_path):
     file = tmp_path / "backup"
     write_backup(file, SNAPSHOT, CONTENT)
@@ -96,6 +97,7 @@ def test_restore_killed_at_any_operation_leaves_all_members_or_none(tmp_path):
 
 
 @pytest.mark.contract("A6")
+@pytest.mark.posix
 def test_symlink_loop_fails_commands_with_a_one_line_error(tmp_path):
     write_backup(tmp_path / "file", SNAPSHOT, CONTENT)
     (tmp_path / "loop").symlink_to(tmp_path / "loop")
