@@ -211,6 +211,7 @@ def test_non_regular_file_is_never_replaced(made, tmp_path):
     assert (tmp_path / "link").is_symlink()
 
 
+@pytest.mark.posix  # Windows has its own words for a missing directory
 def test_missing_or_invalid_backup_is_reported(made, tmp_path):
     nothing, text = tmp_path / "nothing", tmp_path / "text"
     text.write_text("this is no backup, but a text that is long enough for one")
