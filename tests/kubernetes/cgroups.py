@@ -8,7 +8,7 @@ from pathlib import Path
 _PLACE = Path("/sys/fs/cgroup")
 _IS_ONE = (_PLACE / "cgroup.controllers").exists()
 # There is one tree, or one for each controller. Whatever else they control, this one has all processes.
-_ROOTS = [_PLACE] if _IS_ONE else [root for root in _PLACE.iterdir() if root.is_dir() and not root.is_symlink()]
+_ROOTS = [_PLACE] if _IS_ONE else [root for root in _PLACE.glob("*") if root.is_dir() and not root.is_symlink()]
 _PROCESSES = _PLACE if _IS_ONE else _PLACE / "pids"
 _PROCESSORS = _PLACE if _IS_ONE else _PLACE / "cpu"
 

@@ -38,7 +38,12 @@ def test_imitation_reaches_a_child_with_its_own_environment(on_macos, tmp_path):
 
 
 def test_share_of_the_tests_passes(on_macos, tmp_path):
-    on_macos("-m", "pytest", "-p", "no:cacheprovider", f"--basetemp={tmp_path}", *SHARE)
+    """Pytest searches all folders for them, so it loads every `conftest.py`, as it does for the fast tier."""
+    files = f"python_files={' '.join(SHARE)}"
+
+    output = on_macos("-m", "pytest", "-o", files, "-p", "no:cacheprovider", f"--basetemp={tmp_path}")
+
+    assert all(file in output for file in SHARE)
 
 
 def test_three_members_leave_a_third_of_the_descriptors_free(on_macos, tmp_path):
