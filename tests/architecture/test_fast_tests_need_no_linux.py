@@ -18,6 +18,7 @@ EXEMPT = {
     "docs/pages.py",  # fast tests read pages, but do not run them
     "fuzz/strange_file.py",  # has a fallback
     "support/timeouts.py",  # has a fallback
+    "system/test_refused_calls.py",  # adds the calls that it refuses
 }
 PLACE = re.compile(r"""["'](/proc|/sys|/dev/shm|/dev/full)\b""")
 NAME = re.compile(r'(?:os|time|socket|signal|select|resource|fcntl|mmap|errno)(?:\.|, ")(\w+)(?!.*raising=False)')

@@ -21,5 +21,6 @@ def create(folder):
     shutil.copy(Path(__file__).with_name("imitation.py"), packages / "macos_imitation.py")
     lines = [f"import macos_imitation; macos_imitation.install({linux_only()!r})"]
     lines += [f"import site; site.addsitedir({path!r})" for path in site.getsitepackages()]
+    lines.append(f"import sys; sys.prefix = sys.exec_prefix = {sys.prefix!r}")  # for `sysconfig` to find the packages
     (packages / "macos.pth").write_text("\n".join(lines), encoding="utf-8")
     return folder / "bin" / "python"

@@ -18,7 +18,7 @@ MAX_DATAGRAM_BYTES = 9216  # net.inet.udp.maxdgram
 F_FULLFSYNC = 51
 MISSING_PATHS = ("/proc/", "/sys/", "/dev/shm/", "/dev/full/")
 # Other modules would look for macOS's frameworks. The last one picks the default start method.
-SEE_DARWIN = ("quorate.", "tests.", "bench.", "multiprocessing.context")
+SEE_DARWIN = ("quorate.", "tests.", "bench.", "_pytest.monkeypatch", "multiprocessing.context")
 
 
 def install(linux_only):
@@ -36,18 +36,19 @@ def install(linux_only):
 
 
 class _System(ModuleType):
+    imitated = "darwin"
+
     def __new__(cls, *arguments):
         return ModuleType(*arguments)  # importlib creates modules with `type(sys)`
 
     @property
     def platform(self):
-        actual = vars(self)["platform"]
         caller = sys._getframe(1).f_globals.get("__name__", "")
-        return "darwin" if actual == "linux" and caller.startswith(SEE_DARWIN) else actual
+        return self.imitated if caller.startswith(SEE_DARWIN) else "linux"
 
     @platform.setter
     def platform(self, value):
-        vars(self)["platform"] = value
+        self.imitated = value
 
 
 class _Socket(_socket.socket):
