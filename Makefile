@@ -37,7 +37,7 @@ test-system: $(VENV)/.test ## Test daemons, sockets, boards, docs and packaging
 	$(BIN)/python -m pytest --durations 20 --tier system -n auto --dist worksteal $(ARGS)
 
 test-wine: $(VENV)/.test ## Test the wheel on Python for Windows, under Wine
-	$(BIN)/python -m pytest --durations 20 --tier wine -n 2 --dist worksteal -o testpaths=tests/windows $(ARGS)
+	$(BIN)/python -m pytest --durations 20 --tier wine -n 3 --dist loadgroup --no-loadscope-reorder -o testpaths=tests/windows $(ARGS)
 
 test-long: $(VENV)/.test ## Run seed sweeps, planted bugs, faults on real daemons, upgrades, Kubernetes and Terraform
 	$(BIN)/python -m pytest --durations 20 --tier long -n 4 --dist loadgroup --no-loadscope-reorder $(ARGS)

@@ -64,6 +64,7 @@ SCENARIOS = (
     Scenario(5, ("faults/test_django_shop.py", "upstream"), ("examples/django_shop/",)),
     Scenario(5, ("transport_sim/test_many_seeds.py",)),
     Scenario(3, ("deploys",)),
+    Scenario(3, ("windows",), ("quorate/system/",)),
     Scenario(6, ("mutations",)),
     Scenario(6, ("upgrade",)),
     Scenario(6, ("lives", "workers")),

@@ -78,6 +78,8 @@ PATHS = {
     "transport_zmq/test_processes.py": LONG,
     "client/test_watch_processes.py": LONG,
     # The wheel on Windows.
+    "windows/test_tutorial.py": WINE,
+    "windows/test_share.py": WINE,
     "windows": WINE,
     "windows/test_checkout.py": SYSTEM,
     # Processes, sockets, boards, docs and packaging.
@@ -193,9 +195,9 @@ def on_this_system(tier):
     return FAST if ON_WINDOWS and tier == SYSTEM else tier
 
 
-def windows_share():
-    """Return the paths of the tests that run on Windows too."""
-    lines = (TESTS / "windows" / "share.txt").read_text(encoding="utf-8").splitlines()
+def windows_paths(name):
+    """Return the paths in a list of tests that run on Windows too."""
+    lines = (TESTS / "windows" / name).read_text(encoding="utf-8").splitlines()
     return [line for line in lines if line and not line.startswith("#")]
 
 
@@ -231,7 +233,7 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     if ON_WINDOWS and config.args_source is pytest.Config.ArgsSource.TESTPATHS:
-        config.args = windows_share()
+        config.args = windows_paths("share.txt")
 
 
 def pytest_ignore_collect(collection_path, config):
@@ -251,14 +253,14 @@ def pytest_collection_modifyitems(config, items):
         return
     tiers = dict(zip(items, tiers_of(items), strict=True))
     deselect(config, items, lambda item: tiers[item] != tier)
-    if tier in (LONG, EXTENDED):
-        order = [path for path in PATHS if PATHS[path] in (LONG, EXTENDED)]
+    if tier in (WINE, LONG, EXTENDED):
+        order = [path for path in PATHS if PATHS[path] in (WINE, LONG, EXTENDED)]
         items.sort(key=lambda item: order.index(path) if (path := listed_path(item.path)) in order else len(order))
         items.sort(key=lambda item: item.path == PLANTED_BUGS)  # many and short, so they even out the end
         for item in items:
             if item.path.relative_to(TESTS).as_posix().startswith(BACKGROUND):
                 item.add_marker(pytest.mark.background)
-            if item.path != PLANTED_BUGS:  # they are too many for one worker
+            if item.path != PLANTED_BUGS and tier != WINE:  # they would take one worker too long
                 item.add_marker(pytest.mark.xdist_group(group_of(item.path)))
 
 

@@ -1,20 +1,28 @@
-"""Windows' pytest runs the tests that `share.txt` lists, against the wheel."""
+"""Windows' pytest runs the tests that `share.txt` and `further.txt` list, against the wheel."""
 
 import os
 
 import pytest
 
-from tests.tiers import windows_share
+from tests.tiers import windows_paths
 
 pytestmark = pytest.mark.contract("W2")
 
-PARTS = 4  # for several workers
+PARTS = 2  # for several workers
 WITHIN_S = 400
 
 
 @pytest.mark.parametrize("part", range(PARTS))
 def test_share_passes(wine, installation, part):
-    paths = windows_share()[part::PARTS]
+    assert_pass(wine, installation, windows_paths("share.txt")[part::PARTS])
+
+
+@pytest.mark.extended
+def test_further_tests_pass(wine, installation):
+    assert_pass(wine, installation, windows_paths("further.txt"))
+
+
+def assert_pass(wine, installation, paths):
     options = ["--tier=fast", "--verbose", "--durations=20", "-p", "no:cacheprovider"]  # in this tier, a skip fails
     # With these, the tests take their ports from this worker's.
     worker = {name: value for name, value in os.environ.items() if name.startswith("PYTEST_XDIST_WORKER")}

@@ -13,6 +13,7 @@ pytestmark = pytest.mark.contract("W2")
 # curl waits for a replica until the page's deadline, which scales with the machine's load, unlike its own minute.
 PROGRAMS = r"""
 unset ${!QUORATE_@} ${!PYTHON@} ${!PYTEST_@}
+export PYTEST_ADDOPTS='-p no:django -p no:hypothesispytest -p no:xdist -p no:xdist.looponfail' # readers lack these
 set -o pipefail
 curl() { command curl "$@" --retry 3600; }
 python() { : | wine 'Q:\venv\Scripts\python.exe' "$@" 2>&1 | cat; }
