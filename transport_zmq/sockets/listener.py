@@ -100,9 +100,10 @@ class Listener:
         security = self._network.security
         if security is None or self._socket.closed:
             return
-        if security.keys.public == self._key and tcp.CAN_END:
+        has_same_key = security.keys.public == self._key
+        if has_same_key:
             self._inbound.keys_changed(lambda key: security.allows(key, self._role))
-        else:
+        if not (has_same_key and tcp.CAN_END):
             self._restart()
 
     def cut(self, descriptor: int, reason: str, detail: str) -> None:
