@@ -187,7 +187,7 @@ def _is_ours(name: str) -> bool:
 def _lists_processes(folder: Path) -> bool:
     if folder.name != PROCESSES or not folder.is_dir():
         return False
-    return all(_OF_PROCESSES.fullmatch(file.name) for file in folder.iterdir())
+    return all(_OF_PROCESSES.fullmatch(file.name) or is_leftover(file.name) for file in folder.iterdir())
 
 
 def _is_creation_leftover(file: Path) -> bool:

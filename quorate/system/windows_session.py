@@ -53,7 +53,7 @@ def _program_and_parent(pid: int) -> tuple[str, int]:
     program = ctypes.create_unicode_buffer(_MAX_LONG_PATH)
     information = _BasicInformation()
     process = HANDLE(_kernel32.OpenProcess(_PROCESS_QUERY_LIMITED_INFORMATION, False, pid))
-    if process:
+    if process.value:
         _kernel32.QueryFullProcessImageNameW(process, 0, program, ctypes.byref(DWORD(len(program))))
         _ntdll.NtQueryInformationProcess(process, 0, ctypes.byref(information), ctypes.sizeof(information), None)
         _kernel32.CloseHandle(process)

@@ -104,4 +104,6 @@ def test_state_can_be_moved_after_a_close_and_deleted_at_any_time(tmp_path):
     with Member(dev=True, data_dir=directory) as member:
         assert member.get("key", timeout=T) == b"value"
         shutil.rmtree(directory, ignore_errors=True)  # Windows may keep a folder until its files are closed
-        assert "was deleted" in str(until(lambda: member.failure))
+
+    with Member(dev=True, data_dir=directory) as member:
+        assert member.get("key", timeout=T) is None

@@ -148,7 +148,7 @@ def test_last_message_arrives_although_its_sender_has_not_read_everything(host):
 @over(PRIVATE, LOOPBACK)
 def test_copy_never_leads_to_the_owner_of_the_original(host):
     host.own()
-    copy = shutil.copytree(host.directory, host.directory.with_name("copy"))
+    copy = shutil.copytree(host.directory, host.directory.with_name("copy"), copy_function=shutil.copyfile)
 
     assert host.process(copy).connect() is None
     with notices.post(copy / "processes" / "address", str(host.folder)), pytest.raises(OSError, match="cannot use"):

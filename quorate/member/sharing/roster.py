@@ -86,7 +86,7 @@ class FileRoster:
         _entered.pop(self, None)
         if entry is not None:
             with suppress(OSError):
-                entry.path.unlink()
+                files.delete(entry.path)
             forks.close(entry.descriptor)
 
     def present(self) -> list[Presence]:
@@ -131,10 +131,11 @@ class FileRoster:
             except FileNotFoundError:
                 continue
             with suppress(OSError):
-                if files.try_lock(descriptor) and path.exists():
+                if files.try_lock(descriptor) and files.is_at(descriptor, path):
                     return _Entry(path, descriptor)
             forks.close(descriptor)
-            path.unlink(missing_ok=True)
+            with suppress(FileNotFoundError):
+                files.delete(path)
         raise OSError(f"no file can be locked in {self._folder}")
 
 
@@ -176,7 +177,7 @@ def _sweep(path: Path) -> bool:
         with open(files.open_file(path, os.O_RDONLY), "rb") as file:
             if not files.try_lock(file.fileno(), shared=True):
                 return True
-            path.unlink()
+            files.delete(path)
     except (FileNotFoundError, PermissionError):  # another user's process is refused anyway
         return False
     except OSError:
