@@ -107,6 +107,7 @@ nav:
       - upgrading.md
   - Reference:
       - guarantees.md
+      - platforms.md
       - settings.md
       - metrics.md
       - commands.md

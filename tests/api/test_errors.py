@@ -27,7 +27,8 @@ def defined():
     names = set(PACKAGES)
     for package in PACKAGES:
         found = pkgutil.walk_packages(import_module(package).__path__, package + ".")
-        names |= {import_module(module.name).__name__ for module in found if not module.name.endswith("__main__")}
+        importable = [each.name for each in found if not each.name.endswith("__main__") and ".windows" not in each.name]
+        names |= {import_module(name).__name__ for name in importable}
     return {error for error in subclasses(BaseException) if error.__module__ in names}
 
 

@@ -19,6 +19,8 @@ with LocalCluster(3) as cluster:
 assert Simulation(1, nodes=3, seconds=1).run().violation is None
 
 for module in pkgutil.walk_packages(quorate.__path__, "quorate."):
+    if ".windows" in module.name:
+        continue
     if not module.name.endswith(("__main__", "micro.manifest")):  # these run when they are imported
         import_module(module.name)
 assert not sys.modules.keys() & SHORT_NAMES
