@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import mmap
 import sys
-from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from _ctypes import CFuncPtr
 
 
 def resident_bytes() -> int:
@@ -16,6 +19,14 @@ def resident_bytes() -> int:
         with suppress(OSError):
             return int(Path("/proc/self/statm").read_bytes().split()[1]) * mmap.PAGESIZE
     return 0
+
+
+def allocated_bytes() -> int:
+    """Return the bytes that malloc has handed out, or else the resident ones; 0 if the system reports neither."""
+    if mallinfo2 := _mallinfo2():
+        info = mallinfo2()
+        return int(info.uordblks + info.hblkhd)
+    return resident_bytes()
 
 
 def return_promptly() -> None:
@@ -33,7 +44,21 @@ def trim() -> None:
 
 
 @cache
-def _from_glibc(name: str) -> Callable[..., int] | None:
+def _mallinfo2() -> CFuncPtr | None:
+    if function := _from_glibc("mallinfo2"):  # since version 2.33
+        import ctypes
+
+        names = "arena ordblks smblks hblks hblkhd usmblks fsmblks uordblks fordblks keepcost"
+
+        class Mallinfo2(ctypes.Structure):
+            _fields_ = tuple((name, ctypes.c_size_t) for name in names.split())
+
+        function.restype = Mallinfo2
+    return function
+
+
+@cache
+def _from_glibc(name: str) -> CFuncPtr | None:
     if sys.platform == "linux":
         with suppress(ImportError, OSError):
             import ctypes

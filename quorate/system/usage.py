@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import math
-import mmap
 import os
 import re
 import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from functools import cache, partial
+from functools import partial
 from io import FileIO
 from pathlib import Path
 from typing import NamedTuple
 
-from . import clocks, files
+from . import clocks, files, memory
 
 CGROUPS = Path("/sys/fs/cgroup")
 OWN_CGROUPS = Path("/proc/self/cgroup")
@@ -38,48 +37,14 @@ def footprint() -> Footprint | None:
     if sys.platform == "linux":
         with suppress(OSError):
             fields = (_PROCESS / "stat").read_text().rpartition(")")[2].split()  # from field 3, see proc(5)
-            pages = int((_PROCESS / "statm").read_text().split()[1])
             began_s = int(fields[19]) / os.sysconf("SC_CLK_TCK")  # since boot
             return Footprint(
                 age_s=clocks.now_ms() / 1000 - began_s,
                 threads=int(fields[17]),
-                resident_bytes=pages * mmap.PAGESIZE,
+                resident_bytes=memory.resident_bytes(),
                 open_files=len(os.listdir(_PROCESS / "fd")),
             )
     return None
-
-
-def allocated_bytes() -> int:
-    """Return the bytes that malloc has handed out, or else the resident ones; 0 if the system reports neither."""
-    if sys.platform == "linux":
-        if malloc_bytes := _malloc_meter():
-            return malloc_bytes()
-        with suppress(OSError):
-            return int((_PROCESS / "statm").read_text().split()[1]) * mmap.PAGESIZE
-    return 0
-
-
-@cache
-def _malloc_meter() -> Callable[[], int] | None:
-    """Return a function that asks `mallinfo2`, which only glibc has, since version 2.33."""
-    import ctypes
-
-    names = "arena ordblks smblks hblks hblkhd usmblks fsmblks uordblks fordblks keepcost"
-
-    class Mallinfo2(ctypes.Structure):
-        _fields_ = tuple((name, ctypes.c_size_t) for name in names.split())
-
-    try:
-        mallinfo2 = ctypes.CDLL(None).mallinfo2
-    except (AttributeError, OSError):
-        return None
-    mallinfo2.restype = Mallinfo2
-
-    def measure() -> int:
-        info = mallinfo2()
-        return int(info.uordblks + info.hblkhd)
-
-    return measure
 
 
 class Waits(NamedTuple):

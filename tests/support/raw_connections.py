@@ -5,7 +5,7 @@ import socket
 import struct
 import subprocess
 
-from quorate.system.usage import footprint
+from quorate.system import memory
 from quorate.transport_zmq.sockets.address import Address
 
 MEBIBYTE = 1 << 20
@@ -13,8 +13,8 @@ GREETING = b"\xff" + bytes(8) + b"\x7f\x03\x00NULL" + bytes(16) + bytes(32)  # a
 
 
 def resident_bytes():
-    if known := footprint():
-        return known.resident_bytes
+    if known := memory.resident_bytes():
+        return known
     return 1024 * int(subprocess.check_output(["ps", "-o", "rss=", "-p", str(os.getpid())]))
 
 

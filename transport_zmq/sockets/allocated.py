@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from quorate.system.usage import allocated_bytes
+from quorate.system.memory import allocated_bytes
 from quorate.transport_zmq.statistics import Statistics
 
 MOMENT_S = 1.0  # minimum interval between measurements, which take 0.3 ms each
