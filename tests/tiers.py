@@ -147,7 +147,13 @@ FURTHER_VARIANTS = {
 # By the beginning of a test's id. The test's own folder is an input too.
 BOARDS = ("raft/", "micro/", "examples/boards/", "tests/micro/", "tests/micropython/")
 INPUTS = {
-    "django_app/test_servers.py": ("quorate/django/", "quorate/member/", "quorate/queues/", "setup.cfg"),
+    "django_app/test_servers.py": (
+        "quorate/django/",
+        "quorate/member/",
+        "quorate/queues/",
+        "quorate/system/",
+        "setup.cfg",
+    ),
     "faults/test_django_shop.py": (
         "examples/django_shop/",
         "quorate/django/",
