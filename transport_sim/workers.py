@@ -147,7 +147,7 @@ class Workers(Generic[Task, Answer]):
         Raises:
             TimeIsUpError: `monotonic()` has reached `until`.
         """
-        if self._fork and not children.CAN_FORK:
+        if self._fork and not children.FORK_IS_SAFE:
             for task in tasks:
                 _check_deadline(until)
                 yield self._function(task)

@@ -24,7 +24,7 @@ else:
 Main = Callable[[Pipe, Pipe], None]
 """What a child runs, given the pipe from its parent and the pipe to it. If it raises, the exit code is 1."""
 
-CAN_FORK = sys.platform not in ("darwin", "win32")  # the system libraries of macOS do not survive a fork
+FORK_IS_SAFE = sys.platform not in ("darwin", "win32")  # the system libraries of macOS do not survive a fork
 
 _MAX_WINDOWS_PIPES = 60  # that one call can wait for, before Python 3.13
 _PIPE_POLL_S = 0.02
@@ -72,7 +72,7 @@ def spawn(main: Main, *, quiet: bool, variables: Mapping[str, str], import_main:
 
 
 def fork(main: Main, *, quiet: bool) -> Child:
-    """Run a function in a copy of this process. Needs `CAN_FORK`."""
+    """Run a function in a copy of this process. Needs `FORK_IS_SAFE`."""
     parent = os.getpid()
     its_reader, writer = connection.Pipe(duplex=False)
     reader, its_writer = connection.Pipe(duplex=False)

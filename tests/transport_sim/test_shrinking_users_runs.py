@@ -129,7 +129,7 @@ def test_long_event_history_keeps_only_the_newest_events():
 
 @pytest.fixture
 def no_forks(monkeypatch):
-    monkeypatch.setattr("quorate.system.children.CAN_FORK", False)
+    monkeypatch.setattr("quorate.system.children.FORK_IS_SAFE", False)
 
 
 def short_run(client):
@@ -221,7 +221,7 @@ def test_forked_task_that_hangs_dies_or_raises_still_gets_a_result():
 
 
 def test_tasks_run_in_process_where_fork_is_unavailable(monkeypatch):
-    monkeypatch.setattr("quorate.system.children.CAN_FORK", False)
+    monkeypatch.setattr("quorate.system.children.FORK_IS_SAFE", False)
     here = []
     assert forked(lambda task: here.append(task) or task, [1, 2]) == [1, 2]
     assert here == [1, 2]

@@ -112,7 +112,7 @@ def shrink(simulation: Simulation, seconds: float = SHRINKING_S, jobs: int | Non
         NothingToShrink: the run does not fail.
     """
     recipe = UsersRecipe(**simulation.settings)
-    if not children.CAN_FORK:
+    if not children.FORK_IS_SAFE:
         recipe = _packed(recipe) or recipe
     with _workers(_run, recipe, jobs or os.cpu_count() or 1, FIRST_RUN_TIMEOUT_S) as workers:
         first = next(workers.answers([recipe]))
