@@ -239,7 +239,10 @@ def is_at(file: int, path: Path) -> bool:
             return True
         if not stat.S_ISREG(named.st_mode):
             return False
-        probe = open_file(path, os.O_RDONLY)
+        try:
+            probe = open_file(path, os.O_RDONLY)
+        except PermissionError:
+            return False  # such as a copy that root has put there
     except (FileNotFoundError, NotADirectoryError):
         return False
     try:

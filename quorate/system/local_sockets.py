@@ -61,9 +61,12 @@ def open_directory(directory: Path) -> int | None:
 
 
 def short_path(directory: Path, descriptor: int | None) -> Path:
-    """Return a short alias of an open directory, or else its path. A socket's path is limited to about 100 bytes."""
+    """Return a short alias of an open directory, since a socket's path is limited to about 100 bytes.
+
+    Without one, return its real path, so that all processes agree on whether a socket fits.
+    """
     alias = f"/proc/self/fd/{descriptor}"
-    return Path(alias) if descriptor is not None and os.path.isdir(alias) else directory
+    return Path(alias if descriptor is not None and os.path.isdir(alias) else os.path.realpath(directory))
 
 
 def unique_name(directory: Path) -> str:

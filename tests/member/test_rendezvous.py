@@ -105,6 +105,14 @@ def failing(code):
     return fail
 
 
+def fail_to_stat(monkeypatch, name, code):
+    def refusing(real):
+        return lambda path, **keywords: (failing(code) if Path(str(path)).name == name else real)(path, **keywords)
+
+    monkeypatch.setattr(os, "stat", refusing(os.stat))
+    monkeypatch.setattr(os, "lstat", refusing(os.lstat))
+
+
 def read_to_end(connection):
     data = b""
     with suppress(ConnectionError):
@@ -340,3 +348,44 @@ def test_owner_sweeps_the_secrets_of_killed_owners(host, tmp_path):
         loopback.listen(tmp_path / "new", host.accepted.append).close()
 
         assert os.listdir(tmp_path) == ["living"]
+
+
+@over(PRIVATE)
+def test_root_is_refused_instead_of_waiting_to_take_over_from_another_user(host, monkeypatch):
+    host.own()
+    monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)  # like root, it can still read every file
+
+    with pytest.raises(DirectoryInUse, match="another user"):
+        host.process().connect()
+
+
+@over(PRIVATE)
+def test_user_who_may_not_read_the_notice_learns_why_it_waits(host, monkeypatch):
+    host.own()
+    monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
+    fail_to_stat(monkeypatch, "address", errno.EACCES)
+
+    with pytest.raises(OSError, match=r"may not read .* as one user"):
+        host.process().connect()
+
+
+@over(IN_DIRECTORY)
+def test_unusable_socket_in_the_directory_does_not_hide_the_private_one(host, monkeypatch):
+    with monkeypatch.context() as mount:
+        fail_to_stat(mount, "socket", errno.ENOTSUP)
+        host.own()
+        host.attach()
+
+
+@over(IN_DIRECTORY)
+@pytest.mark.parametrize(("real", "link"), [("short", "long" * 30), ("long" * 30, "short")], ids=["long", "short"])
+def test_processes_meet_although_only_one_has_a_path_that_fits_a_socket(host, monkeypatch, real, link):
+    monkeypatch.setattr(local_sockets, "open_directory", lambda directory: None)  # so it has no alias, as on macOS
+    parent = host.directory.parent
+    (parent / real).mkdir()
+    (parent / link).symlink_to(real)
+    host.directory = parent / "short"
+    host.own()
+
+    host.directory = parent / ("long" * 30)
+    host.attach()

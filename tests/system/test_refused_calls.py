@@ -134,6 +134,17 @@ def test_embedded_member_names_the_missing_locks(tmp_path, refuse):
         pass
 
 
+def test_file_that_root_has_replaced_is_reported_as_replaced(tmp_path, refuse):
+    with closing(RealDisk(tmp_path)) as disk:
+        disk.create("log", 1)
+        (tmp_path / "log").rename(tmp_path / "old")
+        (tmp_path / "log").touch()
+        refuse("quorate.system.files.open_file", errno.EACCES)
+
+        with pytest.raises(StorageError, match="log was deleted, moved or replaced"):
+            disk.check_is_in_place()
+
+
 def test_unstable_inode_numbers_do_not_stop_a_member(tmp_path, monkeypatch):
     numbers = itertools.count(1)
     fstat = os.fstat

@@ -103,24 +103,41 @@ def connect(directory: Path, name: str) -> Pipe | None:
 
     The usual folders are tried even without a notice, for which a full disk may have had no space.
     """
-    notice = notices.read(directory / PROCESSES / ADDRESS)
+    notice_path = directory / PROCESSES / ADDRESS
+    notice = notices.read(notice_path)
     if notice is not None and notice.startswith(_NOWHERE):
         raise OSError(one_line(notice.removeprefix(_NOWHERE)))
+    folders = local_sockets.private_folders(notice or "")
     paths = []
     problems = []
-    for folder in local_sockets.private_folders(notice or ""):
+    for folder in folders:
         try:
             local_sockets.check_is_private(folder)
             (folder / name).lstat()
             paths.append(folder / name)
         except OSError as error:
             problems.append(error.strerror)
-    if notice is not None and not paths:
-        raise OSError(
-            f"the data directory cannot hold a socket, and this process cannot use the one in {one_line(notice)} "
-            f"({problems[0]}); run all processes as one user, and in one container or with a shared TMPDIR"
-        )
-    return next(filter(None, map(_transport().connect, paths)), None)
+    if paths:
+        return next(filter(None, map(_transport().connect, paths)), None)
+    if notice is None:
+        _check_is_visible(notice_path)
+        return None
+    if Path(notice) not in folders:  # each user's folder has another name
+        raise unix.AnotherUser
+    raise OSError(
+        f"the data directory cannot hold a socket, and this process cannot use the one in {one_line(notice)} "
+        f"({problems[0]}); run all processes in one container, or with a shared TMPDIR"
+    )
+
+
+def _check_is_visible(notice_path: Path) -> None:
+    """Explain a folder that is closed to this user. That is no refusal, since a killed process may have left it."""
+    try:
+        notice_path.stat()
+    except PermissionError:
+        raise OSError(f"this user may not read {notice_path.parent}; run all processes as one user") from None
+    except OSError:
+        pass
 
 
 def _transport() -> _Transport:

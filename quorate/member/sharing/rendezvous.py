@@ -123,7 +123,14 @@ class DirectoryRendezvous:
         return local_sockets.short_path(self._directory, self._descriptor) / SOCKET
 
     def _connect(self) -> Pipe | None:
-        pipe = unix.connect(self._socket_path()) if local_sockets.HAS_UNIX_SOCKETS else None
+        try:
+            pipe = unix.connect(self._socket_path()) if local_sockets.HAS_UNIX_SOCKETS else None
+        except unix.AnotherUser:
+            raise
+        except OSError:
+            pipe = private_place.connect(self._directory, self._name)  # the owner may have had the same error
+            if pipe is None:
+                raise
         return pipe or private_place.connect(self._directory, self._name)
 
     def _try_lock(self) -> bool:
