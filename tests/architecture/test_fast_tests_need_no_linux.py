@@ -15,6 +15,7 @@ pytestmark = pytest.mark.contract("W5")
 
 EXEMPT = {
     "architecture/test_fast_tests_need_no_linux.py",
+    "architecture/test_one_package_knows_the_system.py",  # only looks for such names
     "docs/pages.py",  # fast tests read pages, but do not run them
     "fuzz/strange_file.py",  # has a fallback
     "support/timeouts.py",  # has a fallback
