@@ -8,7 +8,7 @@ import os
 import stat
 import struct
 import sys
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -25,7 +25,7 @@ class Peer(NamedTuple):
     """The process at the other end of a Unix socket, as far as the system says."""
 
     pid: int = 0
-    is_another_user: bool = False
+    is_same_user: bool | None = None  # None if unknown
 
 
 def unix_socket(kind: int = _socket.SOCK_STREAM) -> _socket.socket:
@@ -41,11 +41,31 @@ def peer_of(connection: _socket.socket) -> Peer:
     with suppress(OSError, struct.error):
         if sys.platform == "linux":
             pid, uid, _ = _UCRED.unpack(connection.getsockopt(_socket.SOL_SOCKET, _socket.SO_PEERCRED, _UCRED.size))
-            return Peer(pid, is_another_user=uid != os.geteuid())
+            if uid == os.geteuid():
+                return Peer(pid, is_same_user=True)
+            return Peer(pid, is_same_user=False if _has_same_user_ids(pid) else None)
         elif sys.platform == "darwin":
             (uid,) = _XUCRED.unpack(connection.getsockopt(_SOL_LOCAL, _LOCAL_PEERCRED, _XUCRED.size))
-            return Peer(is_another_user=uid != os.geteuid())
+            return Peer(is_same_user=uid == os.geteuid())
     return Peer()
+
+
+def _has_same_user_ids(pid: int) -> bool:
+    """Whether a process is known to number users as this one does. Containers may have two ids for a volume's owner."""
+    try:
+        return Path(f"/proc/{pid}/uid_map").read_bytes() == Path("/proc/self/uid_map").read_bytes()
+    except OSError:
+        return False
+
+
+def can_identify_peers() -> bool:
+    """Whether `peer_of` recognizes this user."""
+    if sys.platform == "win32":
+        return False
+    else:
+        near, far = _socket.socketpair()
+        with closing(near), closing(far):
+            return peer_of(near).is_same_user is True
 
 
 def bind_exclusively(listener: _socket.socket, address: tuple[str, int]) -> None:

@@ -236,9 +236,43 @@ def test_folder_of_another_user_is_not_private(host, monkeypatch):
         local_sockets.make_private_folder(host.folder)
 
 
-@over(IN_DIRECTORY)
-def test_mount_that_ignores_modes_gets_no_socket(host, monkeypatch):
+def ignore_modes(monkeypatch):
     monkeypatch.setattr(Path, "chmod", lambda path, mode: os.chmod(path, 0o777 if path.name == "socket" else mode))
+
+
+def put_peers_in_another_user_namespace(monkeypatch):
+    """They have another id there, and the volume shows its files as their own."""
+    monkeypatch.setattr(local_sockets, "is_own", lambda status: True)
+    monkeypatch.setattr(local_sockets, "_has_same_user_ids", lambda pid: False)
+    monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
+
+
+@pytest.mark.linux
+@over(IN_DIRECTORY)
+def test_owner_of_the_files_attaches_from_another_user_namespace(host, monkeypatch):
+    host.own()
+    put_peers_in_another_user_namespace(monkeypatch)
+
+    host.attach()
+
+
+@pytest.mark.linux
+@over(IN_DIRECTORY)
+def test_mount_that_ignores_modes_keeps_the_socket_for_those_whom_the_kernel_identifies(host, monkeypatch):
+    ignore_modes(monkeypatch)
+    host.own()
+    assert (host.directory / "socket").is_socket(), "earlier releases and other containers look only there"
+    host.attach()
+
+    put_peers_in_another_user_namespace(monkeypatch)
+
+    check_both_ends_refuse(host)
+
+
+@over(IN_DIRECTORY)
+def test_mount_that_ignores_modes_gets_no_socket_if_the_kernel_identifies_nobody(host, monkeypatch):
+    ignore_modes(monkeypatch)
+    monkeypatch.setattr(local_sockets, "peer_of", lambda connection: local_sockets.Peer())
 
     host.own()
 
@@ -253,6 +287,10 @@ def test_both_ends_refuse_another_user_to_whom_a_mount_shows_the_socket_as_its_o
     monkeypatch.setattr(local_sockets, "is_own", lambda status: True)
     monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
 
+    check_both_ends_refuse(host)
+
+
+def check_both_ends_refuse(host):
     with pytest.raises(DirectoryInUse, match="another user"):
         host.process().connect()
     with socket.socket(socket.AF_UNIX) as connection:

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from quorate.system import local_sockets
+from quorate.system import local_sockets, permissions
 
 from . import sockets
 from .protocol import Pipe
@@ -24,10 +24,10 @@ def listen(path: Path, accept: Callable[[Pipe], object]) -> ExitStack:
 
     def admit(connection: socket) -> None:
         peer = local_sockets.peer_of(connection)
-        if peer.is_another_user:
-            sockets.close(connection)
-        else:
+        if _is_trusted(peer, status):
             accept(sockets.SocketPipe(connection, peer.pid))
+        else:
+            sockets.close(connection)
 
     with ExitStack() as resources:
         listener = sockets.adopt(local_sockets.unix_socket())
@@ -37,7 +37,9 @@ def listen(path: Path, accept: Callable[[Pipe], object]) -> ExitStack:
         listener.bind(str(path))
         resources.callback(_remove, path, path.lstat())
         path.chmod(0o600)  # before anyone can connect
-        local_sockets.check_is_private(path)  # some mounts ignore modes
+        status = path.lstat()
+        if not (local_sockets.is_own(status) and local_sockets.can_identify_peers()):
+            local_sockets.check_is_private(path)  # some mounts ignore modes
         sockets.serve(listener, admit, resources)
         return resources.pop_all()
 
@@ -54,11 +56,18 @@ def connect(path: Path) -> Pipe | None:
         resources.callback(sockets.close, connection)
         connection.connect(str(path))
         peer = local_sockets.peer_of(connection)
-        if peer.is_another_user:
+        if not _is_trusted(peer, status):
             raise AnotherUser
         resources.pop_all()
         return sockets.SocketPipe(connection, peer.pid)
     return None
+
+
+def _is_trusted(peer: local_sockets.Peer, status: os.stat_result) -> bool:
+    """Go by the kernel's word. Without it, only the mode of the socket's file keeps other users out."""
+    if peer.is_same_user is None:
+        return not permissions.access_of_others(status)
+    return peer.is_same_user
 
 
 def _remove(path: Path, bound: os.stat_result) -> None:
