@@ -7,7 +7,7 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stdout
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO, cast
 
 import click
 
@@ -118,7 +118,7 @@ def _replay(machine: type[Machine], data: Path) -> list[Finding]:
         exit_on_error(data, data, damaged=UNUSABLE),
         _logged_into(findings),
         redirect_stdout(sys.stderr),  # the user's class may print
-        tempfile.TemporaryFile() as copy,
+        cast(BinaryIO, tempfile.TemporaryFile()) as copy,
     ):
         try:
             if data.is_dir():
