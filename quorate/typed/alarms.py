@@ -77,12 +77,12 @@ def encode_again(
         return Alarm(saved.method, (Packed(saved.args[0], saved.args[0]),))
 
 
-def signatures(schema: SchemaInForce, methods: set[str]) -> dict[str, list[Any]]:
+def signatures(schema: SchemaInForce, methods: set[str], level: int) -> dict[str, list[Any]]:
     """Describe the parameters of alarms for a snapshot: name, type, and whether values are stored as they are."""
     return {
         method: [
             [name, text, bool(kind.types) or isinstance(kind, Natural | Choice)]
-            for name, (text, kind) in schema.own.signature(method_of(schema, Alarm(method, ()))).items()
+            for name, (text, kind) in schema.own.signature(method_of(schema, Alarm(method, ())), level).items()
         ]
         for method in sorted(methods)
     }

@@ -19,6 +19,8 @@ from reprlib import repr as shortened
 from types import MappingProxyType
 from typing import Annotated, Any, ForwardRef, Literal, NamedTuple, TypeVar, Union, get_args, get_origin, get_type_hints
 
+from quorate.raft.features import FEATURE_LEVEL, RELEASE_LEVEL
+
 from .aliases import is_alias, value_of
 from .bounds import Bounds, bounds_in
 from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
@@ -181,14 +183,16 @@ def _is_type(value: Any) -> bool:
 class Kinds:
     """Builds and caches one `Kind` (serializer) per type. The kinds are usable after `finish`.
 
+    Args:
+        level: reject the types that releases of this feature level cannot resolve.
+
     Attributes:
         latest: the highest `Since` version of any record field.
-        has_generic_alias: whether any type has an alias with type arguments.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, level: int = FEATURE_LEVEL) -> None:
         self.latest = 1
-        self.has_generic_alias = False
+        self._level = level
         self._named: dict[type, Named] = {}
         self._hashed: list[tuple[str, Kind]] = []  # sets and dicts, with the kind of their items or keys
         self._uses_enum_values = False  # whether the model being resolved has that option
@@ -212,7 +216,8 @@ class Kinds:
         if (name := _name_in(annotation, "pydantic")) in _PYDANTIC:
             return _bounded(self.of(_PYDANTIC[name]), _ZONES.get(name, {}))
         if is_alias(annotation):
-            self.has_generic_alias |= origin is not None
+            if origin is not None and self._level < RELEASE_LEVEL:
+                raise _unsupported_type_error(annotation)
             return self.of(value_of(annotation), is_whole)
         if annotation is None:
             annotation = NONE

@@ -7,7 +7,7 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
-from quorate.raft.features import FEATURE_LEVEL, RELEASE_LEVEL
+from quorate.raft.features import FEATURE_LEVEL
 from quorate.raft.machines.kv import INVALID, KeyValue, Result
 
 from .annotations import Kinds, annotations_of
@@ -69,11 +69,10 @@ def _attribute_kind(cls: Any, name: str, level: int) -> Kind:
         initializer = vars(base).get("__init__")
         for owner in (base, *([initializer] if inspect.isfunction(initializer) else [])):
             with suppress(InvalidMachine, KeyError):
-                kinds = Kinds()
+                kinds = Kinds(level)
                 kind = kinds.of(annotations_of(owner, base.__module__)[name])
                 kinds.finish()
-                if level >= RELEASE_LEVEL or not kinds.has_generic_alias:  # earlier releases cannot resolve those
-                    return kind
+                return kind
     return Natural()
 
 

@@ -249,6 +249,8 @@ class Replica:
             raise TypeError(
                 f"below feature level 6, an alarm's arguments must be None, bool, int, float, str or bytes: {name}"
             )
+        if self.level < RELEASE_LEVEL and not PLAIN.issuperset(map(type, args)):
+            self.schema.own.check_types(name, len(args), self.level)
         return encode_call(self.schema, name, args)
 
     def ring(self, machine: Replicated, alarm: Alarm) -> None:
@@ -476,7 +478,7 @@ class Replica:
                 heading["checksums"] = self.checksums.saved()
             if methods := {method for _, method, _ in paced(capture.alarms)}:
                 unfit = {alarm.method: each.signature for alarm, each in self._unfit_alarms.items()}
-                found = signatures(self.schema, methods - unfit.keys()) | unfit
+                found = signatures(self.schema, methods - unfit.keys(), self.level) | unfit
                 heading["signatures"] = {method: found[method] for method in sorted(methods)}
         return heading
 

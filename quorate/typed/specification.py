@@ -10,6 +10,7 @@ from typing import Any, ClassVar, Final, get_origin
 
 from quorate.actors.arguments import signature_of
 from quorate.actors.runtime.native_threads import prepare_for_threads
+from quorate.raft.features import FEATURE_LEVEL
 
 from .annotations import Kinds, annotations_of, check_constants, check_unique
 from .containers import Mapping
@@ -179,14 +180,20 @@ class Specification:
             )
 
     @cache  # noqa: B019
-    def signature(self, method: str) -> dict[str, tuple[str, Kind]]:
+    def check_types(self, method: str, count: int, level: int) -> None:
+        """Raise `InvalidMachine` unless releases of a feature level can resolve a method's first parameters."""
+        for annotation in self._parameters(method)[:count]:
+            Kinds(level).of(annotation)
+
+    @cache  # noqa: B019
+    def signature(self, method: str, level: int = FEATURE_LEVEL) -> dict[str, tuple[str, Kind]]:
         """Return the canonical type and the kind of a method's named parameters. `Any` replaces an unusable type."""
         found, extraction = {}, self._extract()  # a copy, because `part` adds to it
         for at, each in enumerate(list(signature_of(getattr(self.machine, method)).parameters.values())[1:]):
             if each.kind >= each.VAR_POSITIONAL:
                 break
             try:
-                kind = (kinds := Kinds()).of(self._parameters(method)[at])
+                kind = (kinds := Kinds(level)).of(self._parameters(method)[at])
                 kinds.finish()
             except (InvalidMachine, AttributeError, SyntaxError, TypeError):
                 kind = Kinds().of(Any)

@@ -6,8 +6,9 @@ import sys
 
 import pytest
 
-from quorate import InvalidMachine, SchemaDiffers
+from quorate import CommandFailed, InvalidMachine, SchemaDiffers
 from quorate.raft.features import RELEASE_LEVEL
+from quorate.typed.alarms import signatures
 from quorate.typed.answers import REFUSED, refused
 from quorate.typed.encoding import VALUE_2
 from quorate.typed.packing import pack_refusal
@@ -122,6 +123,26 @@ def test_generic_alias_in_a_refusal_waits_for_the_feature_level(load):
     refusal.error.card = refusal.Card(1)
     for level, attributes in {RELEASE_LEVEL - 1: {}, RELEASE_LEVEL: {"card": {"number": 1}}}.items():
         assert refused(refusal.error, VALUE_2, level) == pack_refusal(REFUSED, "Declined", "no", attributes)
+
+
+def test_generic_alias_in_an_alarm_waits_for_the_feature_level(load):
+    source = """
+        class Shop(Machine):
+            @command
+            def set(self) -> None: self.alarm(1, self.ring, date.min)
+            def ring(self, day: Maybe[date]) -> None: pass
+    """
+    machine = load(ALIASES, source).Shop()
+    replica = machine._inside
+
+    replica.level = RELEASE_LEVEL - 1
+    with pytest.raises(CommandFailed):
+        do(machine, "set")
+    assert signatures(replica.schema, {"ring"}, replica.level) == {"ring": [["day", "Any", True]]}
+
+    replica.level = RELEASE_LEVEL
+    do(machine, "set")
+    assert len(replica.alarms) == 1
 
 
 def test_model_may_name_a_later_one(load):
