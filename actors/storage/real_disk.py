@@ -162,8 +162,10 @@ class WritableDirectory(ReadableDirectory):
             self._files[new_name] = self._files.pop(name)
 
     def delete(self, name: str) -> None:
-        self._close(name)
-        files.delete(self.directory / name)
+        try:
+            files.delete(self.directory / name)
+        finally:
+            self._close(name)  # last, or on Windows a reader could open the file and prevent its deletion
 
     def sync_directory(self) -> None:
         """Make file creations, deletions and renames durable."""
