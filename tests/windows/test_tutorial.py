@@ -16,8 +16,8 @@ unset ${!QUORATE_@} ${!PYTHON@} ${!PYTEST_@}
 export PYTEST_ADDOPTS='-p no:django -p no:hypothesispytest -p no:xdist -p no:xdist.looponfail' # readers lack these
 set -o pipefail
 curl() { command curl "$@" --retry 3600; }
-python() { : | wine 'Q:\venv\Scripts\python.exe' "$@" 2>&1 | cat; }
-quorate() { : | wine 'Q:\venv\Scripts\quorate.exe' "$@" 2>&1 | cat; }
+python() { : | wine 'Q:\venv\Scripts\python.exe' "$@" 2> >(exec cat >&2) | cat; }
+quorate() { : | wine 'Q:\venv\Scripts\quorate.exe' "$@" 2> >(exec cat >&2) | cat; }
 uvicorn() {
     __PYVENV_LAUNCHER__='Q:\venv\Scripts\python.exe' exec wine 'P:\python.exe' -m uvicorn "$@" < <(:) > >(cat) 2>&1
 }

@@ -8,6 +8,7 @@ No drive leads to the rest of Linux's files, so programs see neither the checkou
 """
 
 import os
+import select
 import shutil
 import subprocess
 import threading
@@ -115,31 +116,28 @@ class Process:
 
     def __init__(self, command, folder, environment):
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-        self._process = subprocess.Popen(
-            command, cwd=folder, env=environment, encoding="utf-8", errors="replace", **pipes
-        )
+        self._process = subprocess.Popen(command, cwd=folder, env=environment, bufsize=0, **pipes)
         self._output = Reader(self._process.stdout)
         self._errors = Reader(self._process.stderr)
 
     @property
     def output(self):
-        return "".join(self._output.lines)
+        return self._output.text
 
     @property
     def errors(self):
-        return "".join(self._errors.lines)
+        return self._errors.text
 
     def ask(self, line):
         """Type a line, and return the next one that the program prints."""
-        lines = self._output.lines
-        known = len(lines)
-        print(line, file=self._process.stdin, flush=True)
-        until(lambda: len(lines) > known or self._has_ended(), f"for the answer to {line}", WITHIN_S)
-        assert len(lines) > known, self.errors
-        return lines[known].strip()
+        known = len(self.output)
+        self._process.stdin.write(f"{line}\n".encode())
+        until(lambda: "\n" in self.output[known:] or self._has_ended(), f"for the answer to {line}", WITHIN_S)
+        assert self.output[known:], self.errors
+        return self.output[known:].strip()
 
     def wait(self, timeout=WITHIN_S):
-        """End the input, wait for the program and the children that share its output, and return its exit code."""
+        """End the input, wait for the program, and return its exit code. Other processes may keep its pipes open."""
         self._process.stdin.close()
         until(self._has_ended, lambda: f"for {self._process.args}:\n{self.output}{self.errors}", timeout)
         return self._process.returncode
@@ -147,22 +145,38 @@ class Process:
     def kill(self):
         """Kill the program, unless it has ended."""
         self._process.kill()
+        until(lambda: not self._output.is_alive(), "for Python to die with its launcher", WITHIN_S)
         self.wait()
 
     def _has_ended(self):
-        return self._process.poll() is not None and not self._output.is_alive() and not self._errors.is_alive()
+        return self._process.poll() is not None
 
 
 class Reader(threading.Thread):
-    """Collects the lines of a pipe."""
+    """Empties a pipe until all its writers have closed it."""
 
     def __init__(self, pipe):
         super().__init__(daemon=True)
+        os.set_blocking(pipe.fileno(), False)
         self._pipe = pipe
-        self.lines = []
+        self._data = bytearray()
+        self._lock = threading.Lock()
         self.start()
 
+    @property
+    def text(self):
+        """All that has been written so far."""
+        self._read()
+        return self._data.decode(errors="replace").replace("\r\n", "\n")
+
     def run(self):
-        with self._pipe:
-            for line in self._pipe:
-                self.lines.append(line)
+        while self._read() != b"":
+            select.select([self._pipe], [], [])
+        with self._lock:
+            self._pipe.close()
+
+    def _read(self):
+        with self._lock:
+            data = b"" if self._pipe.closed else self._pipe.read()  # None if the pipe is empty but open
+            self._data += data or b""
+            return data
