@@ -42,7 +42,8 @@ def import_machine(name: str) -> Callable[[], Any]:
         InvalidConfig: there is no such class or function, or its module cannot be imported.
     """
     module_name, _, class_name = name.partition(":")
-    if not (module_name and class_name):
+    is_path = module_name.startswith(".") or "/" in name or "\\" in name  # as a shell completes it
+    if is_path or not (module_name and class_name):
         raise InvalidConfig("machine", name, "MODULE:NAME, as in quorate:KeyValue or my_module:MyMachine")
     folder = str(Path.cwd())
     if folder not in sys.path:

@@ -126,6 +126,8 @@ def test_backup_fails_if_the_state_machine_is_needed_and_unavailable(tmp_path):
         ran = run("backup", member, file, "--machine", machine)
         assert (ran.exit_code, "Traceback" in ran.output) == (2, False)
         assert machine in ran.output.replace("\n", "")
+    for path in ("./shop.py:Shop", r"C:\shop.py:Shop"):
+        refused(run("backup", member, file, "--machine", path), 2, "MODULE:NAME")
     refused(run("backup", member, file, "--machine", "actors:Config"), 2, "a class with a method apply(command)")
     machine = f"{BadMachine.__module__}:BadMachine"
     refused(run("backup", member, file, "--machine", machine), 2, "the state machine has failed: ZeroDivisionError")
